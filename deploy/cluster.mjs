@@ -92,6 +92,7 @@ function start(node, plan, cookieFile) {
     ...plan.map(({ name, peerPort }, i) => `cluster_formation.classic_config.nodes.${i + 1}=${name}:${peerPort}`),
     `cluster.port=${node.peerPort}`,
     'cluster.interface=127.0.0.1',
+    ...['management', 'prometheus'].flatMap((service) => [`${service}.tcp.ip=127.0.0.1`, `${service}.tcp.port=0`]),
     'log.console.level=warning',
   ];
   const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', '127.0.0.1:0'];
@@ -128,7 +129,8 @@ function writeWhole(file, text) {
 function explain(nodes) {
   const [first] = nodes;
   const lines = nodes.map(
-    ({ nodeName, pid, ports }) => `  ${nodeName}: amqp://localhost:${ports.amqp}, process ${pid}`,
+    ({ nodeName, pid, ports }) =>
+      `  ${nodeName}: amqp://localhost:${ports.amqp}, http://127.0.0.1:${ports.management}, process ${pid}`,
   );
   console.log(`A cluster of ${nodes.length}, in ${root}:\n${lines.join('\n')}\n`);
   const control = `bin/warrenctl --cookie-file ${first.cookieFile} --data-dir ${join(root, first.nodeName.split('@')[0])}`;
@@ -136,6 +138,7 @@ function explain(nodes) {
 
   ${control} cluster_status
   ${control} list_queues name pid messages state
+  curl -u guest:guest http://127.0.0.1:${first.ports.management}/api/overview
   bin/warren perf --uri amqp://localhost:${first.ports.amqp} --duration 5
   kill -9 ${nodes.at(-1).pid}      a node dies: the others say so, and go on
   kill -USR2 ${process.pid}    it is started again

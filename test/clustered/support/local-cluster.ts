@@ -17,7 +17,12 @@ export interface LocalNode {
   readonly nodeName: string;
   readonly pid: number;
   readonly cookieFile: string;
-  readonly ports: { readonly amqp: number; readonly admin: number };
+  readonly ports: {
+    readonly amqp: number;
+    readonly admin: number;
+    readonly management: number;
+    readonly prometheus: number;
+  };
 }
 
 const READY_MS = 60_000;

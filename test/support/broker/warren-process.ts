@@ -44,7 +44,12 @@ export interface WarrenProcessOptions {
 
 export class WarrenProcess {
   private readonly child: ChildProcess;
-  private found: Ready = { pid: 0, nodeName: '', cookieFile: '', ports: { amqp: 0, admin: 0 } };
+  private found: Ready = {
+    pid: 0,
+    nodeName: '',
+    cookieFile: '',
+    ports: { amqp: 0, admin: 0, management: 0, prometheus: 0 },
+  };
   private said = '';
 
   private constructor(child: ChildProcess) {
@@ -148,7 +153,12 @@ export interface Ready {
   readonly pid: number;
   readonly nodeName: string;
   readonly cookieFile: string;
-  readonly ports: { readonly amqp: number; readonly admin: number };
+  readonly ports: {
+    readonly amqp: number;
+    readonly admin: number;
+    readonly management: number;
+    readonly prometheus: number;
+  };
 }
 
 /** `bin/warren`, or the same `main` as it was built with the tests. */
