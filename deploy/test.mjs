@@ -21,7 +21,7 @@ const failureLinesMax = 200;
 // They need client libraries from apt, a machine without other load, or an older release that is built first.
 const onRequestFolders = ['clients-apt', 'quiet', 'upgrade'];
 // Started first, so that no long file runs alone at the end.
-const longFiles = /^(storage\/database\/damage|crash\/|pack\/|deploy\/image|cli\/admin-server)/;
+const longFiles = /^(storage\/database\/damage|crash\/|pack\/|deploy\/image|admin\/admin-server)/;
 const isWindows = process.platform === 'win32';
 
 const { only, folder } = readArguments();

@@ -9,8 +9,8 @@ import { AdminAuth } from '../../node/admin/admin-auth.ts';
 import { type Fields, loadAdminMethods, textOf } from '../../node/admin/admin-codec.ts';
 import { AdminServer, type AdminTls, adminStrangers } from '../../node/admin/admin-server.ts';
 import { silentLog } from '../../node/log.ts';
+import { createFakeOperations } from '../cli/support/fake-operations.ts';
 import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
-import { createFakeOperations } from './support/fake-operations.ts';
 
 type Answer = { readonly code: status; readonly reply: Fields | null };
 type Ping = (authorization: string | null) => Promise<Answer>;

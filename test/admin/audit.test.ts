@@ -10,8 +10,8 @@ import { AuditLog } from '../../node/admin/audit.ts';
 import { AdminRefusal } from '../../node/admin/operations.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
 import { type LogFields, silentLog } from '../../node/log.ts';
+import { createFakeOperations } from '../cli/support/fake-operations.ts';
 import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
-import { createFakeOperations } from './support/fake-operations.ts';
 
 const clock = { monotonicMs: () => 0, wallMs: () => 0 };
 const entries: LogFields[] = [];

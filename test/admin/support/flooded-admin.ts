@@ -6,8 +6,8 @@ import { AdminAuth } from '../../../node/admin/admin-auth.ts';
 import { AdminServer, adminStrangers } from '../../../node/admin/admin-server.ts';
 import { silentLog } from '../../../node/log.ts';
 import { SystemClock } from '../../../proto/base/clock.ts';
+import { createFakeOperations } from '../../cli/support/fake-operations.ts';
 import { reportTo } from '../../cluster/drivers/support/flooded.ts';
-import { createFakeOperations } from './fake-operations.ts';
 
 const auth = new AdminAuth('cookie', new SystemClock(), randomBytes);
 const place = { host: '127.0.0.1', port: 0, isStrict: true, tls: null, strangers: adminStrangers };

@@ -23,7 +23,7 @@ import { AdminRefusal } from '../../node/admin/operations.ts';
 import { LinkFault, NodeRefusal } from '../../node/cli/admin-link.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
 import { silentLog } from '../../node/log.ts';
-import { createFakeOperations } from './support/fake-operations.ts';
+import { createFakeOperations } from '../cli/support/fake-operations.ts';
 
 const cookie = 'a cookie for this test';
 const operations = createFakeOperations();
