@@ -64,6 +64,7 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     plugins: new Plugins([
       ...(options.plugins ?? []),
       ...(config.isSet.has('managementPort') ? ['rabbitmq_management'] : []),
+      ...(config.isSet.has('prometheusPort') ? ['rabbitmq_prometheus'] : []),
     ]),
     testing: options.testing ?? null,
     onAdminPort() {},

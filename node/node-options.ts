@@ -54,6 +54,8 @@ export interface NodePorts {
   readonly admin: number | null;
   /** The management API over HTTP. */
   readonly management: number | null;
+  /** The Prometheus endpoints over HTTP. */
+  readonly prometheus: number | null;
 }
 
 /** What `WarrenNode.start` resolves to, once clients can connect. */

@@ -39,6 +39,7 @@ import { stampOf } from './events/stamp-settings.ts';
 import { foundingOf } from './founding.ts';
 import { FrontEnds } from './front-ends.ts';
 import { HttpServices } from './management/http-services.ts';
+import { NodeMetrics } from './metrics/node-metrics.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
 import { SystemTimers } from './protocols/timers.ts';
 import { type NodeStores, nameOf, openStores } from './stores.ts';
@@ -189,6 +190,7 @@ export class WarrenNode implements RunningNode {
         amqps: frontEnds.amqpsPort,
         admin: null,
         management: null,
+        prometheus: null,
       };
       let cookieFile: string | null = null;
       const operations = adminOperations({
@@ -206,10 +208,13 @@ export class WarrenNode implements RunningNode {
         peers,
         atStop: (stop) => void stopParts.push(stop),
       });
-      const http = await HttpServices.start({ options, operations, access, metadata, randomBytes });
+      const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers });
+      stopParts.push(() => metrics.stop());
+      const http = await HttpServices.start({ options, operations, access, metadata, metrics, randomBytes });
       stopParts.push(() => http.close());
       frontEnds.httpListeners = () => http.status();
       ports.management = http.portOf('rabbitmq_management');
+      ports.prometheus = http.portOf('rabbitmq_prometheus');
       if (door !== null) {
         const admin = await door.open(frontEnds.amqpPort);
         door.serve(operations);

@@ -15,6 +15,7 @@ import { limitSettings } from './settings-limits.ts';
 import { managementSettings } from './settings-management.ts';
 import { networkSettings } from './settings-network.ts';
 import { nodeSettings } from './settings-node.ts';
+import { prometheusSettings } from './settings-prometheus.ts';
 import { statisticsSettings } from './settings-statistics.ts';
 import { tlsSettings } from './settings-tls.ts';
 import { userSettings } from './settings-users.ts';
@@ -28,6 +29,7 @@ export const settings = {
   ...authSettings,
   ...limitSettings,
   ...managementSettings,
+  ...prometheusSettings,
   ...nodeSettings,
   ...statisticsSettings,
   ...eventSettings,

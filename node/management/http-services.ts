@@ -10,7 +10,7 @@ import type { BrokerOperations, ListenerStatus } from '../admin/operations.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { type NodeOptions, StartError } from '../node-options.ts';
 import { type ListenerAddress, ListenFault } from '../protocols/listener.ts';
-import { HttpListener } from './http-listener.ts';
+import { type HttpLimits, HttpListener } from './http-listener.ts';
 import type { RequestHandler } from './http-server.ts';
 import { type AccessOfUsers, Login } from './login.ts';
 import type { Route } from './route.ts';
@@ -22,10 +22,12 @@ interface HttpService {
   readonly purpose: string;
   readonly portKey: string;
   readonly defaultPort: number;
-  address(values: NodeConfig): { readonly host: string | null; readonly port: number | null };
+  /** Returns `none` if the port is switched off. */
+  address(values: NodeConfig): { readonly host: string | null; readonly port: number | null } | 'none';
+  limits(values: NodeConfig): HttpLimits;
   pathPrefix(values: NodeConfig): string;
   /** Loads the routes. Called for the first request. */
-  routes(): Promise<readonly Route[]>;
+  routes(parts: HttpServiceParts): Promise<readonly Route[]>;
 }
 
 const services: readonly HttpService[] = [
@@ -36,8 +38,20 @@ const services: readonly HttpService[] = [
     portKey: 'management.tcp.port',
     defaultPort: 15672,
     address: (values) => ({ host: values.managementInterface, port: values.managementPort }),
+    limits: (values) => ({ requestMs: values.managementRequestMs, idleMs: values.managementIdleMs }),
     pathPrefix: (values) => values.managementPathPrefix,
     routes: async () => (await import('./routes/all.ts')).apiRoutes,
+  },
+  {
+    plugin: 'rabbitmq_prometheus',
+    protocol: 'http/prometheus',
+    purpose: 'Prometheus exporter API over HTTP',
+    portKey: 'prometheus.tcp.port',
+    defaultPort: 15692,
+    address: (values) => values.prometheusListener ?? { host: values.prometheusInterface, port: values.prometheusPort },
+    limits: (values) => ({ requestMs: values.prometheusRequestMs, idleMs: values.prometheusIdleMs }),
+    pathPrefix: () => '',
+    routes: ({ metrics }) => metrics.routes(),
   },
 ];
 
@@ -46,6 +60,7 @@ export interface HttpServiceParts {
   readonly operations: BrokerOperations;
   readonly access: AccessOfUsers;
   readonly metadata: MetadataClient;
+  readonly metrics: { routes(): Promise<readonly Route[]> };
   readonly randomBytes: (size: number) => Buffer;
 }
 
@@ -124,9 +139,11 @@ export class HttpServices {
 
   private async openOne(service: HttpService): Promise<void> {
     const { config, log } = this.parts.options;
-    const { host, port } = service.address(config.values);
+    const wanted = service.address(config.values);
+    if (wanted === 'none') return;
+    const { host, port } = wanted;
     const address: ListenerAddress = { host, port: port ?? service.defaultPort };
-    const limits = { requestMs: config.values.managementRequestMs, idleMs: config.values.managementIdleMs };
+    const limits = service.limits(config.values);
     const onFault = (error: unknown): void => log.error(`${service.purpose}: a request failed`, { error });
     try {
       this.open.set(service, await HttpListener.open(address, limits, () => this.load(service), onFault));
@@ -144,7 +161,7 @@ export class HttpServices {
     const audit = new AuditLog(options.log);
     const { createRequestHandler } = await import('./http-server.ts');
     return createRequestHandler({
-      routes: await service.routes(),
+      routes: await service.routes(this.parts),
       operations,
       login: this.login,
       pathPrefix: service.pathPrefix(values),
