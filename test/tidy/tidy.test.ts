@@ -123,6 +123,7 @@ test('packages are used where they belong', () => {
     [/^(level|classic-level)$/, /^storage\//],
     [/^@grpc\//, /^(cluster\/drivers|node\/admin|node\/cli)\//],
     [/^protobufjs/, /^(cluster\/drivers|node\/admin)\//],
+    [/^prom-client$/, /^node\/metrics\//],
     [/^commander$/, /^node\/cli\/commander\.ts$/],
     [/^pino$/, /^node\/log-pino\.ts$/],
     [/^fastify$/, /^node\/management\/http-server\.ts$/],
