@@ -1,7 +1,6 @@
 /**
- * The definitions file that a node loads at each start (`load_definitions`).
- * It is read before the metadata begins: a new node has no default user when the
- * file brings users.
+ * Loads the definitions file at each start (`load_definitions`). The file is read before the metadata log starts,
+ * because a new node creates no default user if the file defines users.
  */
 import { readFile } from 'node:fs/promises';
 import type { MetadataClient } from '../cluster/metadata-client.ts';
@@ -19,7 +18,7 @@ export interface BootDefinitions {
   readonly users: readonly string[];
 }
 
-/** Null: none are configured. @throws StartError */
+/** Reads the configured file. Returns null if none is configured. @throws StartError */
 export async function readBootDefinitions(config: NodeConfig): Promise<BootDefinitions | null> {
   const file = config.definitionsFile;
   if (file === null) return null;
@@ -31,7 +30,7 @@ export async function readBootDefinitions(config: NodeConfig): Promise<BootDefin
   }
 }
 
-/** All of it or nothing. @throws StartError */
+/** Imports the definitions atomically. @throws StartError */
 export async function importBootDefinitions(
   { file, text }: BootDefinitions,
   config: NodeConfig,

@@ -1,12 +1,10 @@
 /**
- * The metadata of a node that is one of several: links to the others, and the
- * node's way into their cluster. Loaded only where there are others, since gRPC
- * comes with it.
+ * The parts that only a member of a cluster needs: links to other nodes, membership and replication. A single node does
+ * not load this module, because it imports gRPC.
  *
- *   cookie -> links -> member (founds, joins or comes back) -> registered
+ *   cookie -> links -> member (founds, joins or rejoins) -> registered
  *
- * The parts that use the links subscribe between `open` and `begin`:
- * nothing is heard of another node before.
+ * Users of the links must subscribe between `open` and `begin`. No frame arrives before `begin`.
  */
 
 import { ClusterMember } from '../cluster/drivers/cluster-member.ts';
@@ -67,7 +65,7 @@ export class ClusterNode {
     });
   }
 
-  /** @throws StartError for a cookie or certificates that can't be used */
+  /** Creates the parts without connecting. @throws StartError if the cookie or the certificates are unusable */
   static async open(parts: ClusterNodeParts): Promise<ClusterNode> {
     const { options, settings, stores, turn, time, node, warnings } = parts;
     const { log, clock } = options;
@@ -141,7 +139,7 @@ export class ClusterNode {
     return new ClusterNode(member, links, network, parts);
   }
 
-  /** Links are made from now on; resolves when this node is registered. @throws StartError, Error when it never will be */
+  /** Connects to the other nodes and waits until this node is registered. @throws StartError, Error if that fails */
   async begin(): Promise<void> {
     const { settings, options } = this.parts;
     const { door, giveUp } = options;
@@ -154,7 +152,7 @@ export class ClusterNode {
       const text = error instanceof Error ? error.message : String(error);
       throw new StartError(`no port for other nodes: ${text}; set another one with cluster.port`, error);
     }
-    // It may take until others are there: operators can ask meanwhile, and give up.
+    // The wait for other nodes can be long. Open the admin service first, so that operators can query or abort it.
     await door?.open(options.config.values.tcpListeners[0]?.port ?? null);
     giveUp?.addEventListener('abort', () => void this.member.stop());
     if (giveUp?.aborted === true) throw new StartError('the start was given up');
@@ -167,7 +165,7 @@ export class ClusterNode {
     this.searchOver.abort();
   }
 
-  /** Who is found under one host name while this node looks for a cluster. */
+  /** Discovers peers in DNS until this node belongs to a cluster. */
   private search(host: string): void {
     const { options, node, settings } = this.parts;
     const onFound = (found: readonly PeerAddress[]): void => {
@@ -179,7 +177,7 @@ export class ClusterNode {
     void searchNodes(host, node.name, this.searchOver.signal, onFound, (text) => options.log.info(text));
   }
 
-  /** From now on the members are found where the metadata says they are, and where the configuration does. */
+  /** Updates the addresses to dial: the members in the metadata, plus the configured peers. */
   private meetMembers(): void {
     const { settings, stores, node } = this.parts;
     const rows = [...this.member.metadata.view.rows('nodes')].filter(({ name }) => name !== node.name);
@@ -188,7 +186,7 @@ export class ClusterNode {
     stores.keepMembers(members.map(memberText));
   }
 
-  /** For operators. Subscribes to the links: call it once, before `begin`. */
+  /** Returns the cluster interface for admin operations. It subscribes to the links: call it once, before `begin`. */
   peers(): ClusterPeers {
     const { membership } = this.member;
     return {
@@ -206,7 +204,7 @@ export class ClusterNode {
     };
   }
 
-  /** Before a stop: others lead what this node led, the metadata last. */
+  /** Transfers the leadership of this node's queues, then that of the metadata log. Called before a stop. */
   async handOver(): Promise<void> {
     await this.replication.handOver();
     await new Promise<void>((resolve) => this.member.stepDown(resolve));

@@ -1,13 +1,13 @@
 /**
- * Which other nodes there are, as far as this node knows when it starts, where it
- * listens for them, and whether it is one of several at all.
+ * Determines at the start which peers a node dials, and where it listens for them.
  *
- *   a disk of a member           those that the metadata names, and those of the configuration
- *   told to join (join_cluster)  those that it was told
- *   an empty disk                those of the configuration: a list, DNS, or a StatefulSet's pods
+ *   data directory       peers
+ *   of a member          the members in the metadata, and the configured list
+ *   after join_cluster   the nodes in the membership note
+ *   empty                from the configuration: a list, DNS, or the pods of a StatefulSet
  *
- * A node is alone when there are none and `cluster.port` is not set: then it loads
- * no gRPC for links, listens nowhere for others, and its metadata log has one voter.
+ * A node without peers and without `cluster.port` is a single node. It loads no code for links, opens no cluster port,
+ * and is the only voter of its metadata log.
  */
 import { addressText, type PeerAddress, parsePeerAddress, USUAL_PEER_PORT } from '../cluster/drivers/peer/address.ts';
 import type { NodeConfig } from './config/config.ts';
@@ -22,23 +22,23 @@ export interface PeerListening {
 }
 
 export interface ClusterSettings {
-  /** To dial, without this node: of the configuration always, the others until the metadata names its members. */
+  /** Peers to dial, without this node. The members in the metadata later replace `known`, but not `configured`. */
   readonly configured: readonly PeerAddress[];
   readonly known: readonly PeerAddress[];
-  /** Of those, and of this node: who may found a cluster together. */
+  /** Names of the nodes that may found a cluster together. May include this node. */
   readonly peerNames: readonly string[];
-  /** As many have to be known before one is founded; Infinity: this node founds none. */
+  /** Number of names that must be known before a cluster is founded. Infinity if this node must not found one. */
   readonly namesMin: number;
-  /** More are to be found under this host name while the node searches for a cluster; null: no more. */
+  /** The host name for DNS discovery, or null. */
   readonly searchedHost: string | null;
-  /** Null: nowhere. */
+  /** The address of the cluster port, or null to open none. */
   readonly listen: PeerListening | null;
 }
 
-/** Null for a node that is alone. @param name this node's @throws StartError for a discovery that can't work */
+/** Returns the settings for the node `name`, or null for a single node. @throws StartError for invalid discovery */
 export function clusterSettingsOf(values: NodeConfig, name: string, known: KnownCluster): ClusterSettings | null {
   const isMember = known.others.length > 0 || known.port !== 0;
-  // Who has a cluster finds the others in its metadata.
+  // A member needs no discovery: its metadata lists the other members.
   const isSearching = !known.isTold && known.clusterId === null;
   const configured = known.isTold ? [] : configuredPeers(values, name, isSearching);
   const searchedHost = isSearching ? searchedHostOf(values) : null;
@@ -57,7 +57,7 @@ export function clusterSettingsOf(values: NodeConfig, name: string, known: Known
   };
 }
 
-/** Each place once. */
+/** Merges lists of addresses and removes duplicates. */
 export function joined(...lists: readonly (readonly PeerAddress[])[]): readonly PeerAddress[] {
   return [...new Map(lists.flat().map((address) => [addressText(address), address])).values()];
 }
@@ -74,7 +74,7 @@ function searchedHostOf({ peerDiscovery, discoveryDnsHost }: NodeConfig): string
   throw new StartError('cluster_formation.peer_discovery_backend is dns: set cluster_formation.dns.hostname');
 }
 
-/** Without it two halves of a cluster could each take themselves for all of it. */
+/** Returns the expected cluster size. It is required, because two groups of nodes could otherwise each found one. */
 function sizeOf({ peerDiscovery, clusterSizeHint }: NodeConfig): number {
   if (clusterSizeHint !== null) return clusterSizeHint;
   throw new StartError(

@@ -1,10 +1,8 @@
 /**
- * Opens the data directory of a node and both stores in it.
+ * Opens the data directory of a node, with the stores for messages and for the metadata log.
  *
- * Faults of either end the node (`options.onFatal`). A full disk is told to
- * whoever asked with `tellSpace`, once however many stores have met it; the
- * metadata log is told its own part too. Loaded by `stores` when there is a
- * data directory: LevelDB comes with it.
+ * A fault of either store stops the node (`options.onFatal`). A full disk is reported once to the listener of
+ * `tellSpace`, even if it affects both stores. `stores.ts` loads this module on demand, because it imports LevelDB.
  */
 import type { MetadataTables, NodeDefinition, TableName } from '../cluster/metadata/definitions.ts';
 import { fromJson } from '../cluster/metadata/json-text.ts';
@@ -23,7 +21,7 @@ import { clusterOfRows, type KnownCluster, type MembershipNote } from './members
 import type { NodeOptions } from './node-options.ts';
 import { type NodeStores, type SpaceListener, withRemedy } from './stores.ts';
 
-/** The reserve file is written behind the start and its first messages, which need the disk. */
+/** Delay before the reserve file is written, so that it does not slow down the start and the first messages. */
 const RESERVE_AFTER_MS = 1000;
 
 const patience: Patience = {
@@ -31,7 +29,7 @@ const patience: Patience = {
   nowMs: () => performance.now(),
 };
 
-/** @throws DamageError, DatabaseLocked, or what the disk says */
+/** Locks the data directory and opens its stores. @throws DamageError, DatabaseLocked, or an I/O error */
 export async function openDiskStores(
   options: NodeOptions,
   turn: TurnQueue,
@@ -136,7 +134,7 @@ async function openIn(
 }
 
 function knownCluster(rows: RaftLoaded['rows'], diskId: string, note: MembershipNote | null): KnownCluster {
-  // Our own rows, under the store's checksum.
+  // The casts are safe: this node wrote the rows, and the store has verified their checksums.
   const parsed = (table: TableName): unknown[] => [...(rows.get(table)?.values() ?? [])].map(fromJson);
   const nodes = parsed('nodes') as NodeDefinition[];
   const [cluster] = parsed('cluster') as MetadataTables['cluster'][];
@@ -152,7 +150,7 @@ async function closeAll(dataDir: DataDir): Promise<void> {
   await dataDir.unlock();
 }
 
-/** Rows that refer to rows which are lost go with them. */
+/** Drops the metadata rows that refer to lost rows, and reports each one. */
 function dropLeftBehind(raft: LevelRaftStore, onLoss: (text: string, queueId: null) => void): void {
   const rows = rowsLeftBehind(raft.loadedRows);
   if (rows.length === 0) return;
@@ -160,7 +158,7 @@ function dropLeftBehind(raft: LevelRaftStore, onLoss: (text: string, queueId: nu
   for (const { table, key, why } of rows) onLoss(`metadata: the row ${key} of ${table} goes too: ${why}`, null);
 }
 
-/** Two stores on one disk: full when one of them has found it so, over when both go on. */
+/** Combines the reports of both stores: the disk is full from the first report until both can write again. */
 class FullDisk {
   private readonly stores = new Set<string>();
   private listener: SpaceListener | null = null;

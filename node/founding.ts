@@ -1,15 +1,13 @@
 /**
- * What the first start of an empty data directory creates: the default vhost,
- * and the default user with its permissions there, unless the node loads
- * definitions that have users of their own. Later starts change nothing of it,
- * whatever the configuration says by then, as in RabbitMQ.
+ * The objects that the first start of an empty data directory creates: the default vhost, and the default user with its
+ * permissions. As in RabbitMQ, later changes of these settings have no effect.
  */
 import type { Founding } from '../cluster/drivers/metadata-driver.ts';
 import type { Command } from '../cluster/metadata/commands.ts';
 import { DEFAULT_HASHING_ALGORITHM, hashPassword } from './access/password-hash.ts';
 import type { NodeConfig } from './config/config.ts';
 
-/** @param hasOwnUsers the definitions that are loaded at the start create users */
+/** Returns the initial metadata. It has no default user if the definitions file defines users (`hasOwnUsers`). */
 export function foundingOf(
   config: NodeConfig,
   nodeName: string,

@@ -1,4 +1,4 @@
-/** The operator's files that links between nodes need: the cookie, and certificates where they are encrypted. */
+/** Reads the files that links between nodes need: the cookie and, with TLS, the certificates. */
 import { loadCookie } from '../cluster/drivers/cookie.ts';
 import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../cluster/drivers/peer/tls.ts';
 import type { NodeConfig } from './config/config.ts';
@@ -18,12 +18,12 @@ export async function readLinkFiles(config: NodeConfig): Promise<LinkFiles> {
     const files = peerTlsFilesOf(config);
     return { cookie: text, tls: files === null ? null : await readPeerTls(files) };
   } catch (error) {
-    // The operator's files.
+    // A fault: a file is missing or invalid.
     throw new StartError(error instanceof Error ? error.message : String(error), error);
   }
 }
 
-/** Null: no TLS. @throws StartError when only some of the three files are named */
+/** Returns the paths of the TLS files, or null without TLS. @throws StartError if only some of the three are set */
 export function peerTlsFilesOf(config: NodeConfig): PeerTlsFiles | null {
   const { clusterTlsCaFile: caFile, clusterTlsCertFile: certFile, clusterTlsKeyFile: keyFile } = config;
   if (caFile === null && certFile === null && keyFile === null) return null;

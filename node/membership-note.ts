@@ -1,36 +1,34 @@
 /**
- * What a node knows of its cluster while it does not run: from the metadata on
- * its disk, else from the note that an operator's command left in its data
- * directory (`storage/directory/reset-data-dir.ts`).
+ * What a stopped node knows about its cluster. The source is the metadata on its disk or, without metadata, the note
+ * that an operator command wrote to the data directory (`storage/directory/reset-data-dir.ts`):
  *
  *   {"name":"rabbit@c","kind":"ram","members":["rabbit@a:25672","rabbit@b:25672"]}
  *
- * A node whose note names members was told to join their cluster and founds none;
- * after a mere reset there are none. A ram node keeps its note for life, up to date,
- * since it keeps nothing else.
+ * If the note lists members, the node joins their cluster and never founds one. After a plain reset, the list is empty.
+ * A ram node stores no metadata, so it keeps its note up to date.
  */
 import { type PeerAddress, parsePeerAddress } from '../cluster/drivers/peer/address.ts';
 import type { NodeDefinition } from '../cluster/metadata/definitions.ts';
 
 export interface MembershipNote {
-  /** What the node was called, which a reset does not change. */
+  /** The name of the node, which survives a reset. */
   readonly name: string;
   readonly kind: 'disc' | 'ram';
-  /** Name and port each. */
+  /** The other members, as name@host:port. */
   readonly members: readonly string[];
 }
 
 export interface KnownCluster {
-  /** This node's name before a reset; null: there was none. */
+  /** The name of this node before a reset, or null if it was never reset. */
   readonly formerName: string | null;
   readonly clusterId: string | null;
-  /** The others: those that listen for nodes, with where. */
+  /** Addresses of the other members that have a cluster port. */
   readonly members: readonly PeerAddress[];
-  /** All others that belong to it, whether they can be reached or not. */
+  /** All other members, with or without an address. */
   readonly others: readonly Pick<NodeDefinition, 'name' | 'kind'>[];
-  /** An operator has said which cluster to join: it founds none. */
+  /** True if the note names a cluster to join. The node then never founds one. */
   readonly isTold: boolean;
-  /** Where this node listened for others; 0: nowhere. */
+  /** The last cluster port of this node, or 0 if it had none. */
   readonly port: number;
 }
 
@@ -43,9 +41,9 @@ export const NO_CLUSTER: KnownCluster = {
   port: 0,
 };
 
-/** @param text '' for none */
+/** Parses a note. Returns null for an empty text. */
 export function parseNote(text: string): MembershipNote | null {
-  return text === '' ? null : (JSON.parse(text) as MembershipNote); // our own text
+  return text === '' ? null : (JSON.parse(text) as MembershipNote); // written by `noteText`
 }
 
 export function noteText(note: MembershipNote): string {
@@ -58,7 +56,7 @@ export function clusterOfNote({ name: formerName, members }: MembershipNote): Kn
   return { ...NO_CLUSTER, formerName, members: addresses, others, isTold: others.length > 0 };
 }
 
-/** @param note null for none; it counts until the metadata names others */
+/** Returns the cluster that the metadata rows describe. Falls back to `note` if they describe none. */
 export function clusterOfRows(
   clusterId: string | null,
   nodes: readonly NodeDefinition[],
@@ -71,7 +69,7 @@ export function clusterOfRows(
   return { formerName: note?.name ?? null, clusterId, members: addressesOf(others), others, isTold: false, port };
 }
 
-/** Of those that listen for other nodes, at the host in their name. */
+/** Returns the addresses of the nodes that have a cluster port. The host is taken from the node name. */
 export function addressesOf(nodes: Iterable<NodeDefinition>): readonly PeerAddress[] {
   return [...nodes].flatMap(({ name, port }) => {
     const address = port === undefined ? null : parsePeerAddress(`${name}:${port}`);

@@ -1,7 +1,6 @@
 /**
- * Which name a node has: the one it was told, else the one it had before, else
- * rabbit@ and the short name of the host. Kept in the data directory, because
- * a host's name changes (containers) and a node's must not.
+ * Chooses the name of a node: the configured name, else its previous name, else rabbit@ and the short host name. The
+ * name is stored in the data directory, because it must stay the same when a container gets a new host name.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,20 +9,22 @@ const fileName = 'node-name';
 
 export interface NodeName {
   readonly name: string;
-  /** For the log: what changed and what that means. */
+  /** A warning for the log if the node name or the host name has changed. */
   readonly warning: string | null;
 }
 
-/** `web1.example.com` is `web1`. Characters that node names do not have become `-`. */
+/** Shortens `web1.example.com` to `web1`. Characters that are invalid in node names become `-`. */
 export function shortHostName(hostName: string): string {
   const short = hostName.split('.')[0]!.replace(/[^A-Za-z0-9_-]/g, '-');
   return short === '' ? 'localhost' : short;
 }
 
 /**
- * @param configured as set by the operator, with or without a host; null when not.
- * @param dataDir null for a node that keeps nothing.
- * @param formerName before its data was deleted on an operator's word; null: it was not
+ * Returns the name of the node, and stores it in the data directory.
+ *
+ * @param configured the configured name, with or without a host, or null
+ * @param dataDir null for an ephemeral node
+ * @param formerName the name before a reset, or null
  */
 export function resolveNodeName(
   configured: string | null,

@@ -1,6 +1,6 @@
 /**
- * Queues with replicas on this node: where new ones go, what policies wish, and
- * the driver that leads and follows. Loaded only where there are other nodes.
+ * Creates and runs the replication of queues on this node: replica policies, placement of new queues, and the
+ * replication driver. Only members of a cluster load it.
  */
 import type { ClusterMember } from '../cluster/drivers/cluster-member.ts';
 import type { NodeDefinition } from '../cluster/metadata/definitions.ts';
@@ -15,9 +15,9 @@ import type { Warnings } from './alarms/warnings.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { NodeStores } from './stores.ts';
 
-/** Of one queue's log, kept in memory for replicas that were away for a moment. */
+/** Bytes at the end of each queue's log that stay in memory, so that followers can catch up after a short absence. */
 const TAIL_BYTES_MAX = 1024 * 1024;
-/** Ticks between two looks at replicas that need an operator: one second. */
+/** Ticks between two updates of the warnings about replicas: one second. */
 const WARNING_TICKS = 1000 / REPLICATION_TICK_MS;
 
 export interface NodeReplicationParts {
@@ -37,7 +37,7 @@ export class NodeReplication {
   private readonly parts: NodeReplicationParts;
   private stopTicks: () => void = () => {};
 
-  /** Subscribes to metadata and network: before the first link, and before the broker. */
+  /** Subscribes to the metadata and the network. Must run before the first link and before the broker is created. */
   constructor(parts: NodeReplicationParts) {
     this.parts = parts;
     const { options, stores, turn, node, member, network } = parts;
@@ -65,7 +65,7 @@ export class NodeReplication {
     });
   }
 
-  /** The broker has loaded: queues are led and followed from now on. */
+  /** Starts to lead and follow queues. Call it when the broker has loaded. */
   begin(listener: LeadershipListener): void {
     this.driver.begin(listener);
     const { warnings, member, options } = this.parts;
@@ -87,7 +87,7 @@ export class NodeReplication {
     member.liveness.setDiskStalled(stalledMs > options.config.values.clusterDiskStallMaxMs);
   }
 
-  /** What this node leads goes to others, where they can; bounded in time. */
+  /** Transfers the leadership of this node's queues where possible, within a time limit. */
   handOver(): Promise<void> {
     return new Promise((resolve) => this.driver.handOver(resolve));
   }

@@ -1,7 +1,6 @@
 /**
- * What a ram node of a cluster keeps in its data directory: its name, its cookie,
- * and whom it joins at the next start. Metadata and messages are in memory, so
- * each start is a new member in place of the former one.
+ * The stores of a ram node. Its data directory has only its name, the cookie, and the members to join at the next
+ * start. Metadata and messages are in memory, so each start creates a new member that replaces the previous one.
  */
 import { randomBytes } from 'node:crypto';
 import type { TurnQueue } from '../proto/base/turn-queue.ts';
@@ -29,7 +28,7 @@ export async function openRamStores(options: NodeOptions, turn: TurnQueue, note:
       const text = noteText({ ...note, members });
       writing = writing
         .then(() => writeMembership(dataDir, text))
-        // A fault: the note of before names members, too.
+        // A fault that can be tolerated: the previous note also lists members.
         .catch((error: unknown) =>
           options.log.warn(`the members of the cluster were not written down: ${String(error)}`),
         );

@@ -1,9 +1,7 @@
 /**
- * What a node keeps, and who opens it: the message store and the store of the
- * metadata log, on disk in the data directory or in memory only.
+ * Opens the stores of a node (messages, replicas and the metadata log), in the data directory or in memory.
  *
- * LevelDB is loaded when a data directory is opened, so that a broker that
- * keeps nothing does not pay for it.
+ * LevelDB is loaded on demand, so that an ephemeral broker starts faster and uses less memory.
  */
 import { randomBytes } from 'node:crypto';
 import type { TurnQueue } from '../proto/base/turn-queue.ts';
@@ -35,35 +33,35 @@ export interface SpaceListener {
 }
 
 export interface NodeStores {
-  /** The disk id: who this member is. */
+  /** The disk id, which identifies this member. */
   readonly nodeId: string;
   readonly incarnation: number;
   readonly kind: 'disc' | 'ram';
-  /** Null for a node that keeps nothing. */
+  /** Null for an ephemeral node. */
   readonly dataDir: string | null;
-  /** What it knew of its cluster when it was opened. */
+  /** The cluster as it was recorded when the stores were opened. */
   readonly cluster: KnownCluster;
-  /** The other members (name@host:port), written down where they are in no metadata on disk. */
+  /** Saves the other members (name@host:port) for the next start. Only a ram node needs this. */
   keepMembers(members: readonly string[]): void;
   /** Keeps older releases from opening the data directory once the cluster uses newer features. */
   keepFeatureLevel(level: number): void;
-  /** What is kept of the message time. */
+  /** Stores the message time across restarts. */
   readonly timeNotes: TimeNotes;
   readonly writeBufferBytes: number;
   readonly messages: MessageStore;
   /** Logs of queues that have a record of their replicas; written with `messages`. */
   readonly replicas: ReplicaStore;
   readonly raft: RaftStore;
-  /** Whether the disk completes what it is given. */
+  /** Detects a disk that does not complete its writes. */
   readonly stalls: StallWatch;
-  /** Who is told of faults of the metadata log from now on. */
+  /** Sets the listener for faults of the metadata store. */
   tellRaftFaults(events: RaftStoreEvents): void;
   tellSpace(listener: SpaceListener): void;
-  /** Writes what is pending and closes: messages first, they refer to the metadata. */
+  /** Writes pending data and closes the stores. Messages go first, because they refer to the metadata. */
   close(): Promise<void>;
 }
 
-/** @throws StartError with one line that says what to do */
+/** Opens the stores that the configuration and the membership note select. @throws StartError with a remedy */
 export async function openStores(options: NodeOptions, turn: TurnQueue): Promise<NodeStores> {
   if (options.config.values.isEphemeral) return memoryStores(turn);
   const [{ openDiskStores }, { readMembership }] = await Promise.all([
@@ -76,17 +74,17 @@ export async function openStores(options: NodeOptions, turn: TurnQueue): Promise
     return await (await import('./ram-stores.ts')).openRamStores(options, turn, note);
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    // A fault: disk, damage, or another process there.
+    // A fault: an I/O error, damaged data, or a directory that another process has locked.
     throw new StartError(withRemedy(error, options.config.values.acceptDamage).message, error);
   }
 }
 
-/** What this node is called: as it was told, else as before. */
+/** Returns the name of this node: see `node-name.ts`. */
 export function nameOf({ config, hostName }: NodeOptions, { dataDir, cluster }: NodeStores): NodeName {
   return resolveNodeName(wantedName(config.values, hostName), dataDir, hostName, cluster.formerName);
 }
 
-/** The same error, with what to do about it where that is known. */
+/** Adds advice for the operator to a `DamageError`. Returns other errors unchanged. */
 export function withRemedy(error: Error, isDamageAccepted: boolean): Error {
   if (!(error instanceof DamageError)) return error;
   const remedy = isDamageAccepted ? 'restore' : error.remedy;

@@ -1,6 +1,5 @@
 /**
- * Whom Warren says it is: RabbitMQ of this version to clients and tools that
- * branch on it, and itself beside it.
+ * The versions that a node reports: its own, and a RabbitMQ version for clients and tools that check it.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 
 export const rabbitmqVersion = '3.13.7';
 
-/** From package.json, which stands one or two folders above the built file. */
+/** The version in the nearest package.json above the built file. */
 export const warrenVersion = readVersion();
 
 function readVersion(): string {
@@ -18,7 +17,7 @@ function readVersion(): string {
       const content: unknown = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
       if (typeof content === 'object' && content !== null && 'version' in content) return String(content.version);
     } catch {
-      // expected: it is further up
+      // expected: no package.json in this folder
     }
     folder = dirname(folder);
   }

@@ -1,9 +1,8 @@
 /**
- * The messages of admin.proto as protobufjs reads and writes them, and the
- * gRPC descriptions made of them by hand (no proto-loader).
+ * Encodes and decodes the messages of admin.proto with protobufjs, without proto-loader.
  *
- * In: the .proto file that is shipped beside the code. Out: one description
- * per method, used by the server and by warrenctl.
+ * In: the .proto file that is shipped with the code. Out: one gRPC method definition per method, for the server and for
+ * warrenctl.
  */
 import { readFileSync } from 'node:fs';
 import protobuf from 'protobufjs';
@@ -12,7 +11,7 @@ import type { Cell } from './operations.ts';
 /** A decoded message: fields by their lower camel case name, defaults filled in. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** What grpc-js wants to know of a method. */
+/** A method definition in the form that grpc-js expects. */
 export interface AdminMethodDefinition {
   readonly path: string;
   readonly requestStream: boolean;
@@ -25,7 +24,7 @@ export interface AdminMethodDefinition {
 
 const serviceName = 'warren.admin.v1.Admin';
 
-/** Every method of the service by name, read from the file at the first call of each caller. */
+/** Returns all methods of the service by name. Each call parses the .proto file. */
 export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
   const source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
   const root = protobuf.parse(source).root;

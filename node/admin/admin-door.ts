@@ -1,9 +1,6 @@
 /**
- * The way of operators to a process whose broker comes and goes: opened once,
- * when the first broker serves or waits for other nodes, and open until the
- * process ends.
- *
- * A port for other nodes comes first: where both would be the same, this one moves.
+ * The admin service of a process, which stays available while the broker is stopped and restarted. It opens when the
+ * first broker serves clients or waits for other nodes, and closes when the process exits.
  */
 import type { NodeOptions } from '../node-options.ts';
 import { AdminListener } from './admin-listener.ts';
@@ -11,12 +8,12 @@ import { CurrentOperations } from './current-operations.ts';
 import type { BrokerOperations, ProcessOperations } from './operations.ts';
 
 export interface AdminDoorEvents {
-  /** Operators reach the process at this port of 127.0.0.1 from now on. */
+  /** Called when the service starts to listen on `port` of 127.0.0.1. */
   onAdminPort(port: number): void;
 }
 
 export class AdminDoor {
-  /** What the node is called now. */
+  /** The current name of the node. */
   nodeName = '';
   private readonly options: Pick<NodeOptions, 'config' | 'clock' | 'log'>;
   private readonly operations: CurrentOperations;
@@ -33,12 +30,12 @@ export class AdminDoor {
     this.events = events;
   }
 
-  /** Loads early what `open` needs, while the disk is read. */
+  /** Preloads the modules that `open` needs, while the node waits for its disk. */
   prepare(): void {
-    AdminListener.load().catch(() => {}); // a fault: `open` meets it again
+    AdminListener.load().catch(() => {}); // a fault, which `open` will report
   }
 
-  /** @throws StartError for an unusable cookie, or a port that was set and is taken */
+  /** Starts to listen, if not done yet. @throws StartError if the cookie is unusable or a configured port is in use */
   async open(amqpPort: number | null): Promise<AdminListener> {
     if (this.listener === null) {
       this.listener = await AdminListener.start(this.options, amqpPort, this.operations);
@@ -47,14 +44,14 @@ export class AdminDoor {
     return this.listener;
   }
 
-  /** `port` is for other nodes. */
+  /** Moves the service to a free port if it listens on `port`, which is needed as the cluster port. */
   async makeWay(port: number): Promise<void> {
     if (this.listener === null || this.listener.port !== port) return;
     await this.listener.move();
     this.events.onAdminPort(this.listener.port);
   }
 
-  /** @param operations null: the broker is stopped */
+  /** Sets the operations of the running broker, or null while it is stopped. */
   serve(operations: BrokerOperations | null): void {
     this.operations.current = operations;
   }

@@ -1,6 +1,6 @@
 /**
- * What a caller of the admin service is told when his call fails: a status of
- * gRPC, words for people, and for what the node declines its kind in a trailer.
+ * Converts errors to responses of the admin service: a gRPC status, a message and, for a refusal, a trailer with its
+ * kind.
  */
 import { Metadata, status } from '@grpc/grpc-js';
 import type { Log } from '../log.ts';
@@ -14,7 +14,7 @@ export interface Failure {
   readonly metadata: Metadata;
 }
 
-/** The caller has not proved who he is, or may not prove it now. */
+/** The caller is not authenticated, or may not attempt to log in at the moment. */
 export class NotAdmitted extends Error {
   readonly code: status;
 
@@ -46,7 +46,7 @@ const codeByKind: Readonly<Record<AdminRefusal['kind'], status>> = {
   unavailable: status.UNAVAILABLE,
 };
 
-/** Refusals keep their words; a bug is told to the log, the client learns only that there was one. */
+/** Returns the response for an error. A refusal keeps its message. The details of a bug go only to the log. */
 export function failureOf(error: unknown, log: Log): Failure {
   const metadata = new Metadata();
   if (error instanceof NotAdmitted) return { code: error.code, details: error.message, metadata };

@@ -1,9 +1,8 @@
 /**
- * Starts the admin service of a node: finds the cookie, then loads grpc-js and
- * listens. What is loaded here is not loaded by a node without an admin port.
+ * Starts the admin service of a node: reads the cookie, loads grpc-js and listens. A node without an admin port does
+ * not load grpc-js for it.
  *
- * A node that keeps nothing has no data directory for a cookie: it gets a
- * temporary folder, removed at the stop.
+ * An ephemeral node has no data directory, so its cookie goes into a temporary folder that is removed at the stop.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -21,7 +20,7 @@ export class AdminListener {
   readonly cookieFile: string | null;
   private server: AdminServer;
   private readonly listen: (port: number | null) => Promise<AdminServer>;
-  /** For other machines; null: there is none. */
+  /** The TLS server for remote administrators, or null if none is configured. */
   private readonly encrypted: AdminServer | null;
   private readonly temporaryFolder: string | null;
 
@@ -39,7 +38,7 @@ export class AdminListener {
     this.temporaryFolder = temporaryFolder;
   }
 
-  /** What the service is made of. Called early by the start, which then waits for the disk anyway. */
+  /** Loads the modules of the service. The node calls it early, while it waits for its disk. */
   static load(): Promise<[typeof import('./admin-auth.ts'), typeof import('./admin-server.ts')]> {
     return Promise.all([import('./admin-auth.ts'), import('./admin-server.ts')]);
   }
@@ -81,7 +80,7 @@ export class AdminListener {
     }
   }
 
-  /** To any free port, for good. What was asked on the old one is still answered there. */
+  /** Moves the service to a free port. Calls in progress finish on the old port. */
   async move(): Promise<void> {
     const before = this.server;
     this.server = await this.listen(0);
@@ -94,7 +93,9 @@ export class AdminListener {
   }
 }
 
-/** Null: no port is set for other machines. @throws Error for files that are missing or can't be read */
+/**
+ * Returns the options of the TLS server, or null if it has no port. @throws Error if a file is missing or unreadable
+ */
 async function encryptedPlace(config: NodeConfig): Promise<Omit<AdminServerOptions, 'strangers'> | null> {
   const { adminTlsPort: port, adminTlsInterface, adminTlsCertFile: certFile, adminTlsKeyFile: keyFile } = config;
   if (port === null) return null;

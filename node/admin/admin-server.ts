@@ -1,9 +1,8 @@
 /**
- * Serves the admin service over gRPC: one listener, loopback unless told
- * otherwise, every caller checked (`admin-gate`) before grpc-js hears of the call,
- * lists sent in pages with back-pressure.
+ * Serves the admin service over gRPC on one listener. `admin-gate.ts` authenticates each call before grpc-js receives
+ * it. Lists are sent in pages, with back-pressure.
  *
- * Loaded only when an admin listener is wanted: grpc-js costs start-up time.
+ * This module is loaded on demand, because grpc-js slows down the start.
  */
 import {
   Server,
@@ -35,8 +34,8 @@ const messageBytesMax = 4 * 1024 * 1024;
 const stopTimeoutMs = 2000;
 
 /**
- * Many times what a client needs for its proof, also when fifty calls at once bring the
- * token of an earlier connection and each of them then asks for a challenge.
+ * Limits for unauthenticated connections. They leave ample room for a client that reconnects with fifty concurrent
+ * calls, each of which presents an outdated token and then asks for a challenge.
  */
 export const adminStrangers: StrangerBounds = {
   connectionsMax: 64,
@@ -47,11 +46,11 @@ export const adminStrangers: StrangerBounds = {
 
 export interface AdminServerOptions {
   readonly host: string;
-  /** Tried in this order; a free one (0) at the end when `isStrict` is false. */
+  /** The preferred port, or 0 for any free port. */
   readonly port: number;
-  /** The port was set by somebody: one that is taken is an error. */
+  /** If true, a port in use is an error. Otherwise, the server falls back to a free port. */
   readonly isStrict: boolean;
-  /** Null: no TLS, and no passwords. */
+  /** Null for a listener without TLS, which accepts no passwords. */
   readonly tls: AdminTls | null;
   readonly strangers: StrangerBounds;
 }
@@ -110,13 +109,13 @@ export class AdminServer {
     return this.listener.port;
   }
 
-  /** Takes no connection any more, and lets what is under way take its time. */
+  /** Stops accepting connections. Calls in progress may finish, without a time limit. */
   retire(): void {
     this.listener.close();
     this.grpc.tryShutdown(() => {});
   }
 
-  /** Ends what is under way after a short while. */
+  /** Stops the server. Calls in progress are cancelled after `stopTimeoutMs`. */
   async stop(): Promise<void> {
     this.listener.close();
     await new Promise<void>((resolve) => {
@@ -133,7 +132,7 @@ export class AdminServer {
   }
 }
 
-/** AMQP port + 20000 where that is a valid port, else any free one. */
+/** Returns the AMQP port + 20000 if that is a valid port, otherwise 0 (any free port). */
 export function usualAdminPort(amqpPort: number | null): number {
   const port = (amqpPort ?? 0) + 20_000;
   return amqpPort !== null && amqpPort !== 0 && port <= 65_535 ? port : 0;
@@ -145,7 +144,7 @@ function newServer(definitions: ReadonlyMap<string, AdminMethodDefinition>, cont
     'grpc.max_receive_message_length': messageBytesMax,
     'grpc.max_connection_age_ms': 3_600_000,
     'grpc.max_concurrent_streams': 100,
-    // MiB, of nghttp2 for one connection: headers and what waits for an answer, not messages.
+    // MiB of nghttp2 memory per connection, for headers and unacknowledged frames. Messages have their own limit.
     'grpc-node.max_session_memory': 4,
   });
   const handlers: Record<string, UntypedHandleCall> = {};
@@ -177,7 +176,7 @@ async function listen({ host, port, isStrict, strangers }: AdminServerOptions, l
     return await GuardedListener.listen({ ...place, port });
   } catch (error) {
     if (isStrict || port === 0) throw error;
-    // A fault that has another way: nobody asked for this very port.
+    // A fault with a fallback: the operator did not configure this port.
     log.info(`admin port ${port} is taken, using a free one`);
     return GuardedListener.listen({ ...place, port: 0 });
   }
@@ -252,7 +251,7 @@ async function stream(
     for await (const part of open()) {
       if (call.cancelled) return;
       if (!call.write(part)) await drained(call);
-      await new Promise<void>((resolve) => setImmediate(resolve)); // messages go first
+      await new Promise<void>((resolve) => setImmediate(resolve)); // let the data plane run between pages
     }
     call.end();
   } catch (error) {
@@ -260,7 +259,7 @@ async function stream(
   }
 }
 
-/** Resolves when more may be written, or never needs to be: the client is gone. */
+/** Resolves when the stream accepts more data or has ended. */
 function drained(call: ServerWritableStream<Fields, Fields>): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {

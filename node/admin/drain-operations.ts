@@ -1,16 +1,14 @@
 /**
- * A node that is about to go gives away what it leads, and where it leaves the
- * cluster for good, everything it holds.
+ * Drains a node before it stops or leaves the cluster.
  *
- *   stops    others have what its queues need -> drained in the metadata -> its leaderships go to others (`HandOver`)
- *   leaves   drained, leaving -> the controller moves its replicas -> nobody who began before it is still there
+ * Before a stop, the node waits until its queues have enough other replicas in sync. In a rolling restart, the previous
+ * node may still be catching up, and its queues would otherwise become unavailable. The node then marks itself as
+ * drained in the metadata and hands over its leaderships (`HandOver`).
  *
- * In a rolling restart the node before this one has only just begun to fetch what it
- * missed: a queue that needs both would stand still. Hence the first step.
+ * Before it leaves, the node marks itself as leaving and waits until the controller has moved its replicas. It also
+ * waits for nodes that began to leave earlier, so that a majority of the voters is always available.
  *
- * One after the other leaves, so that most of the voters are always there. It
- * ends in time with as much as was done; who could not leave goes on as a member
- * that is drained, until its next start.
+ * Both have a time limit. A node that could not leave remains a member, and is drained until its next start.
  */
 import type { NodeDefinition, QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
@@ -23,11 +21,11 @@ import type { ClusterPeers } from './peers/cluster-operations.ts';
 import type { ReplicaStatusSource } from './replica-rows.ts';
 
 const PAUSE_MS = 200;
-/** Where a whole cluster stops there is no majority to agree with, and nobody to hand over to. */
+/** Maximum wait for the metadata log to mark the node. There is no majority when the whole cluster stops. */
 const AGREEMENT_MS = 2000;
-/** One that left before this one and is down by now is on its way out, or has failed. */
+/** Maximum wait for a node that began to leave earlier and is down. It is either being removed or has failed. */
 const LEAVING_MS_MAX = 30_000;
-/** A replica that gets no further in this time is not waited for. */
+/** Maximum wait for replicas that make no progress. */
 const STANDSTILL_MS = 30_000;
 
 export interface DrainParts {
@@ -81,7 +79,7 @@ export class NodeDrain implements DrainOperations {
     }
   }
 
-  /** Without it too few replicas would have everything, and one that lacks something is there and can fetch it. */
+  /** Returns the queues that have too few replicas in sync without this node, and a running one that can catch up. */
   private queuesThatNeedThisNode(): readonly QueueDefinition[] {
     const { metadata, nodeId: self } = this.parts;
     const isThere = (nodeId: string): boolean => metadata.view.get('nodes', nodeId)?.isUp !== false;
@@ -96,7 +94,7 @@ export class NodeDrain implements DrainOperations {
     });
   }
 
-  /** @returns null, or why this node can't leave */
+  /** Waits until all replicas have moved to other nodes. Returns null, or the reason why this node cannot leave. */
   private async giveAwayAll(untilMs: number): Promise<string | null> {
     const refusal = await this.mark(true);
     if (refusal !== null) return refusal;
@@ -114,7 +112,7 @@ export class NodeDrain implements DrainOperations {
     }
   }
 
-  /** @returns null, or why not */
+  /** Marks this node as drained in the metadata. Returns null, or the reason for the failure. */
   private async mark(isLeaving: boolean): Promise<string | null> {
     const { metadata, nodeId, incarnation } = this.parts;
     try {
@@ -126,7 +124,7 @@ export class NodeDrain implements DrainOperations {
     }
   }
 
-  /** Queues that end with this node do not count. */
+  /** Counts the queues that have a replica on this node, except transient and exclusive ones. */
   private countHeld(): number {
     const { metadata, nodeId } = this.parts;
     let count = 0;
@@ -136,7 +134,7 @@ export class NodeDrain implements DrainOperations {
     return count;
   }
 
-  /** Who began to leave before this node and is still a member. */
+  /** Returns a member that began to leave before this node and must be waited for, or null. */
   private earlier(downSinceMs: Map<string, number>): NodeDefinition | null {
     const { metadata, nodeId } = this.parts;
     const own = metadata.view.get('nodes', nodeId)?.drain?.since ?? Number.POSITIVE_INFINITY;
@@ -160,7 +158,7 @@ function pause(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
 }
 
-/** Whatever becomes of it afterwards. */
+/** Waits for `work` for at most `patienceMs`. The work is not cancelled. */
 async function within(patienceMs: number, work: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | null = null;
   const isOver = new Promise<void>((resolve) => {

@@ -1,6 +1,5 @@
 /**
- * Proposes one command and turns replies that are no success into refusals.
- * Shared by all operations that change metadata.
+ * Proposes a metadata command for an admin operation, and converts failures to `AdminRefusal`.
  */
 
 import type { Command, CommandReply } from '../../cluster/metadata/commands.ts';

@@ -1,12 +1,12 @@
 /**
- * JSON that an operator typed, as the definition of a policy or of limits.
+ * Parses JSON from an operator, such as the definition of a policy or of limits.
  */
 import { AdminRefusal, type AdminRefusalKind } from './operations.ts';
 
-/** A definition is a handful of keys. */
+/** Maximum length of a definition, which normally has only a few keys. */
 const DEFINITION_CHARS_MAX = 64 * 1024;
 
-/** @throws AdminRefusal of that kind */
+/** Parses `json`. @throws AdminRefusal of the given `kind` if it is too long or invalid */
 export function parseOperatorJson(json: string, kind: AdminRefusalKind): unknown {
   if (json.length > DEFINITION_CHARS_MAX) {
     throw new AdminRefusal(kind, `a definition of ${json.length} characters, at most ${DEFINITION_CHARS_MAX}`);
@@ -14,7 +14,7 @@ export function parseOperatorJson(json: string, kind: AdminRefusalKind): unknown
   try {
     return JSON.parse(json);
   } catch (error) {
-    // A refusal: the operator's text.
+    // A refusal: the text is not valid JSON.
     const reason = error instanceof Error ? error.message : String(error);
     throw new AdminRefusal(kind, `JSON decoding error. Reason: ${reason}`);
   }

@@ -1,7 +1,6 @@
 /**
- * Field tables as plain JSON, as operators see them and as definitions.json
- * has them, and back. Types that JSON does not have are lost on the way, as in
- * RabbitMQ's own export.
+ * Converts between AMQP field tables and plain JSON, for lists and definitions files. As in RabbitMQ's export, types
+ * that JSON lacks are lost.
  */
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 
@@ -13,10 +12,10 @@ export type PlainValue =
   | readonly PlainValue[]
   | { readonly [name: string]: PlainValue };
 
-/** Shared: every consumer keeps the table of its arguments, and hardly any has some. */
+/** One shared empty table. It saves memory, because each consumer keeps its arguments and most have none. */
 const NO_FIELDS: Readonly<Record<string, PlainValue>> = Object.freeze(Object.create(null));
 
-/** Without a prototype: names come from clients. */
+/** Converts a table to an object. The object has no prototype, because clients choose the names. */
 export function plainTable(table: FieldTable): Readonly<Record<string, PlainValue>> {
   if (table.length === 0) return NO_FIELDS;
   const result: Record<string, PlainValue> = Object.create(null);
@@ -39,7 +38,7 @@ export function plainValue(value: FieldValue): PlainValue {
   }
 }
 
-/** As RabbitMQ reads JSON: integers are longs, other numbers doubles, texts long strings. */
+/** Converts an object to a table as RabbitMQ does: integers to longs, other numbers to doubles, text to longstr. */
 export function fieldTable(plain: Readonly<Record<string, unknown>>): FieldTable {
   return Object.entries(plain).map(([name, value]) => [name, fieldValue(value)] as const);
 }

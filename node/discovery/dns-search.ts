@@ -1,7 +1,6 @@
 /**
- * Finds the nodes of a cluster under one host name: its addresses, each looked up
- * the other way round, give their hosts. Asked again until it is ended, since
- * nodes appear there as they start.
+ * Peer discovery by DNS: resolves one host name to addresses, and each address to the host of a node by a reverse
+ * lookup. The search is repeated, because nodes appear in DNS as they start.
  *
  * Source: rabbit_peer_discovery_dns.
  */
@@ -11,9 +10,9 @@ import { type PeerAddress, parsePeerAddress } from '../../cluster/drivers/peer/a
 const EVERY_MS = 1000;
 
 export interface Resolver {
-  /** Addresses of a host. */
+  /** Returns the addresses of a host. */
   addressesOf(host: string): Promise<readonly string[]>;
-  /** Hosts at an address. */
+  /** Returns the host names of an address (reverse lookup). */
   hostsAt(address: string): Promise<readonly string[]>;
 }
 
@@ -22,12 +21,15 @@ export const systemResolver: Resolver = {
   hostsAt: (address) => reverse(address),
 };
 
-/** @param name this node's: the others are called the same before the `@`, and have short hosts when it has one */
+/**
+ * Returns the nodes registered under `host`. Their names follow `name`, the name of this node: they have the same part
+ * before the `@`, and a short host name if this node has one.
+ */
 export async function findNodes(resolver: Resolver, host: string, name: string): Promise<readonly PeerAddress[]> {
   const [user, ownHost] = name.split('@') as [string, string];
   const hosts = new Set<string>();
   for (const address of await resolver.addressesOf(host)) {
-    const names = await resolver.hostsAt(address).catch(() => []); // expected: it has no name, or not yet
+    const names = await resolver.hostsAt(address).catch(() => []); // expected: no reverse record yet
     const found = names.find((other) => other !== host);
     if (found !== undefined) hosts.add(ownHost.includes('.') ? found : found.split('.')[0]!);
   }
@@ -35,7 +37,7 @@ export async function findNodes(resolver: Resolver, host: string, name: string):
   return addresses.filter((address) => address !== null);
 }
 
-/** Tells `onFound` what is there, again and again, until `signal` is aborted. */
+/** Calls `onFound` with the current nodes once per second, until `signal` is aborted. */
 export async function searchNodes(
   host: string,
   name: string,

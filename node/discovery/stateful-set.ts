@@ -1,18 +1,18 @@
 /**
- * The pods of a Kubernetes StatefulSet by their stable host names, which follow
- * from this node's own: no question to the Kubernetes API, no permission for it.
+ * Peer discovery in a Kubernetes StatefulSet. The names of all pods are derived from the name of this node, so no
+ * access to the Kubernetes API is needed.
  *
  *   rabbit@mq-1.mq-nodes.prod.svc.cluster.local, 3 nodes  ->  rabbit@mq-0.mq-nodes..., mq-1..., mq-2...
  *
- * Source: Kubernetes, StatefulSet, "Stable Network ID"; RabbitMQ's
- * rabbitmq_peer_discovery_k8s with address_type = hostname.
+ * Source: Kubernetes, StatefulSet, "Stable Network ID"; RabbitMQ's rabbitmq_peer_discovery_k8s with address_type =
+ * hostname.
  */
 import type { NodeConfig } from '../config/config.ts';
 import { StartError } from '../node-options.ts';
 
 const POD = /^([^@]+@)(.+)-(\d+)((?:\..+)?)$/;
 
-/** Names of all nodes. @param name this node's @throws StartError when its host is no pod of a StatefulSet */
+/** Returns the names of all nodes, given this node's `name`. @throws StartError if its host has no pod number */
 export function podsOf(name: string, count: number): readonly string[] {
   const match = POD.exec(name);
   if (match === null) {
@@ -23,7 +23,7 @@ export function podsOf(name: string, count: number): readonly string[] {
   return Array.from({ length: count }, (_, ordinal) => `${user}${set}-${ordinal}${domain}`);
 }
 
-/** The name that the operator wants for this node; of a pod without one it has the host that others reach it by. */
+/** Returns the configured node name, or null. With Kubernetes discovery, a missing host is the pod's DNS name. */
 export function wantedName(values: NodeConfig, hostName: string): string | null {
   const { nodeName, peerDiscovery, discoveryPodSuffix: suffix, discoveryPodService: service } = values;
   if (peerDiscovery !== 'k8s' || nodeName?.includes('@') === true) return nodeName;

@@ -1,14 +1,14 @@
 /**
- * What operators do to a node whose broker is stopped: each opens its data, does
- * one thing and closes it again. Only these delete what a node keeps.
+ * Operator commands that need a stopped broker. Each one opens the data directory and closes it again. No other code
+ * empties a data directory.
  *
- *   reset        leaves the cluster, as a member with links and a vote, then empties the directory
- *   join         asks the named member whom it belongs to, resets, and leaves a note for the next start
- *   changeType   the same, with the members that are left
- *   forceBoot    the metadata becomes that of a cluster of one
+ *   reset        connects to the cluster to leave it, then empties the directory
+ *   join         asks a member for its cluster id, resets, and writes a membership note for the next start
+ *   changeType   resets, and writes a note to rejoin the remaining members as a disc or ram node
+ *   forceBoot    rewrites the metadata so that this node is the only member
  *
- * Source: rabbit_mnesia (3.10): reset, join_cluster, change_cluster_node_type, force_load_next_boot; texts as
- * rabbitmqctl prints them.
+ * Source: rabbit_mnesia (3.10): reset, join_cluster, change_cluster_node_type, force_load_next_boot. The error texts
+ * are those of rabbitmqctl.
  */
 import { randomBytes } from 'node:crypto';
 import { forceBoot } from '../../cluster/drivers/forced-boot.ts';
@@ -39,13 +39,13 @@ export class Errands {
     await this.empty({ name, kind: 'disc', members: [] });
   }
 
-  /** Of a directory that can't be opened too. */
+  /** Empties the data directory without telling the cluster. Works even if the stores cannot be opened. */
   async forceReset(): Promise<void> {
     const name = await this.withStores(async (_stores, own) => own).catch(() => null);
     await this.empty(name === null ? null : { name, kind: 'disc', members: [] });
   }
 
-  /** @returns false: it belongs to that cluster already */
+  /** Prepares the node to join the cluster of `member` at its next start. Returns false if it is already a member. */
   async join(member: string, kind: 'disc' | 'ram'): Promise<boolean> {
     this.refuseWithoutDisk();
     const address = parsePeerAddress(member);
@@ -64,7 +64,7 @@ export class Errands {
     return true;
   }
 
-  /** @returns false: it is of that kind */
+  /** Prepares the node to rejoin as `kind` at its next start. Returns false if it already is of that kind. */
   async changeType(kind: 'disc' | 'ram'): Promise<boolean> {
     this.refuseWithoutDisk();
     const own = await this.withStores(async (stores) => ({ kind: stores.kind, cluster: stores.cluster }));
@@ -94,7 +94,7 @@ export class Errands {
     });
   }
 
-  /** Of a disc node that is lost, where nobody is left to agree with: then this node goes on alone. */
+  /** Removes a lost member by a forced boot. Refuses if another disc node remains, because that node must agree. */
   async forgetOffline(name: string): Promise<void> {
     const others = await this.withStores(async ({ cluster }) => cluster.others);
     if (!others.some((other) => other.name === name)) throw new AdminRefusal('no-node', NOT_A_MEMBER);
@@ -104,13 +104,13 @@ export class Errands {
     throw new AdminRefusal('unavailable', `${text}. When they are lost too: force_boot`);
   }
 
-  /** @returns this node's name, and the members that are left */
+  /** Leaves the cluster, if any. Returns the name of this node and the remaining members. */
   private leave(
     onlyDiscText: string | null = null,
   ): Promise<{ readonly name: string; readonly members: readonly string[] }> {
     return this.withStores(async (stores, name, turn) => {
       const { cluster, kind } = stores;
-      // Nobody knows of a disc node that was told to join and was not started since.
+      // A disc node that has not started since join_cluster is not a member yet.
       if (cluster.others.length === 0 || (cluster.isTold && kind === 'disc')) {
         return { name, members: cluster.members.map(memberText) };
       }
@@ -121,7 +121,7 @@ export class Errands {
 
   private async empty(note: MembershipNote | null): Promise<void> {
     const { isEphemeral, dataDir } = this.options.config.values;
-    if (isEphemeral) return; // it kept nothing
+    if (isEphemeral) return; // no data directory
     await resetDataDir(dataDir, note === null ? '' : noteText(note));
     this.options.log.warn(`everything in ${dataDir} was deleted, as an operator has asked`);
   }

@@ -1,20 +1,20 @@
-/** V8's garbage collector, as functions. They return when it is done; buffers are freed a moment later. */
+/** Runs V8's garbage collector on demand. The calls are synchronous, but buffers are freed slightly later. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 export interface GarbageCollector {
-  /** Half a millisecond where little survives. */
+  /** Collects the young generation. Takes about 0.5 ms if few objects survive. */
   collectYoung(): void;
-  /** Tens of milliseconds and more. */
+  /** Collects the whole heap. Takes tens of milliseconds or more. */
   collectAll(): void;
 }
 
-/** V8 gives its collector only to scripts of a context made while the flag is set. */
+/** Returns the collector. V8 exposes `gc` only in contexts that are created while the flag is set. */
 export function garbageCollector(): GarbageCollector {
   setFlagsFromString('--expose-gc');
   const collect: unknown = runInNewContext('gc');
   setFlagsFromString('--no-expose-gc');
   if (typeof collect !== 'function') return { collectYoung() {}, collectAll() {} };
-  // Of V8 11: `type: 'major'` does nothing.
+  // In V8 11, `type: 'major'` has no effect, so a full collection passes no options.
   return { collectYoung: () => void collect({ type: 'minor' }), collectAll: () => void collect() };
 }

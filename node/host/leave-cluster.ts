@@ -1,7 +1,6 @@
 /**
- * Takes a node out of its cluster while its broker is stopped: it comes back as a
- * member without a broker, because it may be its vote that the others need, and
- * asks to be let go.
+ * Removes this node from its cluster while its broker is stopped. The node reconnects as a member without a broker and
+ * proposes its own removal, because the other members may need its vote for a majority.
  */
 import { randomBytes } from 'node:crypto';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
@@ -24,8 +23,9 @@ const TOO_LONG = 'no answer in time';
 const HINT = 'force_reset empties this node without asking the others';
 
 /**
- * @param onlyDiscText what to say when it is the last disc node; null: as for a reset
- * @returns the members that are left
+ * Leaves the cluster and returns the remaining members.
+ *
+ * @param onlyDiscText the error text if this is the last disc node; null for the text of `reset`
  * @throws AdminRefusal unavailable
  */
 export async function leaveCluster(
@@ -36,7 +36,7 @@ export async function leaveCluster(
   onlyDiscText: string | null,
 ): Promise<readonly NodeDefinition[]> {
   const { nodeId, kind, incarnation } = stores;
-  // Nobody gives it a queue to lead meanwhile.
+  // Register as drained, so that this node does not become the leader of a queue meanwhile.
   const drain = { since: 0, isLeaving: false };
   const node = {
     nodeId,

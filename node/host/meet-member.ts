@@ -1,7 +1,6 @@
 /**
- * Asks a node who it is, before this one joins its cluster: links with it once,
- * with the cookie, and goes away again. What keeps the two apart (cookie, version,
- * nobody there) is said in one text.
+ * Asks a node for its identity before this node joins its cluster, over a temporary link. A failure names its cause: a
+ * different cookie, an incompatible version, or no answer.
  */
 import { randomBytes } from 'node:crypto';
 import { addressText, type PeerAddress } from '../../cluster/drivers/peer/address.ts';
@@ -15,7 +14,7 @@ import { warrenVersion } from '../version.ts';
 
 const PATIENCE_MS = 5000;
 
-/** @param name of this node @throws AdminRefusal no-peer */
+/** Returns the identity of the node at `address`. `name` is the name of this node. @throws AdminRefusal no-peer */
 export async function meetMember(options: NodeOptions, name: string, address: PeerAddress): Promise<PeerIdentity> {
   const { cookie, tls } = await readLinkFiles(options.config.values);
   const where = addressText(address);

@@ -1,13 +1,12 @@
 /**
- * The process around a node: its broker is stopped and started again by
- * operators, while the process and its admin service go on.
+ * Runs a node in a process. Operators can stop and restart the broker while the process and its admin service continue.
  *
  *   stopped --start--> starting --serves--> running --stop--> stopped
  *      |                  |
- *      |                  +-- stop: gives up waiting for other nodes
- *      +-- errand: leave, reset, join, change of type, forced boot; one at a time
+ *      |                  +-- stop: aborts the wait for other nodes
+ *      +-- offline commands, one at a time: reset, join, change of type, forced boot
  *
- * Source: rabbitmqctl stop_app, start_app, reset, join_cluster and the like.
+ * Source: rabbitmqctl stop_app, start_app, reset, join_cluster and related commands.
  */
 import { AdminDoor } from '../admin/admin-door.ts';
 import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
@@ -18,13 +17,13 @@ import type { NodeOptions, RunningNode } from '../node-options.ts';
 export interface HostOptions extends Omit<NodeOptions, 'door' | 'giveUp'> {
   /** False leaves the admin service (and grpc-js) out. */
   readonly isAdminOn: boolean;
-  /** Operators reach the process at this port of 127.0.0.1. */
+  /** Called when the admin service starts to listen on `port` of 127.0.0.1. */
   onAdminPort(port: number): void;
-  /** At each start, so long after it began. */
+  /** Called each time the broker has started, with the duration of the start. */
   onServing(node: RunningNode, tookMs: number): void;
-  /** The broker is stopped, the process goes on. */
+  /** Called when `stop_app` has stopped the broker. */
   onAppStopped(): void;
-  /** Somebody asked over the admin service that the process ends. The owner calls `stop`. */
+  /** Called when an operator asks the process to exit. The receiver must call `stop`. */
   onStopRequested(): void;
 }
 
@@ -55,12 +54,14 @@ export class NodeHost implements ProcessOperations {
     return this.node === null ? 'stopped' : 'running';
   }
 
-  /** Of messages: what waits for the disk. */
+  /** Bytes of messages that are not yet written to disk. */
   get unwrittenBytes(): number {
     return this.node?.unwrittenBytes ?? 0;
   }
 
-  /** The first start. Resolves when it serves, or was given up on an operator's word. @throws as `WarrenNode.start` */
+  /**
+   * Starts the broker. Resolves when it serves clients or an operator aborts the start. @throws as `WarrenNode.start`
+   */
   async start(): Promise<void> {
     const { giveUp, done } = this.begin();
     try {
@@ -70,7 +71,7 @@ export class NodeHost implements ProcessOperations {
     }
   }
 
-  /** Everything: the process may end when it resolves. */
+  /** Stops the broker and the admin service. The process may exit afterwards. */
   async stop(): Promise<void> {
     await this.end();
     await this.door?.close();
@@ -95,7 +96,7 @@ export class NodeHost implements ProcessOperations {
     try {
       await done;
     } catch (error) {
-      // A fault that an operator can mend: port, cookie, a cluster that does not want it.
+      // A fault that the operator can fix: a port in use, a wrong cookie, or a cluster that refuses this node.
       const text = error instanceof Error ? error.message : String(error);
       throw new AdminRefusal('unavailable', giveUp.signal.aborted ? 'the start was given up: stop_app' : text);
     }
@@ -147,7 +148,7 @@ export class NodeHost implements ProcessOperations {
   private async end(): Promise<void> {
     const { starting } = this;
     starting?.giveUp.abort();
-    await starting?.done.catch(() => {}); // whoever began it is told
+    await starting?.done.catch(() => {}); // the caller of the start gets the error
     this.stopping ??= (this.node?.stop() ?? Promise.resolve()).finally(() => {
       this.node = null;
       this.stopping = null;
@@ -155,7 +156,7 @@ export class NodeHost implements ProcessOperations {
     await this.stopping;
   }
 
-  /** On the node's stopped data. @throws AdminRefusal app-running, and the errand's own */
+  /** Runs a command that needs a stopped broker. @throws AdminRefusal app-running, or the refusal of the command */
   private async errand<T>(run: (errands: import('./errands.ts').Errands) => Promise<T>): Promise<T> {
     if (this.appState !== 'stopped') throw new AdminRefusal('app-running', APP_MUST_BE_STOPPED);
     this.checkFree();

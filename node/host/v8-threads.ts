@@ -1,35 +1,30 @@
 /**
- * Gives V8's own threads, which compile what has become hot and mark what is
- * alive, less than the event loop.
+ * Lowers the priority of V8's background threads, which compile and collect garbage.
  *
- * Linux puts such a thread on the processor of the event loop also while another
- * one is idle, and lets it stay there for 1 to 4 ms. A broker that has just been
- * started compiles for seconds: with 1,000 messages a second on 1,000 queues
- * 1 % of them came later than 1.2 ms, and 0.6 ms since those threads come after it.
+ * Linux may run such a thread on the core of the event loop for several milliseconds, even while another core is idle.
+ * That raises the tail latency, above all in the first seconds after a start, when V8 compiles a lot.
  *
- * They also help to copy what survives in the young generation, and the event
- * loop waits for them then. Who gets little must not be waited for, so it copies
- * alone: little survives most of the time, and where much does, see
- * young-generation.ts.
+ * Parallel collection of the young generation is turned off too, because the event loop would have to wait for the
+ * low-priority threads. `young-generation.ts` keeps those collections short.
  *
- * Node tells nobody which threads are V8's. But they are the first that it
- * starts, and the system lists threads in the order in which they were started.
+ * Node does not expose the ids of V8's threads. They are the first threads that it starts, and Linux lists threads in
+ * the order of their creation.
  */
 import { opendirSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { lowerThread } from '../../storage/database/thread-priority.ts';
 
-/** Node's default, `--v8-pool-size`, and the thread that hands out what is to be done later. */
+/** Number of V8 threads: the default of `--v8-pool-size`, plus the scheduler of delayed tasks. */
 const V8_THREADS = 4 + 1;
 /**
- * Added to their nice value: of a thread that competes they get a ninth. With 5 half of the starts were as before. With 19 the event loop waited for
- * seconds where other programs kept all processors busy: now and then it needs what such a thread has begun.
+ * Added to the nice value of the threads, which gives them a ninth of the time of a competing thread. 5 has too little
+ * effect. 19 stalls the event loop on a busy machine, because it sometimes waits for one of these threads.
  */
 const NICE_MORE = 10;
 
 /**
- * To be called in a process that is the broker's own.
- * @returns the threads' ids; none where everything stays as it is: without Linux, and where whoever started Node chose the number of V8's threads
+ * Lowers the priorities and returns the ids of the threads. Does nothing outside Linux, or if `--v8-pool-size` is set.
+ * It affects the whole process, so an embedded broker must not call it.
  */
 export function lowerV8Threads(): readonly number[] {
   const flags = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ');
@@ -50,7 +45,7 @@ function threadsInOrder(): number[] {
     for (let entry = folder.readSync(); entry !== null; entry = folder.readSync()) ids.push(Number(entry.name));
     folder.closeSync();
   } catch {
-    return []; // expected where there is no Linux
+    return []; // expected outside Linux
   }
   return ids;
 }

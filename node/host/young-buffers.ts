@@ -1,42 +1,38 @@
 /**
- * Has V8 collect its young generation before buffers outside of the heap pile up.
+ * Triggers collections of the young generation before dead buffers accumulate outside the heap.
  *
- * A message on its way through a cluster is copied some ten times: into entries,
- * batches and frames, and into what HTTP/2 makes of them. V8 sees a few small
- * objects, and looks after them when their buffers have 32 MiB. It counts those,
- * too, when it decides whether to go through the whole heap: a busy leader had it
- * do that ten times a second, for nothing. To collect the young generation takes
- * half a millisecond where little survives.
+ * In a cluster, a message is copied into entries, batches and frames. These buffers take little heap, so V8 collects
+ * them only when they reach 32 MiB. They also count towards full collections, which become frequent on a busy leader.
+ * Collecting the young generation earlier is much cheaper, provided that few objects survive.
  *
- * Much does while messages wait for the disk (see young-generation.ts): then V8
- * begins by itself.
+ * Many objects survive while messages wait for the disk (see `young-generation.ts`). No collection is triggered then.
  *
- * In: bytes of all buffers, what waits for the disk. Out: when to collect, and when to look again.
+ * In: the size of all buffers and of unwritten messages. Out: whether to collect, and when to check again.
  */
 import { getHeapStatistics } from 'node:v8';
 import { garbageCollector } from './garbage-collector.ts';
 
-/** So many more than after the last collection. */
+/** Growth of the buffers since the last collection that triggers the next one. */
 const BYTES_MAX = 6 * 1024 * 1024;
-/** Messages that wait for the disk: more than publishers with a window of some hundred leave there. */
+/** No collection is triggered above this size of unwritten messages. A few hundred small ones stay below it. */
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
-/** Where collections bring nothing: from here on V8 begins by itself. */
+/** Upper bound of the threshold, which doubles while collections free little. At this size, V8 collects anyway. */
 const STAYING_BYTES_MAX = 32 * 1024 * 1024;
-/** Between two looks where buffers come and go, and where none do. */
+/** Interval between two checks: shortest while the size of the buffers changes, longest while it does not. */
 const WAIT_MS_MIN = 5;
 const WAIT_MS_MAX = 50;
 const BUSY_BYTES = 64 * 1024;
 
 export class BufferRule {
-  /** When to look again. */
+  /** Time until the next check. */
   waitMs = WAIT_MS_MAX;
   private bytesMax = BYTES_MAX;
-  /** At the last collection, and the fewest since: what it freed is seen a little later. */
+  /** Size of the buffers at the last collection, and the minimum since. Freed memory shows with a delay. */
   private collectedBytes = -1;
   private fewestBytes = Number.POSITIVE_INFINITY;
   private lookedBytes = 0;
 
-  /** @param bytes of all buffers now. @param unwrittenBytes messages that wait for the disk. @returns true: collect */
+  /** Returns true if a collection is due, given the size of all buffers and of the unwritten messages. */
   look(bytes: number, unwrittenBytes: number): boolean {
     const isBusy = Math.abs(bytes - this.lookedBytes) >= BUSY_BYTES;
     this.waitMs = isBusy ? WAIT_MS_MIN : Math.min(this.waitMs * 2, WAIT_MS_MAX);
@@ -47,7 +43,7 @@ export class BufferRule {
     return true;
   }
 
-  /** Buffers that stay, as in a queue that grows, are not looked for as often. */
+  /** Records a collection. Doubles the threshold if the previous one freed little, as when a queue grows. */
   private begin(bytes: number): void {
     const hasFreed = this.collectedBytes - this.fewestBytes >= this.bytesMax / 4;
     const isFirst = this.collectedBytes < 0;
@@ -56,7 +52,7 @@ export class BufferRule {
   }
 }
 
-/** From now on, in a process that is the broker's own. @param unwrittenBytes messages that wait for the disk */
+/** Starts the checks. They affect the whole process, so an embedded broker must not call this. */
 export function keepBuffersFew(unwrittenBytes: () => number): void {
   const rule = new BufferRule();
   const collector = garbageCollector();

@@ -1,61 +1,54 @@
 /**
- * Keeps V8's pauses short where much is made that stays: thousands of channels,
- * a backlog that nobody takes.
+ * Controls the growth of V8's young generation, to keep garbage collection pauses short.
  *
- * V8 doubles its young generation, from 1 to 32 MiB, each time as much has
- * survived as it holds. Ordinary work leaves little, and the larger it is the
- * fewer collections there are. But where nearly all survives a collection copies
- * all of it, and with 32 MiB nobody is served for 15 ms and more. So it may only
- * double while what comes then will not take too long. Smaller again V8 makes it
- * by itself, when it has little to do.
+ * V8 doubles the young generation, from 1 up to 32 MiB, as objects survive. A larger one needs fewer collections. But a
+ * collection copies all survivors, which takes 15 ms or more at 32 MiB if most objects survive, as in a growing
+ * backlog. So doubling is allowed only while the expected pause is short. V8 shrinks the generation again when idle.
  *
- * Messages on their way to the disk do not stay, but live for some tens of
- * milliseconds. In a small young generation all of them outlive two collections,
- * which copy them twice, the second time to new memory: half of the time of a
- * broker that takes small messages. So while they wait it grows eightfold,
- * until it has 16 MiB or more.
+ * Messages that wait for the disk are the exception. They live for tens of milliseconds, and a small young generation
+ * would copy each of them twice. While many are waiting, it grows eightfold until it has at least 16 MiB.
  *
- * In: how long collections took, what waits for the disk. Out: V8's growth
- * factor, the one setting of the young generation that it looks at while it runs.
+ * In: the duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only setting of the
+ * young generation that can be changed at run time.
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
-/** Of a collection after the next doubling, which copies twice as much. */
+/** Longest acceptable pause. Doubling the young generation is expected to double the pause. */
 const PAUSE_MS_MAX = 8;
-/** What a long pause still counts after one more collection: half after 34 of them, less than a second of hard work. */
+/** Decay of the longest recorded pause per collection. It halves after 34 collections, within a second under load. */
 const FADING = 0.98;
-/** What waits for the disk from here on is more than a small young generation holds. */
+/** Size of unwritten messages from which a small young generation grows quickly. */
 const MUCH_UNWRITTEN_BYTES = 256 * 1024;
-/** A young generation that has this has room for messages that wait. */
+/** Size of a young generation that is large enough for the unwritten messages. */
 const ROOMY_BYTES = 16 * 1024 * 1024;
 const GROWTH_TO_ROOMY = 8;
 
-/** What Node's types leave out of an entry of type 'gc'. */
+/** A performance entry of type 'gc', with the field that Node's types omit. */
 export type CollectionEntry = PerformanceEntry & { readonly detail: { readonly kind: number } };
 
-/** To how many times its size the young generation may grow. */
+/** Decides the factor by which the young generation may grow. */
 export class GrowthRule {
   private longestMs = 0;
 
-  /** One more collection of it took so long. */
+  /** Records the pause of one collection. */
   onCollection(pauseMs: number): void {
     this.longestMs = Math.max(pauseMs, this.longestMs * FADING);
   }
 
-  /** @param youngBytes its size now. @param unwrittenBytes messages that wait for the disk. @returns 1: it stays as it is */
+  /** Returns the growth factor for the current size and the unwritten messages. 1 means no growth. */
   factor(youngBytes: number, unwrittenBytes: number): number {
     if (youngBytes < ROOMY_BYTES && unwrittenBytes >= MUCH_UNWRITTEN_BYTES) return GROWTH_TO_ROOMY;
     return this.longestMs * 2 <= PAUSE_MS_MAX ? 2 : 1;
   }
 }
 
-/** For all that runs in this process. */
+/** Sets the growth factor for the whole process. */
 export function setGrowthFactor(factor: number): void {
   setFlagsFromString(`--semi-space-growth-factor=${factor}`);
 }
 
-/** From now on, in a process that is the broker's own. @param unwrittenBytes messages that wait for the disk */
+/** Starts the tuning. It affects the whole process, so an embedded broker must not call it. */
 export function keepCollectionsShort(unwrittenBytes: () => number): void {
   const rule = new GrowthRule();
   let factor = 2;
@@ -71,7 +64,7 @@ export function keepCollectionsShort(unwrittenBytes: () => number): void {
   observer.observe({ entryTypes: ['gc'] });
 }
 
-/** Both halves. */
+/** Returns the size of the young generation, including both semi-spaces. */
 function youngBytes(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')!.space_size;
 }

@@ -3,15 +3,15 @@
  * and in the lists of nodes that can be reached through another node.
  */
 
-/** A member, or a node that wants to join, as it identified itself in a handshake that proved that it knows the cookie. */
+/** The identity that a member, or a joining node, stated in a handshake authenticated by the cookie. */
 export interface PeerIdentity {
   /** Its disk id: 32 hexadecimal digits. */
   readonly nodeId: string;
   /** name@host. */
   readonly name: string;
-  /** Grows at each start of that disk. */
+  /** Incremented at each start of the node. */
   readonly incarnation: number;
-  /** Warren's version there, for people. */
+  /** The node's version of Warren, for display only. */
   readonly version: string;
   /** The highest protocol version that both ends speak. */
   readonly protocolVersion: number;

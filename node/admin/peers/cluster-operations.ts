@@ -1,7 +1,6 @@
 /**
- * What operators ask of a cluster as a whole: who belongs to it, who runs, what
- * each member says of itself, and taking out one that will not come back. A node
- * that is alone is a cluster of one.
+ * Admin operations on the whole cluster: the status of all members, and the removal of a member. A single node is
+ * treated as a cluster with one member.
  *
  * Source: rabbitmqctl cluster_status, await_online_nodes, forget_cluster_node.
  */
@@ -22,16 +21,16 @@ import type { PeerReports, Report } from './peer-reports.ts';
 
 const notAMember = "{:not_a_cluster_node, 'The node selected is not in the cluster.'}";
 
-/** What a node that is one of several has for its operators. */
+/** The parts of a cluster member that admin operations use. */
 export interface ClusterPeers {
   readonly reports: PeerReports;
   readonly replicas: ReplicaControl;
   readonly placement: MemberPlacement;
-  /** @param done null, or why not */
+  /** Removes a member. Calls `done` with null, or with the reason for the failure. */
   forget(name: string, done: (why: string | null) => void): void;
-  /** Others lead what this node leads, where they can; bounded in time. Before a stop. */
+  /** Transfers this node's leaderships where possible, within a time limit. Called before a stop. */
   handOver(): Promise<void>;
-  /** Where other nodes reach this one. */
+  /** Returns the listener for other nodes. */
   listener(): ListenerStatus;
 }
 
@@ -97,7 +96,7 @@ export class NodeClusterOperations implements ClusterOperations {
   }
 }
 
-/** Without a link it runs for somebody else at most. @param self the node that is asked */
+/** Returns true if a member is running as seen from the node `self`: it is considered alive, and has a link. */
 export function isRunning({ nodeId, isUp }: NodeDefinition, self: string, reports: PeerReports | null): boolean {
   return nodeId === self || (isUp !== false && reports?.isLinked(nodeId) === true);
 }
@@ -106,7 +105,7 @@ function runningText(name: string): string {
   return `RabbitMQ on node ${name} must be stopped with 'warrenctl -n ${name} stop_app' before it can be removed by another node`;
 }
 
-/** As `report-answers.ts` makes it of a `NodeStatus`. */
+/** Parses the answer that `report-answers.ts` builds from a `NodeStatus`. */
 function reportOf(answer: Report): MemberReport {
   const { rabbitmqVersion, warrenVersion, runtime, alarms, warnings, listeners } = answer;
   return {
@@ -114,7 +113,7 @@ function reportOf(answer: Report): MemberReport {
     warrenVersion: String(warrenVersion),
     runtime: String(runtime),
     alarms: Array.isArray(alarms) ? alarms.map(String) : [],
-    warnings: Array.isArray(warnings) ? warnings.map(String) : [], // absent: of an earlier release
+    warnings: Array.isArray(warnings) ? warnings.map(String) : [], // an earlier release sends none
     listeners: Array.isArray(listeners) ? (listeners as readonly ListenerStatus[]) : [],
   };
 }

@@ -1,14 +1,12 @@
 /**
- * The lists of a whole cluster: rows of this node, and of the others as they
- * give them. What a node leads or serves only that node knows; what is defined
- * every node knows, so a queue whose node is silent is listed as `down`.
+ * Builds lists for the whole cluster from local rows and the rows that other nodes report.
  *
- *   queues, consumers       in the metadata's order, 256 queues at a time; of those each node is asked once
- *   connections, channels   this node's first, then node by node, a page at a time
- *   everything else         is in the metadata: see `table-operations.ts`
+ *   queues, consumers       in the order of the metadata, 256 queues at a time, from the leaders of these queues
+ *   connections, channels   local ones first, then node by node, one page at a time
+ *   everything else         from the metadata: see `table-operations.ts`
  *
- * A node that has not answered once (5 s) is not asked again for the same list,
- * and a note says so. Holds one window or page of rows at a time.
+ * A node that does not answer within 5 s is skipped for the rest of the list. Its queues are listed as `down`, and a
+ * note tells the operator. Only one batch or page of rows is in memory at a time.
  */
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
@@ -19,7 +17,7 @@ import { type PeerReports, REPORT_TIMEOUT_MS, type Report } from './peer-reports
 
 type Cells = readonly Cell[];
 
-/** Queues whose nodes are asked together. */
+/** Number of queues whose rows are requested together. */
 const WINDOW = 256;
 
 export class ClusterTables implements TableOperations {
@@ -75,7 +73,7 @@ export class ClusterTables implements TableOperations {
         } else if (answered.has(id)) {
           yield* answered.get(id)!;
         } else if (isDownListed && (listing.isSilent(leader) || this.isStillThere(definition))) {
-          // Its node did not answer, or has not heard of it yet. One that was deleted meanwhile is not listed.
+          // The leader did not answer, or does not know the queue yet. A queue deleted meanwhile is left out.
           yield* this.local.ofDownQueue(definition, listing.columns, listing.nameOf(leader));
         }
       }
@@ -100,7 +98,7 @@ export class ClusterTables implements TableOperations {
   }
 }
 
-/** One list under way: who of the others has been silent, and what people are told at its end. */
+/** The state of one list in progress: the nodes that did not answer, and the notes for the operator. */
 class Listing {
   readonly notes: string[] = [];
   readonly columns: readonly string[];
@@ -120,12 +118,12 @@ class Listing {
     return this.silent.has(nodeId);
   }
 
-  /** '' for a leadership that is vacant. */
+  /** Returns the name of a node, or '' for the leader of a queue that has none. */
   nameOf(nodeId: string): string {
     return this.view.get('nodes', nodeId)?.name ?? nodeId;
   }
 
-  /** Rows by queue id, asked of all their nodes at once. Without those of nodes that are silent. */
+  /** Asks the leaders in parallel and returns the rows by queue id. Queues whose leader does not answer are missing. */
   async ofQueues(definitions: readonly QueueDefinition[]): Promise<ReadonlyMap<number, readonly Cells[]>> {
     const byNode = new Map<string, number[]>();
     for (const { id, leader } of definitions) {
@@ -145,7 +143,7 @@ class Listing {
       if (answer === null) return;
       const done = numberOf(answer['done']);
       const isAbout = this.about === 'queues';
-      // A queue without consumers was answered too.
+      // A queue without consumers has no rows, but counts as answered.
       if (!isAbout) for (const id of rest.slice(0, done)) rows.set(id, []);
       for (const [id, cells] of answer['rows'] as (readonly [number, Cells])[]) {
         const known = rows.get(id);
@@ -167,7 +165,7 @@ class Listing {
     }
   }
 
-  /** Null: no answer, and it is not asked again. */
+  /** Asks a node for rows. Returns null if it does not answer, and skips the node from then on. */
   private async ask(nodeId: string, question: Report): Promise<Report | null> {
     if (this.silent.has(nodeId)) return null;
     const wasLinked = this.peers.isLinked(nodeId);
@@ -181,7 +179,7 @@ class Listing {
     return answer;
   }
 
-  /** Of a node that the cluster holds for dead nobody is surprised. */
+  /** Adds a note about a node that did not answer, unless it is already considered dead and has no link. */
   private noteSilence(nodeId: string, wasLinked: boolean): void {
     const node = this.view.get('nodes', nodeId);
     if (node === null || (node.isUp === false && !wasLinked)) return;

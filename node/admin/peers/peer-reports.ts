@@ -1,12 +1,9 @@
 /**
- * Questions that an operator's command puts to other nodes, and their answers:
- * one frame each, over the links that the queues use. A node that is not linked,
- * loses its link or does not answer in time has not answered: null, never an
- * error, since a list without one node is still of use.
+ * Sends the questions of admin operations to other nodes, and answers theirs. Each question or answer is one frame on
+ * the link between the nodes. `report-answers.ts` defines the contents.
  *
- * Knows nothing of what is asked: see `report-answers.ts`. It is there before
- * the first link; until `serve` it has no answers of its own, and the others
- * wait for them.
+ * A missing link or a time-out yields null instead of an error, because a list without one node is still useful. Until
+ * `serve` is called, this node answers every question with null.
  */
 import {
   type FrameHandler,
@@ -18,15 +15,15 @@ import {
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { decodeReport, encodeReport } from '../../../proto/peer/report-frames.ts';
 
-/** A node that is well answers in milliseconds; one that stalls is held for dead soon after. */
+/** Maximum wait for an answer. A healthy node needs milliseconds, and a stalled one is soon considered dead. */
 export const REPORT_TIMEOUT_MS = 5000;
-/** Questions under way, to all nodes together: a list has one per node at a time. */
+/** Maximum number of unanswered questions to all nodes. A list has one per node at a time. */
 const QUESTIONS_MAX = 1000;
 
-/** What a report consists of: JSON. */
+/** A question or an answer: a JSON object. */
 export type Report = Readonly<Record<string, unknown>>;
 
-/** Gives this node's answer to a question; null for one that it does not know. @throws RangeError when it is malformed */
+/** Returns this node's answer as JSON, or null for an unknown question. @throws RangeError if it is malformed */
 export type ReportAnswerer = (question: Report) => string | null | Promise<string | null>;
 
 interface Question {
@@ -41,7 +38,7 @@ export class PeerReports implements PeerListener {
   private readonly questions = new Map<number, Question>();
   private lastNumber = 0;
 
-  /** Subscribes to the network: make it before the first link. */
+  /** Subscribes to the network. Must run before the first link is established. */
   constructor(network: PeerNetwork) {
     this.network = network;
     network.subscribe(this);
@@ -51,7 +48,7 @@ export class PeerReports implements PeerListener {
     network.handle(FrameKind.reportAnswer, onAnswer);
   }
 
-  /** Questions of other nodes are answered from now on. */
+  /** Starts to answer the questions of other nodes. */
   serve(answerer: ReportAnswerer): void {
     this.answerer = answerer;
   }
@@ -60,7 +57,7 @@ export class PeerReports implements PeerListener {
     return this.network.linkOf(nodeId) !== 0;
   }
 
-  /** Null: no answer, for whatever reason, within `REPORT_TIMEOUT_MS`. */
+  /** Asks a node. Resolves with null if no answer arrives within `REPORT_TIMEOUT_MS`, for any reason. */
   ask(nodeId: string, question: Report): Promise<Report | null> {
     const link = this.network.linkOf(nodeId);
     if (link === 0 || this.questions.size >= QUESTIONS_MAX) return Promise.resolve(null);
@@ -87,7 +84,7 @@ export class PeerReports implements PeerListener {
     else this.answer(nodeId, link, number, answer);
   }
 
-  /** @param answer null: a question of a later release, or one that comes before this node serves */
+  /** Sends an answer. It is null for a question of a later release, or one that arrives before `serve`. */
   private answer(nodeId: string, link: number, number: number, answer: string | null): void {
     this.network.send(nodeId, link, PeerChannel.bulk, encodeReport('answer', { number, text: answer ?? 'null' }));
   }

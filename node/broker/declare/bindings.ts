@@ -1,7 +1,6 @@
 /**
- * queue.bind, exchange.bind and their opposites: checks in RabbitMQ's order and
- * words (behaviours 54, 60, 66, 67, 69, 96, 142, 145), then a command to the
- * metadata log. A binding that is there already costs no log entry.
+ * Binds and unbinds queues and exchanges: checks the request, then proposes a command to the metadata log. The order of
+ * the checks and the error texts are RabbitMQ's (behaviours 54, 60, 66, 67, 69, 96, 142, 145).
  */
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
@@ -12,7 +11,7 @@ import { checkOwner } from './declare-queue.ts';
 import { checkNotDefaultExchange, notFound, preconditionFailed, withoutLineEnds } from './names.ts';
 import { checkPermission, topicRefusal } from './permissions.ts';
 
-/** @throws Refusal */
+/** Creates a binding. If it exists, nothing is written to the log. @throws Refusal */
 export async function bind(context: SessionContext, identity: Identity, request: BindingRequest): Promise<void> {
   const binding = definitionOf(identity, request);
   checkRights(context, identity, binding);
@@ -23,14 +22,14 @@ export async function bind(context: SessionContext, identity: Identity, request:
   if (vhost.bindings.has(bindingKey(binding))) return;
   const reply = await propose(context, { type: 'declare-binding', binding });
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);
-  // An end of it was deleted meanwhile: say which; if it is back already, the binding would have to be made again.
+  // The source or destination was deleted meanwhile. The bind fails even if it has been declared again since.
   if (reply.type === 'not-found') {
     checkEnds(vhostOf(context, identity.vhost), binding);
     throw notFound(binding.destinationKind, binding.destination, binding.vhost);
   }
 }
 
-/** Without effect where there is no such binding. @throws Refusal */
+/** Removes a binding if it exists. @throws Refusal */
 export async function unbind(context: SessionContext, identity: Identity, request: BindingRequest): Promise<void> {
   const binding = definitionOf(identity, request);
   checkRights(context, identity, binding);
@@ -63,7 +62,7 @@ function checkRights(context: SessionContext, identity: Identity, binding: Bindi
   if (refusal !== null) throw refusal;
 }
 
-/** RabbitMQ names a missing source before a missing destination. */
+/** Checks that the source and the destination exist, in this order, as RabbitMQ does. */
 function checkEnds(vhost: Vhost, binding: BindingDefinition): void {
   if (!vhost.exchanges.has(binding.source)) throw notFound('exchange', binding.source, vhost.name);
   const destinations = binding.destinationKind === 'queue' ? vhost.queues : vhost.exchanges;

@@ -1,7 +1,6 @@
 /**
- * exchange.declare and exchange.delete: checks in RabbitMQ's order and words
- * (behaviours 46 to 58), then a command to the metadata log. What is there
- * already and equal costs no log entry.
+ * Declares and deletes exchanges: checks the request, then proposes a command to the metadata log. The order of the
+ * checks and the error texts are RabbitMQ's (behaviours 46 to 58).
  */
 import type { CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -24,7 +23,7 @@ import { checkPermission } from './permissions.ts';
 
 const ALTERNATE = 'alternate-exchange';
 
-/** @throws Refusal */
+/** Creates an exchange, or checks that the existing one is equivalent. @throws Refusal */
 export async function declareExchange(
   context: SessionContext,
   identity: Identity,
@@ -44,7 +43,8 @@ export async function declareExchange(
   checkPermission(identity, 'configure', 'exchange', name);
   const vhost = vhostOf(context, identity.vhost);
   const existing = vhost.exchanges.get(name)?.definition ?? null;
-  // The deletion of an auto-delete exchange may be on its way: then it comes before this declaration in the log.
+  // An existing exchange needs no log entry, unless it is auto-delete: its deletion may be pending, and the log then
+  // orders this declaration after it.
   if (existing !== null && !existing.isAutoDelete) {
     checkExchangeEquivalent(existing, request);
     return;
@@ -69,12 +69,12 @@ export async function declareExchange(
   if (reply.type === 'created' || reply.type === 'ok') return;
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);
   if (reply.type === 'not-found') throw new Refusal('not-found', `vhost ${identity.vhost} not found`);
-  // Another client was faster: judge against what it declared.
+  // The exchange exists, for example because another client declared it first.
   invariant(reply.type === 'exists' && 'isInternal' in reply.existing, 'a declare is answered by what was declared');
   checkExchangeEquivalent(reply.existing, request);
 }
 
-/** While the log takes no changes an exchange that is there can be used all the same. */
+/** Proposes the declaration. If the metadata log is unavailable, falls back to the existing exchange. */
 async function proposeOrFind(
   context: SessionContext,
   exchange: ExchangeDefinition,
@@ -88,7 +88,7 @@ async function proposeOrFind(
   }
 }
 
-/** @throws Refusal */
+/** Deletes an exchange if it exists. @throws Refusal */
 export async function deleteExchange(
   context: SessionContext,
   identity: Identity,
@@ -141,7 +141,7 @@ function withType(value: FieldValue | null): string {
   return value === null ? 'none' : `the value '${valueText(value)}' of type '${fieldTypeName(value)}'`;
 }
 
-/** Behaviours 52 and 143. @throws Refusal */
+/** Checks the type of the `alternate-exchange` argument and the permissions (behaviours 52, 143). @throws Refusal */
 function checkAlternate(identity: Identity, name: string, table: FieldTable): void {
   const alternate = findField(table, ALTERNATE);
   if (alternate === null) return;

@@ -1,8 +1,7 @@
 /**
- * queue.declare and finding a queue for an operation: checks in RabbitMQ's
- * order and words (behaviours 63 to 72, 142 to 146), then a command to the
- * metadata log. A redeclare of an equal queue costs no log entry. What makes
- * arguments valid and equal is `queue/arguments`.
+ * Declares queues, and looks them up for other operations. The order of the checks and the error texts are RabbitMQ's
+ * (behaviours 63 to 72, 142 to 146). Only a new queue needs a command in the metadata log. `queue/arguments.ts`
+ * validates and compares the arguments.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
@@ -26,10 +25,15 @@ import { checkPermission } from './permissions.ts';
 
 const GENERATED_PREFIX = 'amq.gen-';
 const GENERATED_BYTES = 16;
-/** Others may declare and delete the same name between our looks; beyond this something is wrong. */
+/** Maximum attempts of one declaration. It is retried when other clients declare or delete the queue meanwhile. */
 const ATTEMPTS_MAX = 10;
 
-/** @param gone see `Session.declareQueue`. @throws Refusal */
+/**
+ * Creates a queue, or returns the existing one if it is equivalent.
+ *
+ * @param gone see `Session.declareQueue`
+ * @throws Refusal
+ */
 export async function declareQueue(
   context: SessionContext,
   identity: Identity,
@@ -44,7 +48,7 @@ export async function declareQueue(
   }
   if (asked === '') checkServerNamed(vhostOf(context, identity.vhost), request);
   const name = asked === '' ? generatedName(context) : asked;
-  // Also for one that is there: a server-made name cannot be declared again, tried on the original.
+  // As in RabbitMQ, this also applies to an existing queue: a server-generated name cannot be declared again.
   if (asked !== '') checkNotReserved('queue', name);
   checkPermission(identity, 'configure', 'queue', name);
   let deletedId = gone?.id ?? null;
@@ -69,7 +73,7 @@ export async function declareQueue(
     const reply = await propose(context, { type: 'declare-queue', queue: definition, nodeId, placement });
     if (reply.type === 'refused') throw preconditionFailed(reply.reason);
     invariant(reply.type !== 'in-use' && reply.type !== 'batch-refused', 'a declare is never in use or a batch');
-    // Created: it is there now, unless someone has deleted it already. Exists: another client was faster.
+    // Retry if another client declared the queue first, or has already deleted the new one.
     const made = context.topology.vhosts.get(identity.vhost)?.queues.get(name);
     if (made !== undefined && reply.type === 'created' && made.queue.id === reply.index) {
       context.churn.queuesDeclared++;
@@ -80,20 +84,22 @@ export async function declareQueue(
   throw new Refusal('unavailable', `queue '${name}' was declared and deleted ${ATTEMPTS_MAX} times meanwhile`);
 }
 
-/** @throws Refusal not-found, resource-locked */
+/** Returns an existing queue and restarts its x-expires period. @throws Refusal not-found, resource-locked */
 export function passiveQueue(context: SessionContext, identity: Identity, name: string): Queue {
   const queue = accessibleQueue(context, identity, name);
   queue.touch();
   return queue;
 }
 
-/** @throws Refusal access-refused, not-found, resource-locked */
+/** Returns a queue that the client may read. @throws Refusal access-refused, not-found, resource-locked */
 export function queueForReading(context: SessionContext, identity: Identity, name: string): Queue {
   checkPermission(identity, 'read', 'queue', name);
   return accessibleQueue(context, identity, name);
 }
 
-/** @throws Refusal access-refused, resource-locked */
+/**
+ * Returns a queue that the client may delete, or null if there is none. @throws Refusal access-refused, resource-locked
+ */
 export function queueForDeleting(context: SessionContext, identity: Identity, name: string): Queue | null {
   checkPermission(identity, 'configure', 'queue', name);
   const destination = context.topology.vhosts.get(identity.vhost)?.queues.get(name);
@@ -102,7 +108,7 @@ export function queueForDeleting(context: SessionContext, identity: Identity, na
   return destination.queue;
 }
 
-/** Behaviour 69. @throws Refusal resource-locked */
+/** Refuses the exclusive queue of another connection (behaviour 69). @throws Refusal resource-locked */
 export function checkOwner(definition: QueueDefinition, identity: Identity): void {
   if (!definition.isExclusive || isOwner(definition, identity)) return;
   throw resourceLocked(definition.name, definition.vhost);
@@ -115,14 +121,14 @@ function accessibleQueue(context: SessionContext, identity: Identity, name: stri
   return destination.queue;
 }
 
-/** An exclusive queue whose connection has ended is as good as deleted. */
+/** If the queue is exclusive and its connection has ended, waits for its deletion and throws not-found. */
 async function waitForFormerOwner(context: SessionContext, identity: Identity, name: string): Promise<void> {
   const queue = context.topology.vhosts.get(identity.vhost)?.queues.get(name)?.queue;
   if (queue === undefined || !queue.definition.isExclusive || isOwner(queue.definition, identity)) return;
   if (await isBeingDeleted(context, queue)) throw notFound('queue', name, identity.vhost);
 }
 
-/** Why `queue`, which has the name that is asked for, is not the one that is asked for. Null: it is. */
+/** Returns the refusal if the existing queue is locked or differs from the request, otherwise null. */
 function redeclareRefusal(
   { definition }: LiveQueue,
   identity: Identity,
@@ -146,13 +152,13 @@ function isOwner(definition: QueueDefinition, identity: Identity): boolean {
   return definition.owner !== null && definition.owner.connectionId === identity.connectionId;
 }
 
-/** An exclusive queue ends with its connection: RabbitMQ does not call it durable. */
+/** Returns the effective flags. As in RabbitMQ, an exclusive queue is never durable. */
 function propertiesOf(request: DeclareQueue): Pick<QueueDefinition, 'isDurable' | 'isExclusive' | 'isAutoDelete'> {
   const { isDurable, isExclusive, isAutoDelete } = request;
   return { isDurable: isDurable && !isExclusive, isExclusive, isAutoDelete };
 }
 
-/** The vhost's default type, where the declare names none and the type can be what is declared. */
+/** Returns the arguments. Adds the vhost's default queue type if the request names none and its flags allow it. */
 function argumentsOf(vhost: Vhost, request: DeclareQueue): FieldTable {
   const type = vhost.definition.defaultQueueType;
   const isPlain = request.isDurable && !request.isExclusive && !request.isAutoDelete;
@@ -161,7 +167,7 @@ function argumentsOf(vhost: Vhost, request: DeclareQueue): FieldTable {
   return [...request.arguments, ['x-queue-type', { t: 'S', v: type }]];
 }
 
-/** Only classic queues are short-lived enough for a made-up name. @throws Refusal precondition-failed */
+/** Refuses a quorum queue with a server-generated name. @throws Refusal precondition-failed */
 function checkServerNamed(vhost: Vhost, request: DeclareQueue): void {
   const asked = findField(argumentsOf(vhost, request), 'x-queue-type');
   if (asked === null || asked.t !== 'S' || asked.v !== 'quorum') return;
@@ -181,7 +187,7 @@ function newDefinition(
   const { isDurable, isExclusive, isAutoDelete } = propertiesOf(request);
   const isKept = isDurable && !isExclusive;
   const connectionId = isExclusive ? identity.connectionId : null;
-  // Field by field: an object that begins as the copy of another takes three times the memory, and this one is kept.
+  // No spread syntax: an object created by spreading takes three times the memory, and this one is long-lived.
   return {
     isDurable,
     isExclusive,
@@ -199,7 +205,7 @@ function newDefinition(
   };
 }
 
-/** What only a new queue has to meet: the vhost's limit, rights on the dead-letter exchange, its arguments. */
+/** Runs the checks for a new queue: the vhost's limit, permissions for dead-lettering, and the arguments. */
 function checkNew(
   context: SessionContext,
   identity: Identity,

@@ -1,24 +1,23 @@
 /**
- * Whether a queue that stands in the way of a declaration is about to be
- * deleted. Its leader knows, and answers when the deletion has ended: after the
- * last consumer of an auto-delete queue, after x-expires, or after the end of
- * the connection that owns an exclusive queue.
+ * Finds out whether a queue that conflicts with a declaration is being deleted: because it is auto-delete and has lost
+ * its last consumer, has expired, or is exclusive and has lost its connection. The queue's leader is asked, and delays
+ * its answer until such a deletion is complete.
  */
 import type { DeadlineItem } from '../queue/context.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
 import type { SessionContext } from '../session-context.ts';
 
-/** An exclusive queue whose node has died is deleted when the cluster has noticed: a few seconds. */
+/** Maximum wait. The cluster needs a few seconds to detect a dead node and delete its exclusive queues. */
 const WAIT_MS_MAX = 5000;
 const PAUSE_MS = 50;
 
-/** Waits until `queue` is deleted. Returns false, in general at once, when it stays. */
+/** Returns true once `queue` is deleted. Returns false, usually at once, if it is not being deleted. */
 export async function isBeingDeleted(context: SessionContext, queue: Queue): Promise<boolean> {
   const untilMs = context.clock.monotonicMs() + WAIT_MS_MAX;
   while (context.topology.queuesById.has(queue.id)) {
     const answer = await ask(context, queue, untilMs);
     if (answer === 'gone') return true;
-    // Without an answer from its node the owner of an exclusive queue may have ended with that node.
+    // Retry for an exclusive queue whose node does not answer: that node may be dead, and the owner with it.
     const isUnknown = answer === 'moved' || answer === 'refused';
     if (!isUnknown || !queue.definition.isExclusive || context.clock.monotonicMs() >= untilMs) return false;
     await ask(context, null, context.clock.monotonicMs() + PAUSE_MS);
@@ -26,7 +25,7 @@ export async function isBeingDeleted(context: SessionContext, queue: Queue): Pro
   return true;
 }
 
-/** @param queue null: only waits */
+/** Asks `queue` for its counts and returns the type of the reply, or 'late'. With null, only waits until `untilMs`. */
 function ask(context: SessionContext, queue: Queue | null, untilMs: number): Promise<QueueReply['type'] | 'late'> {
   return new Promise((resolve) => {
     const question: DeadlineItem & QueueReplySink = {

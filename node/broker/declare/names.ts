@@ -1,11 +1,11 @@
 /**
- * How RabbitMQ's texts call things, and the refusals that only name one.
+ * Checks of queue and exchange names, and common refusals with RabbitMQ's texts.
  */
 import { Refusal } from '../refusal.ts';
 
 export type ResourceKind = 'exchange' | 'queue';
 
-/** What the nameless exchange is called where a permission is asked (behaviour 142). */
+/** The name of the default exchange in permission checks (behaviour 142). */
 export const DEFAULT_EXCHANGE_ALIAS = 'amq.default';
 
 /** `queue 'Q' in vhost 'V'` */

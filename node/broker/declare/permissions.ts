@@ -1,7 +1,6 @@
 /**
- * The permissions that RabbitMQ asks for, in its words (behaviours 142, 143,
- * 145). The verdict is that of the connection's `Rights`; this only knows what is asked under which
- * name. Answers a Refusal (routes are prepared on the data plane) or throws it.
+ * Permission checks with RabbitMQ's error texts (behaviours 142, 143, 145). The `Rights` of the connection decide. The
+ * `*Refusal` functions return the refusal instead of throwing it, because the data plane calls them.
  */
 import type { PermissionKind } from '../../access/access.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -9,7 +8,7 @@ import { Refusal } from '../refusal.ts';
 import type { Identity } from '../session.ts';
 import { DEFAULT_EXCHANGE_ALIAS, type ResourceKind } from './names.ts';
 
-/** Null when it is allowed. */
+/** Returns the refusal if the user lacks the permission, otherwise null. */
 export function permissionRefusal(
   identity: Identity,
   permission: PermissionKind,
@@ -33,7 +32,7 @@ export function checkPermission(
   if (refusal !== null) throw refusal;
 }
 
-/** Null when it is allowed, or the exchange is of a type that topic permissions do not concern. */
+/** Returns the refusal if a topic permission forbids the routing key, otherwise null. */
 export function topicRefusal(
   identity: Identity,
   permission: 'write' | 'read',

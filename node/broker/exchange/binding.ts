@@ -1,23 +1,21 @@
 /**
- * One live binding, and the bucket that exchanges keep bindings in.
+ * A live binding, and the unordered collection (`Bucket`) in which all exchange types store bindings.
  *
- * A binding knows its place in its bucket, so that taking it out costs the same
- * whether the bucket holds two or a hundred thousand: the last one moves into
- * the gap (bindings have no order). Knows no exchange type.
+ * Removal takes constant time: each binding stores its index in the bucket, and the last binding fills the gap.
  */
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { QueueDestination } from '../vhost.ts';
 import type { Exchange } from './exchange.ts';
 
-/** What a binding leads to. */
+/** The target of a binding. */
 export type Destination = QueueDestination | Exchange;
 
 export class Binding {
   readonly definition: BindingDefinition;
   readonly source: Exchange;
   readonly destination: Destination;
-  /** Owned by the bucket that holds it: its place there, -1 outside. */
+  /** Index in its bucket, or -1 if it is in none. Only `Bucket` changes it. */
   bucketIndex: number;
 
   constructor(definition: BindingDefinition, source: Exchange, destination: Destination) {

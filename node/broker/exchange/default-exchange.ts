@@ -1,7 +1,6 @@
 /**
- * The nameless exchange of a vhost: routes to the queue whose name is the
- * routing key (behaviour 97), and to reply consumers by their address
- * (behaviour 126). It holds no binding; nothing can be bound to or from it.
+ * The default exchange of a vhost, whose name is empty. It routes to the queue named by the routing key (behaviour 97),
+ * or to the consumer of a direct reply-to address (behaviour 126). It has no bindings.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { ReplyDirectory } from '../reply-to.ts';
@@ -33,7 +32,7 @@ export class DefaultTable implements BindingTable {
       matches.found++;
       matches.takeQueue(queue);
     } else if (isReplyName(routingKey)) {
-      // Reply consumers come and go without a change of the metadata: no route may be kept.
+      // Reply consumers are not in the metadata, so their changes would not invalidate a cached route.
       matches.isPerMessage = true;
       const reply = this.replies.find(routingKey);
       if (reply !== null) {

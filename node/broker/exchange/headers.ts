@@ -1,11 +1,9 @@
 /**
- * Headers exchange: a binding's arguments are compared with the message's
- * headers by value (behaviours 95 and 96). A void value asks only for
- * presence. `x-match` says whether all or any must match, and whether arguments
- * that begin with `x-` count (all-with-x, any-with-x).
+ * Headers exchange: compares the arguments of a binding with the headers of the message, by value (behaviours 95 and
+ * 96). An argument with a void value only requires the header to be present. `x-match` selects whether all or any
+ * arguments must match, and whether those that begin with `x-` count (all-with-x, any-with-x).
  *
- * Bindings are prepared once, when they are made; the message's headers are
- * parsed once per walk, by `Matches`.
+ * The arguments are parsed when the binding is added. `Matches` parses the headers once per message.
  */
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
@@ -52,7 +50,7 @@ export function headersPattern(bindingArguments: FieldTable): HeadersPattern {
   const match = findField(bindingArguments, 'x-match');
   const mode = match !== null && match.t === 'S' ? match.v : 'all';
   const isWithX = mode.endsWith('-with-x');
-  // Through a map: a later duplicate of a name wins.
+  // If a name occurs twice, the map keeps the last value.
   const wanted = new Map(
     bindingArguments.filter(([name]) => name !== 'x-match' && (isWithX || !name.startsWith('x-'))),
   );

@@ -1,11 +1,8 @@
 /**
- * Where a message goes: from one exchange through bindings to queues, through
- * exchange-to-exchange bindings (cycles included: every exchange is walked
- * once, behaviour 61), and to the alternate exchange of each exchange whose
- * bindings met nothing (behaviour 106).
+ * Finds the queues for a message. It follows bindings to queues and to other exchanges, and uses the alternate exchange
+ * of every exchange in which no binding matches (behaviour 106).
  *
- * Each queue is found once, however many ways lead to it (behaviour 93). The
- * result lies in `matches` until the next call.
+ * Each exchange is visited once, so cycles are harmless (behaviour 61). Each queue is found once (behaviour 93).
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Vhost } from '../vhost.ts';
@@ -16,8 +13,10 @@ export class Router {
   readonly matches = new Matches();
 
   /**
-   * @param extraRoutingKeys those of CC and BCC: routed like the first one
-   * @param message null when a route is prepared from the key alone; `matches.isPerMessage` then says whether it can be
+   * Routes a message. The result is valid until the next call.
+   *
+   * @param extraRoutingKeys the keys in the CC and BCC headers
+   * @param message null to prepare a route from the key alone. That route is usable only if `isPerMessage` is false.
    */
   route(
     vhost: Vhost,

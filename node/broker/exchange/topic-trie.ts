@@ -1,22 +1,17 @@
 /**
- * The patterns of a topic exchange as a trie by words, and its matching.
+ * The patterns of a topic exchange, stored as a trie of words.
  *
  *   a.*.c   root -a-> ( ) -*-> ( ) -c-> [bindings]
  *   a.#     root -a-> ( ) -#-> [bindings]
  *
- * A key is matched word by word with the set of nodes that the words so far can
- * have led to; a node enters the set once per word, however many ways lead
- * there. So the work is at most words x nodes: patterns full of `#` cannot make
- * it exponential (a backtracking matcher is brought down by one binding). A `#`
- * node stays in the set; entering a node also enters its `#` child (zero words).
+ * Matching reads the key word by word and keeps the set of nodes that match so far. A `#` node stays in the set.
+ * Entering a node also enters its `#` child, because `#` matches zero words. Each node enters the set at most once per
+ * word, so the cost is at most words x nodes. With backtracking, one pattern with many `#` would take exponential time.
  *
- * Wildcards in a row are put in one order, `*` first and `#` once: `#.*.#.*` and
- * `*.*.#` are the same words ("two or more"). So patterns of wildcards only have
- * few nodes, however many there are: 200 of them took 5 ms for a key of 127
- * words, now 20 us.
+ * Consecutive wildcards are normalised: `#.*.#.*` becomes `*.*.#`. Equivalent patterns therefore share their nodes.
  *
- * The empty key has no words, `a..b` has an empty one in the middle, as in
- * RabbitMQ. Adding and removing cost the words of the key.
+ * As in RabbitMQ, the empty key has no words, and `a..b` has an empty word in the middle. Adding or removing a binding
+ * takes one step per word.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Binding } from './binding.ts';
@@ -24,7 +19,7 @@ import { Bucket } from './binding.ts';
 import type { Matches } from './matches.ts';
 import { WordTable } from './word-table.ts';
 
-/** Which word leads to a node: its number, or one of these. */
+/** Special values of `TrieNode.word`. All other values are ids from the `WordTable`. */
 const STAR = -1;
 const HASH = -2;
 const ROOT = -3;
@@ -62,12 +57,12 @@ export class TopicTrie {
     this.words = new WordTable(seed);
   }
 
-  /** Different words in the patterns, wildcards apart: 0 when nothing is left of them. */
+  /** Number of distinct words in the patterns, without wildcards. */
   get wordCount(): number {
     return this.words.size;
   }
 
-  /** What matching may have to walk for each word of a key. */
+  /** Number of nodes, which bounds the work for each word of a key. */
   get nodeCount(): number {
     return this.nodes;
   }
@@ -111,7 +106,7 @@ export class TopicTrie {
     }
   }
 
-  /** @param word its number; -1 for one that no pattern has, which only `*` and `#` take. */
+  /** Consumes one word of the key. `word` is its id, or -1 if no pattern contains it: then only wildcards match. */
   private advance(word: number): void {
     const from = this.active;
     const to = this.entered;
@@ -147,7 +142,7 @@ export class TopicTrie {
     return child;
   }
 
-  /** Removes `node` and its ancestors as far as nothing is left of them. */
+  /** Removes `node` and its ancestors as long as they have no children and no bindings. */
   private prune(node: TrieNode): void {
     while (node.parent !== null && node.isLeaf) {
       const parent = node.parent;
@@ -173,7 +168,7 @@ function enter(node: TrieNode, step: number, into: TrieNode[]): void {
   }
 }
 
-/** In the canonical form: a row of wildcards is its stars, then one `#` if it has any. */
+/** Splits a pattern into words. Consecutive wildcards become all their `*`, followed by at most one `#`. */
 function wordsOf(pattern: string): readonly string[] {
   if (pattern === '') return [];
   const words = pattern.split('.');

@@ -1,7 +1,6 @@
 /**
- * Topic exchange: binding keys are patterns of words separated by dots, `*` is
- * one word and `#` any number of them (behaviour 94). The matching is
- * `topic-trie`'s.
+ * Topic exchange: binding keys are patterns of words separated by dots. `*` matches one word, and `#` any number of
+ * words (behaviour 94). `topic-trie.ts` does the matching.
  */
 import type { Binding } from './binding.ts';
 import type { BindingTable, ExchangeType } from './exchange.ts';

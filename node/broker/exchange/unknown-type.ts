@@ -1,8 +1,7 @@
 /**
- * Stands in for an exchange type that this node does not know: definitions of
- * an earlier release may hold any (`x-delayed-message` of a RabbitMQ plugin).
- * Such an exchange is listed and can be deleted. It routes nothing; clients
- * that publish to it or bind it are refused.
+ * A placeholder for an exchange type that this node does not know. Definitions imported by an earlier release may
+ * contain any type, for example `x-delayed-message`. Such an exchange is listed and can be deleted. It routes nothing,
+ * and clients that publish to it or bind it are refused.
  *
  * Source: RabbitMQ's rabbit_exchange_type_invalid.
  */
@@ -29,7 +28,7 @@ export class UnknownExchangeType implements ExchangeType {
   }
 }
 
-/** Null: the exchange can be used. */
+/** Returns the refusal for publishing to an exchange of an unknown type, or null if the type is known. */
 export function unknownTypeRefusal({ type, definition }: Exchange): Refusal | null {
   if (!(type instanceof UnknownExchangeType)) return null;
   const { name, vhost }: ExchangeDefinition = definition;

@@ -1,12 +1,9 @@
 /**
- * Numbers for the words of a topic exchange's patterns, so that a routing key
- * can be cut into numbers without making a string per word.
+ * Assigns numeric ids to the words in topic patterns, so that a routing key is matched without a string per word.
  *
- * Open addressing with linear probing; an emptied slot is closed by moving its
- * followers back, so there are no tombstones and look-ups stay short. The hash
- * starts from a seed that clients don't know: they choose the words, and could
- * otherwise fill one neighbourhood. Words are counted; the number of a word that
- * nobody uses any more is given again.
+ * It is a hash table with linear probing. Deletion shifts later entries back, so there are no tombstones. The hash has
+ * a secret seed, because clients choose the words and could otherwise cause collisions. Words are reference-counted,
+ * and the ids of unused words are reused.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 
@@ -14,7 +11,7 @@ const SLOTS_MIN = 16;
 
 export class WordTable {
   private readonly seed: number;
-  /** Number of the word + 1, 0 for an empty slot. */
+  /** Each slot has the id of a word plus 1, or 0 if it is empty. */
   private slots = new Int32Array(SLOTS_MIN);
   private mask = SLOTS_MIN - 1;
   private readonly words: string[] = [];
@@ -31,7 +28,7 @@ export class WordTable {
     return this.count;
   }
 
-  /** Number of the word text[start, end), -1 when no pattern has it. Makes no string. */
+  /** Returns the id of the word `text[start, end)`, or -1 if no pattern contains it. Allocates nothing. */
   find(text: string, start: number, end: number): number {
     const hash = this.hash(text, start, end);
     const length = end - start;
@@ -44,7 +41,7 @@ export class WordTable {
     }
   }
 
-  /** Counts one more use of `word`. */
+  /** Returns the id of `word`, adding it if necessary, and increments its reference count. */
   acquire(word: string): number {
     const found = this.find(word, 0, word.length);
     if (found >= 0) {
@@ -79,7 +76,7 @@ export class WordTable {
     this.slots[slot] = id + 1;
   }
 
-  /** Moves back every follower that may stand in the gap: one whose own slot is not between gap and follower. */
+  /** Empties the slot `gap`. Later entries move back, unless that would put them before their home slot. */
   private closeGap(gap: number): void {
     for (let slot = (gap + 1) & this.mask; ; slot = (slot + 1) & this.mask) {
       const entry = this.slots[slot]!;
