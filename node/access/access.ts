@@ -11,8 +11,15 @@ export type AuthResult =
       readonly tags: readonly string[];
       readonly rights: Rights;
     }
-  /** The text is for the log; clients learn only that login was refused. */
-  | { readonly type: 'refused'; readonly reason: string };
+  | RefusedLogin;
+
+export interface RefusedLogin {
+  readonly type: 'refused';
+  /** For the log. Clients learn only that the login was refused. */
+  readonly reason: string;
+  /** Set if the password was not checked because of too many wrong ones. Clients may then be told the reason. */
+  readonly retryAfterMs?: number;
+}
 
 export type PermissionKind = 'configure' | 'write' | 'read';
 

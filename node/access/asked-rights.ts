@@ -1,7 +1,10 @@
 /** The rights of a user whose permissions are on another server: asked for one by one, and kept by the answer cache. */
 import { rowKey } from '../../cluster/metadata/definitions.ts';
-import type { PermissionKind, Rights } from './access.ts';
+import { type PermissionKind, type Rights, whenDecided } from './access.ts';
 import type { AnswerCache } from './answer-cache.ts';
+
+/** Questions that one caller has in flight, so that it leaves connections to the server for others. */
+const QUESTIONS_AT_ONCE = 16;
 
 export interface TopicQuestion {
   readonly vhost: string;
@@ -33,6 +36,17 @@ export class AskedRights implements Rights {
 
   mayEnterVhost(vhost: string): boolean {
     return this.answers.get(rowKey(this.who, 'vhost', vhost), () => this.server.mayEnterVhost(vhost));
+  }
+
+  /** Returns the vhosts of a list that the user may enter. */
+  async enterable(vhosts: readonly string[]): Promise<ReadonlySet<string>> {
+    const allowed = new Set<string>();
+    const remaining = vhosts.values();
+    const askRemaining = async (): Promise<void> => {
+      for (const vhost of remaining) if (await whenDecided(() => this.mayEnterVhost(vhost))) allowed.add(vhost);
+    };
+    await Promise.all(Array.from({ length: QUESTIONS_AT_ONCE }, askRemaining));
+    return allowed;
   }
 
   isAllowed(vhost: string, kind: PermissionKind, resource: 'exchange' | 'queue', name: string): boolean {

@@ -19,7 +19,7 @@ const VERDICTS_MAX = 20_000;
 const PATTERNS_MAX = 2_000;
 
 /** The rights of an internal user, by name: they change with the metadata. */
-class UserRights implements Rights {
+export class UserRights implements Rights {
   readonly expiresAtMs = Number.POSITIVE_INFINITY;
   private readonly permissions: InternalPermissions;
   private readonly user: string;

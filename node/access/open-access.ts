@@ -2,12 +2,15 @@
  * Opens the access control of a node: the backends of its configuration, with the cache for what they answer. While it is
  * open, connections are closed when their login expires.
  */
+import { randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { StartError } from '../node-options.ts';
-import type { Access } from './access.ts';
+import type { Access, AuthResult } from './access.ts';
 import { AnswerCache } from './answer-cache.ts';
 import type { InternalPermissions } from './internal-permissions.ts';
+import { LoginAttempts } from './login-attempts.ts';
+import { LoginLimit } from './login-limit.ts';
 import { NodeAccess } from './node-access.ts';
 
 const EXPIRY_CHECK_MS = 1000;
@@ -18,7 +21,12 @@ export interface GuardedBroker {
   readonly connections: { closeExpired(wallMs: number): void };
 }
 
-export interface OpenAccess extends Access {
+export interface OpenAccess {
+  readonly attempts: LoginAttempts;
+  /** Returns the access control for the listeners of a protocol. It counts logins and slows down wrong passwords. */
+  forProtocol(protocol: string): Access;
+  /** Drops all cached answers of other servers. */
+  clearCache(): void;
   stop(): void;
 }
 
@@ -47,12 +55,34 @@ export async function openAccess(
     },
   });
   const timer = setInterval(() => broker.connections.closeExpired(clock.wallMs()), EXPIRY_CHECK_MS).unref();
+  const attempts = new LoginAttempts(config.values.trackAuthAttemptSource);
+  const limit = new LoginLimit(clock, randomBytes(16).toString('base64'), delay);
   return {
-    authenticate: (user, password, address) => access.authenticate(user, password, address),
-    authenticateProven: (user, address) => access.authenticateProven(user, address),
+    attempts,
+    forProtocol: (protocol) => guarded(access, protocol, limit, attempts),
+    clearCache: () => answers.clear(),
     stop: () => {
       clearInterval(timer);
       answers.stop();
     },
   };
+}
+
+function guarded(access: Access, protocol: string, limit: LoginLimit, attempts: LoginAttempts): Access {
+  const counted = (user: string, address: string, result: AuthResult): AuthResult => {
+    if (result.type === 'accepted') attempts.count(protocol, address, result.user, 'succeeded');
+    else attempts.count(protocol, address, user, 'failed');
+    return result;
+  };
+  return {
+    authenticate: async (user, password, address) => {
+      const check = (): Promise<AuthResult> => access.authenticate(user, password, address);
+      return counted(user, address, await limit.attempt(user, password, address, check));
+    },
+    authenticateProven: async (user, address) => counted(user, address, await access.authenticateProven(user, address)),
+  };
+}
+
+function delay(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -9,7 +9,6 @@
  */
 import { type Challenge, deriveKey, isProofOf, makeProof, NONCE_BYTES } from '../../cluster/drivers/peer-auth.ts';
 import type { Clock } from '../../proto/base/clock.ts';
-import { LoginLimit } from './login-limit.ts';
 
 const challengeLifetimeMs = 30_000;
 /** Of one connection. */
@@ -30,8 +29,6 @@ interface Given {
 }
 
 export class AdminAuth {
-  /** For those who have a password instead. */
-  readonly logins: LoginLimit;
   private readonly key: Buffer;
   private readonly clock: Clock;
   private readonly random: (count: number) => Buffer;
@@ -41,7 +38,6 @@ export class AdminAuth {
     this.key = deriveKey(cookie);
     this.clock = clock;
     this.random = random;
-    this.logins = new LoginLimit(clock, random(NONCE_BYTES));
   }
 
   /** Null when the client's nonce has another length than 32 bytes. */

@@ -82,17 +82,13 @@ export class AdminGate {
 
   /** @throws NotAdmitted; AdminRefusal app-stopped while the broker is stopped */
   private async checkPassword(peer: string, login: Login): Promise<void> {
-    const { auth, operations, isEncrypted, log } = this.options;
+    const { operations, isEncrypted, log } = this.options;
     if (!isEncrypted) throw new NotAdmitted('passwords are taken on the listener with TLS only');
     const address = peer.slice(0, peer.lastIndexOf(':'));
-    const waitMs = auth.logins.guess(address, `${login.name}:${login.password}`);
-    if (waitMs > 0) {
-      const text = `too many logins were tried from this address: wait ${Math.ceil(waitMs / 1000)} s for the next one`;
-      throw new NotAdmitted(text, status.RESOURCE_EXHAUSTED);
-    }
-    const reason = await operations.logins.refuse(login.name, login.password, address);
-    if (reason === null) return;
-    log.warn(`login to the admin service refused, from ${peer}: ${reason}`);
+    const refusal = await operations.logins.refuse(login.name, login.password, address);
+    if (refusal === null) return;
+    if (refusal.retryAfterMs !== undefined) throw new NotAdmitted(refusal.reason, status.RESOURCE_EXHAUSTED);
+    log.warn(`login to the admin service refused, from ${peer}: ${refusal.reason}`);
     throw new NotAdmitted('name or password are wrong, or this user is no administrator');
   }
 

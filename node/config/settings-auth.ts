@@ -58,6 +58,12 @@ export const authSettings = {
     doc: 'Backends that check logins and permissions, asked in the order of their numbers until one accepts the login: `auth_backends.1 = http`. `auth_backends.1.authn` and `auth_backends.1.authz` use different backends for passwords and for permissions. See [authentication.md](authentication.md).',
     add: addBackend,
   }),
+  trackAuthAttemptSource: scalar({
+    key: 'track_auth_attempt_source',
+    type: boolean,
+    default: false,
+    doc: 'Whether login attempts are also counted by address and user name, for at most 2,000 such pairs.',
+  }),
   authCacheTtlMs: scalar({
     key: 'auth_cache.cache_ttl',
     type: integer(0, 86_400_000),

@@ -1,9 +1,14 @@
 /**
- * Finds the user of a request from its `Authorization` header. Wrong passwords from one address are slowed down
- * (node/admin/login-limit.ts).
+ * Finds the user of a request from its `Authorization` header: Basic with name and password, or Bearer with a token.
+ *
+ * Routes filter lists by vhost synchronously. If another server decides about vhosts, it is therefore asked for all of
+ * them during the login. Its answers are cached.
  */
+import { hash } from 'node:crypto';
+import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Access, Rights } from '../access/access.ts';
-import type { LoginLimit } from '../admin/login-limit.ts';
+import { AskedRights } from '../access/asked-rights.ts';
+import { UserRights } from '../access/internal-permissions.ts';
 import { ApiError, type ApiUser, type UserTag } from './route.ts';
 
 /** Tags of which each includes the tag `management`. */
@@ -20,12 +25,12 @@ export type AccessOfUsers = Pick<Access, 'authenticate'>;
 
 export class Login {
   private readonly access: AccessOfUsers;
-  private readonly limit: LoginLimit;
+  private readonly view: MetadataView;
   private readonly onRefused: (reason: string, address: string) => void;
 
-  constructor(access: AccessOfUsers, limit: LoginLimit, onRefused: (reason: string, address: string) => void) {
+  constructor(access: AccessOfUsers, view: MetadataView, onRefused: (reason: string, address: string) => void) {
     this.access = access;
-    this.limit = limit;
+    this.view = view;
     this.onRefused = onRefused;
   }
 
@@ -33,17 +38,20 @@ export class Login {
   async userOf(authorization: string | undefined, address: string): Promise<ApiUser> {
     if (authorization === undefined) throw new MissingCredentials();
     const { name, password } = credentialsOf(authorization);
-    const waitMs = this.limit.guess(address, authorization);
-    if (waitMs > 0) {
-      const seconds = Math.ceil(waitMs / 1000);
-      throw new ApiError(429, 'too_many_requests', `too many wrong logins from this address: wait ${seconds} s`);
-    }
     const result = await this.access.authenticate(name, password, address);
     if (result.type === 'refused') {
+      if (result.retryAfterMs !== undefined) throw new ApiError(429, 'too_many_requests', result.reason);
       this.onRefused(result.reason, address);
       throw new ApiError(401, 'not_authorized', 'Not_Authorized');
     }
-    return new LoggedIn(result.user, result.tags, result.rights);
+    const { rights } = result;
+    const rightsKey = rights instanceof UserRights ? '' : hash('sha256', `${address} ${authorization}`, 'base64');
+    const user = new LoggedIn(result.user, result.tags, rights, rightsKey);
+    if (rights instanceof AskedRights) {
+      const vhosts = user.has('management') ? [...this.view.rows('vhosts')] : [];
+      user.vhosts = await rights.enterable(vhosts.map((vhost) => vhost.name));
+    }
+    return user;
   }
 }
 
@@ -65,11 +73,15 @@ class LoggedIn implements ApiUser {
   readonly name: string;
   readonly tags: readonly string[];
   readonly rights: Rights;
+  readonly rightsKey: string;
+  /** The vhosts that another server allowed. Null if `rights` answers at once. */
+  vhosts: ReadonlySet<string> | null = null;
 
-  constructor(name: string, tags: readonly string[], rights: Rights) {
+  constructor(name: string, tags: readonly string[], rights: Rights, rightsKey: string) {
     this.name = name;
     this.tags = tags;
     this.rights = rights;
+    this.rightsKey = rightsKey;
   }
 
   has(tag: UserTag): boolean {
@@ -78,7 +90,7 @@ class LoggedIn implements ApiUser {
   }
 
   mayEnter(vhost: string): boolean {
-    return this.rights.mayEnterVhost(vhost);
+    return this.vhosts?.has(vhost) ?? this.rights.mayEnterVhost(vhost);
   }
 
   maySee(vhost: string): boolean {
@@ -87,12 +99,16 @@ class LoggedIn implements ApiUser {
 }
 
 function credentialsOf(authorization: string): { readonly name: string; readonly password: string } {
-  const [scheme = '', encoded = ''] = authorization.split(' ');
-  if (scheme.toLowerCase() === 'bearer') throw new ApiError(401, 'not_authorized', 'Not_Authorized');
+  const [scheme = '', encoded = ''] = authorization.split(/ +/);
+  if (scheme.toLowerCase() === 'bearer') return { name: '', password: encoded };
   const text = Buffer.from(encoded, 'base64').toString('utf8');
   const colon = text.indexOf(':');
   if (scheme.toLowerCase() !== 'basic' || colon === -1) {
-    throw new ApiError(400, 'bad_request', 'Authorization: expected Basic and the base64 form of name:password');
+    throw new ApiError(
+      400,
+      'bad_request',
+      'Authorization: expected Basic and the base64 form of name:password, or Bearer and a token',
+    );
   }
   return { name: text.slice(0, colon), password: text.slice(colon + 1) };
 }

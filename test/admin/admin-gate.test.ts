@@ -57,12 +57,9 @@ test('concurrent first calls on a new connection are all accepted', async (conte
   assert.deepEqual(new Set(answers.map(({ code }) => code)), new Set([status.OK]));
 });
 
-test('guessing passwords is slowed down, but a user who logged in before still can', async (context) => {
+test('a login that has to wait is answered with RESOURCE_EXHAUSTED, and other logins continue', async (context) => {
   const ping = await serve(context, certificates.node);
-  assert.equal((await ping(basic('admin:right:1'))).code, status.OK);
-  for (let i = 0; i < 9; i++) assert.equal((await ping(basic(`admin:${i}`))).code, status.UNAUTHENTICATED);
-  assert.equal((await ping(basic('admin:9'))).code, status.RESOURCE_EXHAUSTED);
-  assert.equal((await ping(basic('admin:8'))).code, status.UNAUTHENTICATED);
+  assert.equal((await ping(basic('throttled:guess'))).code, status.RESOURCE_EXHAUSTED);
   assert.equal((await ping(basic('admin:right:1'))).code, status.OK);
 });
 

@@ -1,0 +1,68 @@
+/**
+ * Counts the login attempts of this node by protocol, and optionally by source (address and user name). The HTTP API,
+ * warrenctl and the metrics read the counts.
+ *
+ * Source: RabbitMQ's auth attempt metrics and its setting track_auth_attempt_source.
+ */
+import { dropOldest } from './drop-oldest.ts';
+
+/** Clients choose the user names, so the oldest source is dropped at this limit. */
+export const SOURCES_MAX = 2000;
+const USER_BYTES_MAX = 255;
+
+export interface AttemptCounts {
+  /** `amqp091`, `http` or `grpc`. */
+  readonly protocol: string;
+  succeeded: number;
+  failed: number;
+}
+
+export interface SourceAttemptCounts extends AttemptCounts {
+  readonly address: string;
+  readonly user: string;
+}
+
+export interface AttemptReport {
+  readonly byProtocol: readonly Readonly<AttemptCounts>[];
+  /** Empty unless sources are tracked. */
+  readonly bySource: readonly Readonly<SourceAttemptCounts>[];
+}
+
+export class LoginAttempts {
+  isTrackingSources: boolean;
+  private readonly byProtocol = new Map<string, AttemptCounts>();
+  private readonly bySource = new Map<string, SourceAttemptCounts>();
+
+  constructor(isTrackingSources: boolean) {
+    this.isTrackingSources = isTrackingSources;
+  }
+
+  count(protocol: string, address: string, user: string, outcome: 'succeeded' | 'failed'): void {
+    this.ofProtocol(protocol)[outcome]++;
+    if (this.isTrackingSources) this.ofSource(protocol, address, user)[outcome]++;
+  }
+
+  report(): AttemptReport {
+    return { byProtocol: [...this.byProtocol.values()], bySource: [...this.bySource.values()] };
+  }
+
+  reset(): void {
+    this.byProtocol.clear();
+    this.bySource.clear();
+  }
+
+  private ofProtocol(protocol: string): AttemptCounts {
+    const counts = this.byProtocol.get(protocol) ?? { protocol, succeeded: 0, failed: 0 };
+    this.byProtocol.set(protocol, counts);
+    return counts;
+  }
+
+  private ofSource(protocol: string, address: string, fullName: string): SourceAttemptCounts {
+    const user = Buffer.from(fullName).toString('utf8', 0, USER_BYTES_MAX);
+    const key = `${protocol} ${address} ${user}`;
+    const counts = this.bySource.get(key) ?? { protocol, address, user, succeeded: 0, failed: 0 };
+    this.bySource.set(key, counts);
+    dropOldest(this.bySource, SOURCES_MAX);
+    return counts;
+  }
+}

@@ -1,0 +1,56 @@
+/** Logins to the HTTP API: with a backend that answers later, the shared limit for wrong passwords, and the counters. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import amqp from 'amqplib';
+import { LoginAttempts, SOURCES_MAX } from '../../node/access/login-attempts.ts';
+import { startApiNode } from '../management/support/api.ts';
+import { AuthServer } from './support/auth-server.ts';
+
+test('login attempts are counted by protocol and by source until they are reset', async (t) => {
+  const { node, api, amqpUrl } = await startApiNode(t, { config: { track_auth_attempt_source: true } });
+  await (await amqp.connect(amqpUrl)).close();
+  await assert.rejects(amqp.connect(amqpUrl.replace('//', '//anna:wrong@')), /403/);
+  const path = `/api/auth/attempts/${node.name}`;
+  const counts = (protocol: string, succeeded: number, failed: number) => ({
+    protocol,
+    auth_attempts: succeeded + failed,
+    auth_attempts_failed: failed,
+    auth_attempts_succeeded: succeeded,
+  });
+  assert.deepEqual(await api.ok('GET', path), [counts('amqp091', 1, 1), counts('http', 1, 0)]);
+  assert.deepEqual(await api.ok('GET', `${path}/source`), [
+    { remote_address: '127.0.0.1', username: 'guest', ...counts('amqp091', 1, 0) },
+    { remote_address: '127.0.0.1', username: 'anna', ...counts('amqp091', 0, 1) },
+    { remote_address: '127.0.0.1', username: 'guest', ...counts('http', 2, 0) },
+  ]);
+  await api.ok('DELETE', path);
+  assert.deepEqual(await api.ok('GET', path), [counts('http', 1, 0)]);
+  assert.equal((await api.request('GET', '/api/auth/attempts/no@member')).status, 404);
+});
+
+test('the number of sources and the length of their names are limited', () => {
+  const attempts = new LoginAttempts(true);
+  for (let i = 0; i <= SOURCES_MAX; i++) attempts.count('http', '10.0.0.1', `${i}`.padEnd(1000), 'failed');
+  const { bySource } = attempts.report();
+  assert.deepEqual([bySource.length, bySource[0]?.user], [SOURCES_MAX, '1'.padEnd(255)]);
+});
+
+test('wrong passwords over AMQP and HTTP count towards the same limit', async (t) => {
+  const { api, amqpUrl } = await startApiNode(t);
+  await api.ok('GET', '/api/whoami');
+  const guesses = Array.from({ length: 10 }, (_, i) => `guess${i}`);
+  await Promise.all(guesses.map((guess) => assert.rejects(amqp.connect(amqpUrl.replace('//', `//guest:${guess}@`)))));
+  const answers = await Promise.all(guesses.map((guess) => api.as('guest', `${guess}!`).request('GET', '/api/whoami')));
+  assert.match(answers.find(({ status }) => status === 429)?.json.reason, /too many logins .* wait \d s/);
+  await (await amqp.connect(amqpUrl)).close();
+});
+
+test('the HTTP backend decides the tags of a user of the API', async (t) => {
+  const server = await AuthServer.start();
+  t.after(() => server.stop());
+  server.answer = (question) => (question.includes('/user') ? 'allow monitoring' : 'allow');
+  const { node, api } = await startApiNode(t, { config: server.settings() });
+  const path = `/api/auth/attempts/${node.name}`;
+  await api.as('anna', 'secret').ok('GET', path);
+  assert.equal((await api.as('anna', 'secret').request('DELETE', path)).status, 401);
+});
