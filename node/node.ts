@@ -182,7 +182,14 @@ export class WarrenNode implements RunningNode {
       stopParts.push(() => announcements.stop());
       const tls = new NodeTls({ warnings, log, timers: new SystemTimers(), wallMs: () => clock.wallMs() });
       stopParts.push(() => tls.stop());
-      const frontEnds = await FrontEnds.open(options, broker, access, metadata.view, warnings, tls);
+      const frontEnds = await FrontEnds.open(
+        options,
+        broker,
+        access.forProtocol('amqp091'),
+        metadata.view,
+        warnings,
+        tls,
+      );
       stopParts.push(() => frontEnds.close());
 
       const ports: { -readonly [K in keyof NodePorts]: NodePorts[K] } = {
@@ -210,7 +217,13 @@ export class WarrenNode implements RunningNode {
       });
       const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers });
       stopParts.push(() => metrics.stop());
-      const http = await HttpServices.start({ options, operations, access, metadata, metrics, randomBytes });
+      const http = await HttpServices.start({
+        options,
+        operations,
+        access: access.forProtocol('http'),
+        metadata,
+        metrics,
+      });
       stopParts.push(() => http.close());
       frontEnds.httpListeners = () => http.status();
       ports.management = http.portOf('rabbitmq_management');

@@ -193,7 +193,7 @@ class Routes {
     reply: FastifyReply,
   ): Promise<FastifyReply> {
     const isCompressed = acceptsGzip(request);
-    const key = JSON.stringify([asked.user.name, asked.user.tags, isCompressed, request.url]);
+    const key = JSON.stringify([asked.user.name, asked.user.tags, asked.user.rightsKey, isCompressed, request.url]);
     const generation = this.options.generation() + this.changes;
     const { status, headers, body } = await this.shared.get(key, generation, async () =>
       complete(await route.handle(asked, this.options.operations), isCompressed),

@@ -5,7 +5,6 @@
  */
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { AuditLog } from '../admin/audit.ts';
-import { LoginLimit } from '../admin/login-limit.ts';
 import type { BrokerOperations, ListenerStatus } from '../admin/operations.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { type NodeOptions, StartError } from '../node-options.ts';
@@ -61,7 +60,6 @@ export interface HttpServiceParts {
   readonly access: AccessOfUsers;
   readonly metadata: MetadataClient;
   readonly metrics: { routes(): Promise<readonly Route[]> };
-  readonly randomBytes: (size: number) => Buffer;
 }
 
 export class HttpServices {
@@ -74,9 +72,9 @@ export class HttpServices {
   private isClosed = false;
 
   private constructor(parts: HttpServiceParts) {
-    const { options, access, randomBytes } = parts;
+    const { options, access, metadata } = parts;
     this.parts = parts;
-    this.login = new Login(access, new LoginLimit(options.clock, randomBytes(16)), (reason, address) =>
+    this.login = new Login(access, metadata.view, (reason, address) =>
       options.log.warn('HTTP login refused', { reason, address }),
     );
     this.unsubscribe = options.plugins.subscribe(() => void this.follow());

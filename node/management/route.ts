@@ -17,6 +17,8 @@ export interface ApiUser {
   readonly tags: readonly string[];
   /** For sessions that act as this user. */
   readonly rights: Rights;
+  /** Distinguishes logins of one name whose rights may differ, such as two tokens. Empty for internal permissions. */
+  readonly rightsKey: string;
   /** Returns whether the user has the tag, or one that includes it. */
   has(tag: UserTag): boolean;
   /** Returns whether the user may connect to the virtual host. */
@@ -30,6 +32,7 @@ export const NOBODY: ApiUser = {
   name: '',
   tags: [],
   rights: noRights,
+  rightsKey: '',
   has: () => false,
   mayEnter: () => false,
   maySee: () => false,
