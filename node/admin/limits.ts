@@ -1,6 +1,5 @@
 /**
- * Limits of users and vhosts under RabbitMQ's names, as operators write and
- * read them. -1 is none, and not shown. Pure.
+ * Converts the limits of users and virtual hosts from and to RabbitMQ's names. -1 means no limit and is not shown. Pure.
  */
 import type { UserDefinition, VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import { AdminRefusal } from './operations.ts';
@@ -18,7 +17,7 @@ export function namedVhostLimits({ maxConnections, maxQueues }: VhostLimits): Na
   return withoutNone({ 'max-connections': maxConnections, 'max-queues': maxQueues });
 }
 
-/** What is not named stays as it is. */
+/** Returns only the limits that are named. */
 export function givenUserLimits(named: NamedLimits): Partial<UserLimits> {
   const { 'max-connections': maxConnections, 'max-channels': maxChannels } = named;
   return {
@@ -27,7 +26,7 @@ export function givenUserLimits(named: NamedLimits): Partial<UserLimits> {
   };
 }
 
-/** What is not named is none. */
+/** Returns both limits, with -1 for a limit that is not named. */
 export function vhostLimits(named: NamedLimits): VhostLimits {
   return { maxConnections: named['max-connections'] ?? -1, maxQueues: named['max-queues'] ?? -1 };
 }
@@ -42,6 +41,12 @@ export function parseVhostLimits(json: string): NamedLimits {
   return parse(json, ['max-connections', 'max-queues'], 'limits', (mistake) => `Validation failed\n\n${mistake}\n`);
 }
 
+/** Returns the change that sets one limit of a virtual host. @throws AdminRefusal invalid */
+export function parseVhostLimit(name: string, value: unknown): Partial<VhostLimits> {
+  const { maxConnections, maxQueues } = vhostLimits(parseVhostLimits(JSON.stringify({ [name]: value })));
+  return name === 'max-queues' ? { maxQueues } : { maxConnections };
+}
+
 function parse(
   json: string,
   names: readonly string[],
@@ -51,12 +56,12 @@ function parse(
   const given = parseOperatorJson(json, 'invalid');
   const mistakes = mistakesIn(given, names, what);
   if (mistakes.length > 0) throw new AdminRefusal('invalid', textOf(mistakes.join('\n')));
-  // An object of integers: we have looked. Every number below 0 means none.
+  // Safe: `mistakesIn` has checked that it is an object of integers. Any negative number means no limit.
   const limits = Object.entries(given as NamedLimits);
   return Object.fromEntries(limits.map(([name, value]) => [name, Math.max(value, -1)]));
 }
 
-/** RabbitMQ's sentences, with JSON where it has Erlang's terms. */
+/** Returns RabbitMQ's messages, with JSON instead of Erlang terms. */
 function mistakesIn(given: unknown, names: readonly string[], what: string): readonly string[] {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     return [`${what} not an object ${JSON.stringify(given)}`];

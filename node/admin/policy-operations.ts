@@ -1,6 +1,5 @@
 /**
- * Policies and operator policies, as operators change them. Texts are
- * rabbitmqctl's.
+ * Sets and clears policies and operator policies. Error messages are those of rabbitmqctl.
  */
 import type { PolicyDefinition } from '../../cluster/metadata/definitions.ts';
 import { whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
@@ -8,6 +7,7 @@ import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal, type NewPolicy, type PolicyOperations } from './operations.ts';
 import { parseOperatorJson } from './operator-json.ts';
+import { noVhost } from './vhost-operations.ts';
 
 export class MetadataPolicyOperations implements PolicyOperations {
   private readonly metadata: MetadataClient;
@@ -23,8 +23,8 @@ export class MetadataPolicyOperations implements PolicyOperations {
     this.checkVhost(vhost);
     const definition = parseOperatorJson(json, 'bad-policy');
     const wrong = whatIsWrongWithPolicy({ pattern, applyTo, definition }, isOperator);
-    if (wrong !== null) throw new AdminRefusal('bad-policy', `Validation failed\n\n${wrong}\n`);
-    // An object: the rules have looked.
+    if (wrong !== null) throw validationFailed(wrong);
+    // Safe: the validation has checked that the definition is an object.
     const policy = { vhost, name, pattern, applyTo, priority, definition } as PolicyDefinition;
     const reply = await propose(this.metadata, { type: 'put-policy', policy, isOperator });
     if (reply.type === 'not-found') throw noVhost(vhost);
@@ -41,6 +41,23 @@ export class MetadataPolicyOperations implements PolicyOperations {
   }
 }
 
-function noVhost(name: string): AdminRefusal {
-  return new AdminRefusal('no-vhost', `Virtual host '${name}' does not exist`);
+/** Reads a policy from a JSON object with RabbitMQ's field names. @throws AdminRefusal bad-policy */
+export function policyFromJson(vhost: string, name: string, value: unknown): NewPolicy {
+  const fields: Readonly<Record<string, unknown>> = typeof value === 'object' ? { ...value } : {};
+  const { pattern = null, definition = null } = fields;
+  const priority = fields['priority'] ?? 0;
+  const applyTo = fields['apply-to'] ?? 'all';
+  if (typeof pattern !== 'string') throw wrongType('pattern', 'a string', pattern);
+  if (typeof applyTo !== 'string') throw wrongType('apply-to', 'a string', applyTo);
+  if (typeof priority !== 'number' || !Number.isSafeInteger(priority))
+    throw wrongType('priority', 'an integer', priority);
+  return { vhost, name, pattern, definition: JSON.stringify(definition), priority, applyTo };
+}
+
+export function validationFailed(reason: string): AdminRefusal {
+  return new AdminRefusal('bad-policy', `Validation failed\n\n${reason}\n`);
+}
+
+function wrongType(field: string, expected: string, value: unknown): AdminRefusal {
+  return validationFailed(`${field} should be ${expected}, actually was ${JSON.stringify(value).slice(0, 100)}`);
 }

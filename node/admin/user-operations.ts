@@ -1,22 +1,37 @@
 /**
- * Users and their permissions, as operators change them. Texts are
- * rabbitmqctl's.
+ * Changes users, their permissions and their limits. Error messages are those of rabbitmqctl.
  */
 
 import { rowKey, type TopicPermissionDefinition, type UserDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient, MetadataView } from '../../cluster/metadata-client.ts';
+import {
+  DEFAULT_HASHING_ALGORITHM,
+  hashMistake,
+  isHashingAlgorithm,
+  newPasswordHash,
+  type PasswordHash,
+} from '../access/password-hash.ts';
 import { givenUserLimits, parseUserLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal, type NewPassword, type UserOperations } from './operations.ts';
 
-/** Passwords and patterns as the rest of the node understands them. */
+/** How this node hashes passwords and compiles patterns. */
 export interface AccessRules {
-  hashPassword(password: string): { readonly passwordHash: string; readonly hashingAlgorithm: string };
-  /** What is wrong with a permission's regular expression; null when nothing is. */
+  hashPassword(password: string): PasswordHash;
+  /** Returns the error in the regular expression of a permission, or null. */
   patternMistake(pattern: string): string | null;
 }
 
-const defaultAlgorithm = 'rabbit_password_hashing_sha256';
+/** If both `password` and `passwordHash` are empty, the user cannot log in with a password. */
+export interface UserSettings {
+  readonly tags: readonly string[];
+  readonly password: string;
+  readonly passwordHash: string;
+  /** Empty for the configured algorithm. */
+  readonly hashingAlgorithm: string;
+}
+
+const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
 
 export class MetadataUserOperations implements UserOperations {
   private readonly metadata: MetadataClient;
@@ -33,6 +48,23 @@ export class MetadataUserOperations implements UserOperations {
     const user = { name, ...secret, tags: [], maxConnections: -1, maxChannels: -1 };
     const reply = await propose(this.metadata, { type: 'put-user', user, mode: 'create' });
     if (reply.type === 'exists') throw new AdminRefusal('exists', `User "${name}" already exists`);
+  }
+
+  async put(name: string, settings: UserSettings): Promise<boolean> {
+    if (name.trim() === '') throw new AdminRefusal('invalid', 'user cannot be empty');
+    const changes = { ...this.hashOf(settings), tags: settings.tags };
+    const user = { name, ...changes, maxConnections: -1, maxChannels: -1 };
+    const reply = await propose(this.metadata, { type: 'put-user', user, mode: 'create' });
+    if (reply.type === 'exists') await this.change(name, changes);
+    return reply.type === 'created';
+  }
+
+  async clearPassword(name: string): Promise<void> {
+    await this.change(name, { passwordHash: '' });
+  }
+
+  hashPassword(password: string): string {
+    return this.rules.hashPassword(password).passwordHash;
   }
 
   async delete(name: string): Promise<void> {
@@ -70,7 +102,7 @@ export class MetadataUserOperations implements UserOperations {
     await propose(this.metadata, { type: 'put-topic-permission', permission });
   }
 
-  /** Where there are none it is no error. */
+  /** Also succeeds if the user has no topic permissions. */
   async clearTopicPermissions(vhost: string, user: string, exchange: string | null): Promise<void> {
     this.checkUserAndVhost(user, vhost);
     await propose(this.metadata, { type: 'delete-topic-permission', user, vhost, exchange });
@@ -93,22 +125,31 @@ export class MetadataUserOperations implements UserOperations {
     if (reply.type === 'not-found') throw noUser(name);
   }
 
-  private secretOf({ password, passwordHash }: NewPassword): {
-    readonly passwordHash: string;
-    readonly hashingAlgorithm: string;
-  } {
+  /** Like RabbitMQ, accepts a hash of the wrong length. The node then shows a warning that names the user. */
+  private hashOf({ password, passwordHash, hashingAlgorithm }: UserSettings): PasswordHash {
+    const configured = this.rules.hashPassword(password);
+    if (password !== '')
+      return isHashingAlgorithm(hashingAlgorithm) ? newPasswordHash(password, hashingAlgorithm) : configured;
+    const algorithm = hashingAlgorithm === '' ? configured.hashingAlgorithm : hashingAlgorithm;
+    const mistake = hashMistake(passwordHash, algorithm);
+    const isWellFormed = isHashingAlgorithm(algorithm) && BASE64.test(passwordHash);
+    if (mistake !== null && !isWellFormed) throw new AdminRefusal('invalid', mistake);
+    return { passwordHash, hashingAlgorithm: algorithm };
+  }
+
+  private secretOf({ password, passwordHash }: NewPassword): PasswordHash {
     if (passwordHash === null) {
       if (password === null || password === '') throw new AdminRefusal('invalid', 'password cannot be empty');
       return this.rules.hashPassword(password);
     }
-    const isHash = /^[A-Za-z0-9+/]+={0,2}$/.test(passwordHash) && Buffer.from(passwordHash, 'base64').length === 36;
+    const isHash = BASE64.test(passwordHash) && Buffer.from(passwordHash, 'base64').length === 36;
     if (!isHash) {
       throw new AdminRefusal(
         'invalid',
         'password hash: expected base64 of 36 bytes (salt and SHA-256), got another form',
       );
     }
-    return { passwordHash, hashingAlgorithm: defaultAlgorithm };
+    return { passwordHash, hashingAlgorithm: DEFAULT_HASHING_ALGORITHM };
   }
 
   private checkPatterns(...patterns: readonly string[]): void {
@@ -118,7 +159,7 @@ export class MetadataUserOperations implements UserOperations {
     }
   }
 
-  /** Texts without quotes, as rabbitmqctl has them for permissions. */
+  /** rabbitmqctl does not quote names in its messages about permissions. */
   private checkUserAndVhost(user: string, vhost: string): void {
     if (this.metadata.view.get('vhosts', vhost) === null) {
       throw new AdminRefusal('no-vhost', `Virtual host ${vhost} does not exist`);
@@ -129,7 +170,7 @@ export class MetadataUserOperations implements UserOperations {
   }
 }
 
-/** For limits and lists of a user rabbitmqctl has another text. @throws AdminRefusal no-user */
+/** Returns a user. @throws AdminRefusal no-user, with rabbitmqctl's message for limits and lists */
 export function listedUser(view: MetadataView, name: string): UserDefinition {
   const user = view.get('users', name);
   if (user === null) throw new AdminRefusal('no-user', `{:no_such_user, "${name}"}`);

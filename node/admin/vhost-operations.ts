@@ -1,12 +1,13 @@
 /**
- * Virtual hosts, as operators add and delete them. Adding one that is there is
- * no error, as in rabbitmqctl.
+ * Adds, changes and deletes virtual hosts. As in rabbitmqctl, adding an existing virtual host succeeds.
  */
 import type { VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { namedVhostLimits, parseVhostLimits, vhostLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal, type NewVhost, type VhostOperations } from './operations.ts';
+
+export type VhostChanges = Partial<Omit<VhostDefinition, 'name'>>;
 
 export class MetadataVhostOperations implements VhostOperations {
   private readonly metadata: MetadataClient;
@@ -15,49 +16,50 @@ export class MetadataVhostOperations implements VhostOperations {
     this.metadata = metadata;
   }
 
-  async add(vhost: NewVhost): Promise<void> {
+  async add(vhost: NewVhost & VhostChanges): Promise<void> {
     if (vhost.name === '') throw new AdminRefusal('invalid', 'virtual host name cannot be empty');
-    if (vhost.defaultQueueType !== null && !['classic', 'quorum'].includes(vhost.defaultQueueType)) {
-      throw new AdminRefusal(
-        'invalid',
-        `Unsupported default queue type: ${vhost.defaultQueueType}, expected classic or quorum`,
-      );
-    }
+    checkQueueType(vhost);
     await propose(this.metadata, {
       type: 'put-vhost',
-      vhost: { ...vhost, isTracing: false, maxConnections: -1, maxQueues: -1 },
+      vhost: { isTracing: false, maxConnections: -1, maxQueues: -1, ...vhost },
       mode: 'create',
     });
   }
 
+  async update(name: string, changes: VhostChanges): Promise<void> {
+    checkQueueType(changes);
+    const reply = await propose(this.metadata, { type: 'change-vhost', name, changes });
+    if (reply.type === 'not-found') throw noVhost(name);
+  }
+
   async setTracing(name: string, isTracing: boolean): Promise<void> {
-    await this.change(name, { isTracing });
+    await this.update(name, { isTracing });
   }
 
   async setLimits(name: string, json: string): Promise<void> {
-    await this.change(name, vhostLimits(parseVhostLimits(json)));
+    await this.update(name, vhostLimits(parseVhostLimits(json)));
   }
 
-  /** A vhost that is not there has none either. */
+  /** An unknown virtual host gets the same error as one without limits. */
   async clearLimits(name: string): Promise<void> {
     const vhost = this.metadata.view.get('vhosts', name);
     if (vhost === null || Object.keys(namedVhostLimits(vhost)).length === 0) {
       throw new AdminRefusal('no-parameter', 'Parameter does not exist');
     }
-    await this.change(name, vhostLimits({}));
+    await this.update(name, vhostLimits({}));
   }
 
   async delete(name: string): Promise<void> {
     const reply = await propose(this.metadata, { type: 'delete-vhost', name });
     if (reply.type === 'not-found') throw noVhost(name);
   }
-
-  private async change(name: string, changes: Partial<Omit<VhostDefinition, 'name'>>): Promise<void> {
-    const reply = await propose(this.metadata, { type: 'change-vhost', name, changes });
-    if (reply.type === 'not-found') throw noVhost(name);
-  }
 }
 
-function noVhost(name: string): AdminRefusal {
+function checkQueueType({ defaultQueueType: type = null }: VhostChanges): void {
+  if (type === null || type === 'classic' || type === 'quorum') return;
+  throw new AdminRefusal('invalid', `Unsupported default queue type: ${type}, expected classic or quorum`);
+}
+
+export function noVhost(name: string): AdminRefusal {
   return new AdminRefusal('no-vhost', `Virtual host '${name}' does not exist`);
 }

@@ -6,5 +6,10 @@ import { healthRoutes } from './health.ts';
 import { nodeRoutes } from './nodes.ts';
 import { overviewRoutes } from './overview.ts';
 
-export const apiRoutes: readonly Route[] = [...overviewRoutes, ...authRoutes, ...nodeRoutes, ...healthRoutes];
-export const apiRoutes: readonly Route[] = [...overviewRoutes, ...administrationRoutes, ...nodeRoutes, ...healthRoutes];
+export const apiRoutes: readonly Route[] = [
+  ...overviewRoutes,
+  ...administrationRoutes,
+  ...authRoutes,
+  ...nodeRoutes,
+  ...healthRoutes,
+];

@@ -1,0 +1,81 @@
+/**
+ * Feature flags, and the features that RabbitMQ 3.13 has deprecated. Warren supports the deprecated features. Their
+ * list shows an operator what would not work with later versions of RabbitMQ.
+ */
+import { type FeatureStatus, featureStatuses } from '../../cluster/metadata/features.ts';
+import type { MetadataView } from '../../cluster/metadata-client.ts';
+import { AdminRefusal } from './operations.ts';
+
+/** A deprecated feature, with RabbitMQ's field names. */
+export type DeprecatedFeature = Readonly<
+  Record<'name' | 'deprecation_phase' | 'desc' | 'doc_url' | 'provided_by', string>
+>;
+
+export interface FeatureOperations {
+  list(): readonly FeatureStatus[];
+  /**
+   * The cluster enables features automatically, so a request to enable one only has to check it.
+   * @param name a feature flag, or `all`
+   * @throws AdminRefusal invalid if the flag is unknown or disabled
+   */
+  checkEnabled(name: string): void;
+  deprecated(which: 'all' | 'used'): readonly DeprecatedFeature[];
+}
+
+/** `isUsed` is null if the metadata does not show whether clients use the feature. */
+const DEPRECATED: readonly { name: string; desc: string; isUsed: ((view: MetadataView) => boolean) | null }[] = [
+  {
+    name: 'classic_queue_mirroring',
+    desc: 'Classic queues that are replicated by a policy with ha-mode',
+    isUsed: (view) =>
+      [...view.rows('policies'), ...view.rows('operatorPolicies')].some((row) => 'ha-mode' in row.definition),
+  },
+  { name: 'global_qos', desc: 'A prefetch limit that all consumers of a channel share', isUsed: null },
+  { name: 'management_metrics_collection', desc: 'Rates and histories in the HTTP API', isUsed: null },
+  {
+    name: 'ram_node_type',
+    desc: 'Nodes of type ram',
+    isUsed: (view) => [...view.rows('nodes')].some(({ kind }) => kind === 'ram'),
+  },
+  {
+    name: 'transient_nonexcl_queues',
+    desc: 'Queues that are neither durable nor exclusive',
+    isUsed: (view) => [...view.rows('queues')].some((queue) => !queue.isDurable && !queue.isExclusive),
+  },
+];
+
+export class MetadataFeatureOperations implements FeatureOperations {
+  private readonly view: MetadataView;
+  private readonly nodeName: string;
+
+  constructor(view: MetadataView, nodeName: string) {
+    this.view = view;
+    this.nodeName = nodeName;
+  }
+
+  list(): readonly FeatureStatus[] {
+    return featureStatuses(this.view);
+  }
+
+  checkEnabled(name: string): void {
+    const flags = this.list().filter((flag) => name === 'all' || flag.name === name);
+    if (flags.length === 0)
+      throw new AdminRefusal('invalid', `This feature flag is not supported by node ${this.nodeName}`);
+    const disabled = flags.filter((flag) => !flag.isEnabled).map((flag) => flag.name);
+    if (disabled.length === 0) return;
+    throw new AdminRefusal(
+      'invalid',
+      `${disabled.join(', ')}: not yet supported by every member. Upgrade and start all members; the cluster then enables its features automatically`,
+    );
+  }
+
+  deprecated(which: 'all' | 'used'): readonly DeprecatedFeature[] {
+    return DEPRECATED.filter(({ isUsed }) => which === 'all' || isUsed?.(this.view) === true).map(({ name, desc }) => ({
+      name,
+      deprecation_phase: 'permitted_by_default',
+      desc,
+      doc_url: '',
+      provided_by: 'warren',
+    }));
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Runtime parameters: named JSON values of a component in a virtual host, or of the whole cluster.
+ *
+ * Only parameters of a component that Warren implements can be set. Imported definitions may contain others, such as
+ * shovels. Those have no effect, but can be listed and deleted.
+ */
+import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
+import type { MetadataClient } from '../../../cluster/metadata-client.ts';
+import { propose } from '../metadata-proposer.ts';
+import { AdminRefusal } from '../operations.ts';
+import { parseOperatorJson } from '../operator-json.ts';
+import { MetadataPolicyOperations, policyFromJson, validationFailed } from '../policy-operations.ts';
+import { MetadataVhostOperations, noVhost } from '../vhost-operations.ts';
+import {
+  CLUSTER_ID,
+  CLUSTER_NAME,
+  type GlobalParameter,
+  globalParameters,
+  LIMITS,
+  OPERATOR_POLICY,
+  type Parameter,
+  type ParameterKey,
+  VHOST_LIMITS,
+  vhostParameters,
+  withoutCredentials,
+  withStoredCredentials,
+} from './stored-parameters.ts';
+
+/** The cluster name is sent to every client in the first frame, which may have only 4096 bytes. */
+const CLUSTER_NAME_BYTES_MAX = 255;
+
+/** Lists never contain the credentials of URIs. */
+export interface ParameterOperations {
+  /** @param vhost null for all. @throws AdminRefusal no-vhost */
+  list(vhost: string | null): readonly Parameter[];
+  /** @throws AdminRefusal no-vhost, invalid, bad-policy */
+  set(key: ParameterKey, json: string): Promise<void>;
+  /** @throws AdminRefusal no-vhost, no-parameter */
+  clear(key: ParameterKey): Promise<void>;
+  listGlobal(): readonly GlobalParameter[];
+  /** `cluster_name` renames the cluster. @returns whether the parameter is new. @throws AdminRefusal invalid */
+  setGlobal(name: string, json: string): Promise<boolean>;
+  /** @throws AdminRefusal no-parameter, invalid */
+  clearGlobal(name: string): Promise<void>;
+}
+
+/** Returns whether the component restricts the users of a virtual host, who therefore may not change it. */
+export function isOperatorComponent(component: string): boolean {
+  return component === OPERATOR_POLICY || component === VHOST_LIMITS;
+}
+
+export class MetadataParameterOperations implements ParameterOperations {
+  private readonly metadata: MetadataClient;
+  private readonly policies: MetadataPolicyOperations;
+  private readonly vhosts: MetadataVhostOperations;
+
+  constructor(metadata: MetadataClient) {
+    this.metadata = metadata;
+    this.policies = new MetadataPolicyOperations(metadata);
+    this.vhosts = new MetadataVhostOperations(metadata);
+  }
+
+  list(vhost: string | null): readonly Parameter[] {
+    if (vhost !== null) this.checkVhost(vhost);
+    return vhostParameters(this.metadata.view)
+      .filter((row) => vhost === null || row.vhost === vhost)
+      .map(withoutCredentials);
+  }
+
+  async set({ component, vhost, name }: ParameterKey, json: string): Promise<void> {
+    switch (component) {
+      case OPERATOR_POLICY:
+        return this.policies.set(policyFromJson(vhost, name, parseOperatorJson(json, 'invalid')), true);
+      case VHOST_LIMITS:
+        if (name !== LIMITS) throw validationFailed(`name '${name}': expected '${LIMITS}'`);
+        return this.vhosts.setLimits(vhost, json);
+      default:
+        throw validationFailed(`component ${component} not found`);
+    }
+  }
+
+  async clear({ component, vhost, name }: ParameterKey): Promise<void> {
+    this.checkVhost(vhost);
+    if (component === OPERATOR_POLICY) await this.policies.clear(vhost, name, true);
+    else if (component === VHOST_LIMITS && name === LIMITS) await this.vhosts.clearLimits(vhost);
+    else await this.delete({ component, vhost, name });
+  }
+
+  listGlobal(): readonly GlobalParameter[] {
+    const { view } = this.metadata;
+    // Definitions that were imported from RabbitMQ contain the id of that cluster.
+    const stored = globalParameters(view).filter(({ name }) => name !== CLUSTER_ID);
+    const id = { name: CLUSTER_ID, value: view.get('cluster', CLUSTER_KEY)?.clusterId ?? '' };
+    return [...stored.map(withoutCredentials), id];
+  }
+
+  async setGlobal(name: string, json: string): Promise<boolean> {
+    if (name === '') throw new AdminRefusal('invalid', 'parameter name cannot be empty');
+    if (name === CLUSTER_ID) throw new AdminRefusal('invalid', `${name} cannot be changed`);
+    const value = parseOperatorJson(json, 'invalid');
+    if (name === CLUSTER_NAME) {
+      await propose(this.metadata, { type: 'set-cluster-name', name: clusterNameOf(value) });
+      return false;
+    }
+    const parameter = withStoredCredentials(this.metadata.view, { component: '', vhost: '', name, value });
+    const reply = await propose(this.metadata, { type: 'put-parameter', parameter });
+    return reply.type === 'created';
+  }
+
+  async clearGlobal(name: string): Promise<void> {
+    if (name === CLUSTER_ID || name === CLUSTER_NAME) throw new AdminRefusal('invalid', `${name} cannot be deleted`);
+    await this.delete({ component: '', vhost: '', name });
+  }
+
+  private async delete(key: ParameterKey): Promise<void> {
+    const reply = await propose(this.metadata, { type: 'delete-parameter', ...key });
+    if (reply.type === 'not-found') throw new AdminRefusal('no-parameter', 'Parameter does not exist');
+  }
+
+  private checkVhost(vhost: string): void {
+    if (this.metadata.view.get('vhosts', vhost) === null) throw noVhost(vhost);
+  }
+}
+
+function clusterNameOf(value: unknown): string {
+  if (typeof value === 'string' && value !== '' && Buffer.byteLength(value) <= CLUSTER_NAME_BYTES_MAX) return value;
+  throw new AdminRefusal('invalid', `cluster name: expected a string of 1 to ${CLUSTER_NAME_BYTES_MAX} bytes`);
+}
