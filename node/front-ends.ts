@@ -2,8 +2,8 @@
  * Opens the listeners that clients connect to, and ends their connections when
  * the node stops.
  *
- * A listener nobody asked for (the built-in default port) that cannot be had is
- * left out with a warning; one that was set and cannot be had ends the start.
+ * If the default port cannot be opened, the node logs a warning and starts without it. If a configured port cannot be
+ * opened, the start fails.
  */
 import { ownDescriptorLimits } from '../cluster/drivers/peer/descriptors.ts';
 import type { MetadataView } from '../cluster/metadata-client.ts';
@@ -20,14 +20,16 @@ import type { ListenAddress } from './config/values.ts';
 import type { Log } from './log.ts';
 import type { NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
+import type { ListenerTls } from './protocols/accept/acceptor.ts';
 import { ChannelPace } from './protocols/amqp091/channel-pace.ts';
 import { InputTurn } from './protocols/amqp091/input-turn.ts';
 import { BufferPool } from './protocols/buffer-pool.ts';
 import { ConnectionRoom } from './protocols/connection-room.ts';
 import { Endings } from './protocols/endings.ts';
+import { protocolAcceptor } from './protocols/first-bytes.ts';
 import type { FrontEndContext } from './protocols/front-end-context.ts';
 import { HANDSHAKES_MAX, Handshakes } from './protocols/handshakes.ts';
-import { Listener, type ListenerTls, ListenFault } from './protocols/listener.ts';
+import { Listener, ListenFault } from './protocols/listener.ts';
 import { protocols } from './protocols/registry.ts';
 import { SystemTimers } from './protocols/timers.ts';
 import { UnfinishedContents, unfinishedBytesMax } from './protocols/unfinished-contents.ts';
@@ -159,6 +161,12 @@ function contextOf(
       channelMax: values.channelMax,
       heartbeatSeconds: values.heartbeatSeconds,
       handshakeTimeoutMs: values.handshakeTimeoutMs,
+      mechanisms: values.authMechanisms,
+      certificateLogin: {
+        from: values.certificateLoginFrom,
+        sanType: values.certificateLoginSanType,
+        sanIndex: values.certificateLoginSanIndex,
+      },
       maxMessageBytes: values.maxMessageBytes,
       consumerTimeoutMs: values.consumerTimeoutMs,
     },
@@ -189,7 +197,9 @@ interface Place {
 async function placesOf(values: NodeConfig, tls: NodeTls): Promise<readonly Place[]> {
   const plain = values.tcpListeners.map((address) => ({ address, listenerTls: null }));
   if (values.tlsListeners.length === 0) return plain;
-  const certificates = await tls.open('ssl_options', values.tlsOptions);
+  const { trustStoreDirectory: directory, trustStoreRefreshSeconds: refreshSeconds } = values;
+  const trustStore = directory === null ? null : await tls.openTrustStore(directory, refreshSeconds * 1000);
+  const certificates = await tls.open('ssl_options', values.tlsOptions, trustStore);
   const listenerTls = { certificates, handshakeTimeoutMs: values.tlsHandshakeTimeoutMs };
   return [...plain, ...values.tlsListeners.map((address) => ({ address, listenerTls }))];
 }
@@ -202,8 +212,12 @@ async function openListener(
   context: FrontEndContext,
   log: Log,
 ): Promise<Listener | null> {
+  const proxy = values.hasProxyProtocol
+    ? { trusted: values.trustedProxies, timeoutMs: values.handshakeTimeoutMs }
+    : null;
+  const options = { backlog: values.tcpBacklog, tls, proxy };
   try {
-    return await Listener.open(address, { backlog: values.tcpBacklog, tls }, protocols, context);
+    return await Listener.open(address, options, context, protocolAcceptor(protocols, context));
   } catch (error) {
     if (!(error instanceof ListenFault)) throw error;
     if (address.isExplicit) {

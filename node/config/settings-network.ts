@@ -2,8 +2,23 @@
  * Declares the settings of listeners and of the AMQP 0-9-1 handshake. The defaults are those of RabbitMQ
  * 3.13.
  */
+import { isIP } from 'node:net';
 import { family, scalar } from './setting.ts';
 import { boolean, filledText, integer, type ListenAddress, listenAddress, port } from './values.ts';
+
+export interface Subnet {
+  readonly address: string;
+  readonly prefixBits: number;
+}
+
+/** Parses `10.0.0.7`, `10.0.0.0/24` or `fd00::/8`. */
+function parseSubnet(text: string): Subnet | null {
+  const [, address = '', bits] = /^([0-9a-f.:]+)(?:\/(\d+))?$/i.exec(text) ?? [];
+  const version = isIP(address);
+  const bitsMax = version === 4 ? 32 : 128;
+  const prefixBits = bits === undefined ? bitsMax : Number(bits);
+  return version === 0 || prefixBits > bitsMax ? null : { address, prefixBits };
+}
 
 const noListeners: readonly ListenAddress[] = [];
 const defaultListeners: readonly ListenAddress[] = [{ host: null, port: 5672, isExplicit: false }];
@@ -43,6 +58,26 @@ export const networkSettings = {
     type: boolean,
     default: false,
     doc: 'Has no effect yet: TCP keepalive is always off on client connections. Heartbeats detect dead clients.',
+  }),
+  hasProxyProtocol: scalar({
+    key: 'proxy_protocol',
+    type: boolean,
+    default: false,
+    doc: 'Every AMQP connection must begin with a header of the [PROXY protocol](proxies.md), version 1 or 2. The node uses the client address in that header.',
+  }),
+  trustedProxies: family<readonly Subnet[]>({
+    key: 'warren.trusted_proxies.*',
+    prefix: 'warren.trusted_proxies',
+    suffixes: null,
+    empty: [],
+    default: [],
+    defaultText: 'all addresses',
+    expected: 'an IP address (10.0.0.7) or a subnet (10.0.0.0/24)',
+    doc: 'Addresses that may connect to listeners with the [PROXY protocol](proxies.md). Each key adds one: `warren.trusted_proxies.1 = 10.0.0.0/24`.',
+    add: (subnets, _suffix, text) => {
+      const subnet = parseSubnet(text);
+      return subnet === null ? null : [...subnets, subnet];
+    },
   }),
   heartbeatSeconds: scalar({
     key: 'heartbeat',

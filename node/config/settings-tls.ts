@@ -21,16 +21,22 @@ import {
 export const TLS_VERSIONS = ['tlsv1', 'tlsv1.1', 'tlsv1.2', 'tlsv1.3'] as const;
 export type TlsVersion = (typeof TLS_VERSIONS)[number];
 
-/** TLS of one kind of listener, as configured. */
-export interface TlsSettings {
+/** A certificate of the server with its key. */
+export interface TlsIdentity {
   /** PEM: the certificate, followed by its intermediate certificates. */
   readonly certFile: string | null;
-  /** PEM: the private key. */
+  /** PEM: the private key. Null if it is in `certFile`. */
   readonly keyFile: string | null;
-  /** PEM: the authorities that sign certificates of clients. */
-  readonly caFile: string | null;
   /** Of the private key. */
   readonly password: Secret | null;
+}
+
+/** TLS of one kind of listener, as configured. */
+export interface TlsSettings extends TlsIdentity {
+  /** Certificates for clients that ask for a certain host name (SNI), by the label in their keys. */
+  readonly sniHosts: ReadonlyMap<string, TlsIdentity>;
+  /** PEM: the authorities that sign certificates of clients. */
+  readonly caFile: string | null;
   readonly versions: readonly TlsVersion[];
   /** Names of OpenSSL or IANA; empty for the usual ones. */
   readonly ciphers: readonly string[];
@@ -46,9 +52,12 @@ export interface TlsSettings {
   readonly dhFile: string | null;
   readonly isSessionReused: boolean;
   readonly isRenegotiationAllowed: boolean;
+  /** Not supported. A listener with this setting does not start, because it would accept revoked certificates. */
+  readonly isRevocationChecked: boolean;
 }
 
 const defaults: TlsSettings = {
+  sniHosts: new Map(),
   certFile: null,
   keyFile: null,
   caFile: null,
@@ -62,6 +71,7 @@ const defaults: TlsSettings = {
   dhFile: null,
   isSessionReused: true,
   isRenegotiationAllowed: true,
+  isRevocationChecked: false,
 };
 
 interface TlsKey {
@@ -82,13 +92,6 @@ function keyOf<K extends keyof TlsSettings>(field: K, type: ValueType<NonNullabl
   };
 }
 
-/** A revocation list that is ignored would let in clients that must not get in. */
-const noRevocationLists: TlsKey = {
-  expected: 'false: revocation lists are not supported; to refuse single certificates, use trust_store.directory',
-  isSecret: false,
-  apply: (settings, text) => (text === 'false' ? settings : null),
-};
-
 const keys: ReadonlyMap<string, TlsKey> = new Map([
   ['certfile', keyOf('certFile', filledText)],
   ['keyfile', keyOf('keyFile', filledText)],
@@ -101,8 +104,11 @@ const keys: ReadonlyMap<string, TlsKey> = new Map([
   ['dhfile', keyOf('dhFile', filledText)],
   ['reuse_sessions', keyOf('isSessionReused', boolean)],
   ['client_renegotiation', keyOf('isRenegotiationAllowed', boolean)],
-  ['crl_check', noRevocationLists],
+  ['crl_check', keyOf('isRevocationChecked', choice({ false: false, true: true, peer: true, best_effort: true }))],
 ]);
+
+const LIST_KEY = /^(versions|ciphers)\../;
+const SNI_KEY = /^sni_hosts\.(.+)\.(certfile|keyfile|password)$/;
 
 const versionType = oneOf(...TLS_VERSIONS);
 
@@ -116,47 +122,57 @@ function choice<T extends boolean>(choices: Readonly<Record<string, T>>): ValueT
 /**
  * Declares the TLS settings under `prefix`. Single keys of a higher layer replace those of a lower one; the
  * lists `versions.*` and `ciphers.*` are replaced as a whole.
+ *
+ * @param olderPrefix another prefix for the same keys
  */
-export function tlsOptions(prefix: string, purpose: string): Setting<TlsSettings> {
-  const lists = ['versions', 'ciphers'].map((name) => `${prefix}.${name}.`);
-  const isOfList = (key: string): boolean => lists.some((list) => key.startsWith(list) && key.length > list.length);
-  const names = [...keys.keys()].map((name) => `${prefix}.${name}`);
+export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix): Setting<TlsSettings> {
+  const nameOf = (key: string): string => {
+    const found = [prefix, olderPrefix].find((start) => key.startsWith(`${start}.`));
+    return found === undefined ? '' : key.slice(found.length + 1);
+  };
+  const documented = [...keys.keys(), 'versions.*', 'ciphers.*', 'sni_hosts.*'];
   return {
     key: `${prefix}.*`,
     default: defaults,
     defaultText: 'see [TLS](tls.md#settings)',
-    doc: `TLS ${purpose}: ${[...keys.keys(), 'versions.*', 'ciphers.*'].map((name) => `\`${name}\``).join(', ')}.`,
+    doc: `TLS ${purpose}: ${documented.map((name) => `\`${name}\``).join(', ')}.`,
     unit: null,
     environment: null,
     flag: null,
     isSecret: false,
-    aliases: names,
+    aliases: [...keys.keys()].map((name) => `${prefix}.${name}`),
     expected: 'see [TLS](tls.md#settings)',
-    matches: (key) => names.includes(key) || isOfList(key),
+    matches: (key) => {
+      const name = nameOf(key);
+      return keys.has(name) || LIST_KEY.test(name) || SNI_KEY.test(name);
+    },
     resolve: (entries, problems) => {
       let settings = defaults;
+      const sniHosts = new Map<string, TlsIdentity>();
       for (const entry of entries) {
-        if (isOfList(entry.key)) continue;
-        const key = keys.get(entry.key.slice(prefix.length + 1))!;
-        const next = key.apply(settings, entry.text);
+        const [, label, name = nameOf(entry.key)] = SNI_KEY.exec(nameOf(entry.key)) ?? [];
+        const key = keys.get(name);
+        if (key === undefined) continue; // of a list
+        const next = key.apply(label === undefined ? settings : { ...defaults, ...sniHosts.get(label) }, entry.text);
         if (next === null) problems.push(problemOf(entry, key.expected, key.isSecret));
-        else settings = next;
+        else if (label === undefined) settings = next;
+        else sniHosts.set(label, { certFile: next.certFile, keyFile: next.keyFile, password: next.password });
       }
-      const versions = listOf(entries, lists[0]!, versionType, problems);
-      const ciphers = listOf(entries, lists[1]!, filledText, problems);
+      const entriesOf = (list: string) => entries.filter(({ key }) => nameOf(key).startsWith(`${list}.`));
+      const versions = listOf(entriesOf('versions'), versionType, problems);
       return {
         ...settings,
+        sniHosts,
         versions:
           versions.length > 0 ? TLS_VERSIONS.filter((version) => versions.includes(version)) : settings.versions,
-        ciphers,
+        ciphers: listOf(entriesOf('ciphers'), filledText, problems),
       };
     },
   };
 }
 
 /** Returns the values of a list, from the highest layer that has some. */
-function listOf<T>(entries: readonly Entry[], prefix: string, type: ValueType<T>, problems: Problem[]): readonly T[] {
-  const own = entries.filter(({ key }) => key.startsWith(prefix));
+function listOf<T>(own: readonly Entry[], type: ValueType<T>, problems: Problem[]): readonly T[] {
   const layerMax = own.reduce((highest, { layer }) => Math.max(highest, layer), 0);
   const values: T[] = [];
   for (const entry of own) {
@@ -192,5 +208,47 @@ export const tlsSettings = {
     default: 5000,
     unit: 'milliseconds',
     doc: 'Time limit for the TLS handshake of a client. After that, the node closes the socket.',
+  }),
+  authMechanisms: family<readonly string[]>({
+    key: 'auth_mechanisms.*',
+    prefix: 'auth_mechanisms',
+    suffixes: null,
+    empty: [],
+    default: ['PLAIN', 'AMQPLAIN'],
+    defaultText: 'PLAIN, AMQPLAIN',
+    expected: 'the name of a mechanism: PLAIN, AMQPLAIN or EXTERNAL',
+    doc: 'Login mechanisms that are offered to AMQP clients. Each key adds one: `auth_mechanisms.1 = PLAIN`. `EXTERNAL` is the [login by certificate](tls.md#log-in-with-a-certificate). Other names are accepted, but not offered.',
+    add: (names, _suffix, text) => (text === '' ? null : [...names, text.toUpperCase()]),
+  }),
+  certificateLoginFrom: scalar({
+    key: 'ssl_cert_login_from',
+    type: oneOf('distinguished_name', 'common_name', 'subject_alternative_name', 'subject_alt_name'),
+    default: 'distinguished_name' as const,
+    doc: "The part of a client's certificate that is its user name with the mechanism `EXTERNAL`.",
+  }),
+  certificateLoginSanType: scalar({
+    key: 'ssl_cert_login_san_type',
+    type: oneOf('dns', 'ip', 'email', 'uri', 'other_name'),
+    default: 'dns' as const,
+    doc: 'Type of the alternative name for `ssl_cert_login_from = subject_alternative_name`.',
+  }),
+  certificateLoginSanIndex: scalar({
+    key: 'ssl_cert_login_san_index',
+    type: integer(0, 65535),
+    default: 0,
+    doc: 'Selects one of several alternative names of that type. The first one is 0.',
+  }),
+  trustStoreDirectory: scalar({
+    key: 'trust_store.directory',
+    type: filledText,
+    default: null,
+    doc: 'Directory with client certificates that are [trusted without an authority](tls.md#trust-store). If it is set, all clients of `listeners.ssl.*` need a certificate.',
+  }),
+  trustStoreRefreshSeconds: scalar({
+    key: 'trust_store.refresh_interval',
+    type: integer(0, 2_000_000),
+    default: 30,
+    unit: 'seconds',
+    doc: 'Time between two scans of `trust_store.directory`. With 0, it is read only at the start.',
   }),
 };

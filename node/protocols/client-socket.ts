@@ -7,6 +7,7 @@
  * protocol.
  */
 import type { Socket } from 'node:net';
+import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
 import type { TlsStatus } from '../broker/front-end.ts';
 import { type ReadTaker, withOwnReads } from './reading.ts';
 
@@ -25,12 +26,14 @@ export interface ClientSocket {
   readonly peerPort: number;
   readonly host: string;
   readonly port: number;
-  /** The address that access checks use. It differs from `peerHost` if a proxy elsewhere speaks for a local client. */
+  /** The address that access checks use. Behind a proxy, it can differ from `peerHost`: see `proxiedEnds`. */
   readonly accessHost: string;
   readonly isTls: boolean;
   /** What was agreed on, and the client's certificate; null without TLS, or when the socket is closed. */
   tlsStatus(): TlsStatus | null;
-  /** Who is told from now on; replaces the former one. */
+  /** The names in the client's verified certificate; null if there is none. */
+  peerNames(): CertificateNames | null;
+  /** Replaces the listener. */
   listen(listener: SocketListener): void;
   /** Writes all `pieces` in order as one system call where possible; `onWritten` is called when they are with the kernel or lost. */
   write(pieces: readonly Buffer[], onWritten: () => void): void;
@@ -59,12 +62,12 @@ export class TcpClientSocket implements ClientSocket, ReadTaker {
   readonly accessHost: string;
   readonly isTls: boolean = false;
   private readonly socket: Socket;
-  /** Null: it was called. */
+  /** Null after it was called. */
   private onGone: (() => void) | null;
   private listener: SocketListener | null = null;
 
   /**
-   * @param accepted paused, and nobody else's from now on
+   * @param accepted paused; this object takes ownership
    * @param onGone called once, as soon as the system has its descriptor back
    */
   constructor(accepted: Socket, ends: ConnectionEnds, onGone: () => void) {
@@ -80,6 +83,10 @@ export class TcpClientSocket implements ClientSocket, ReadTaker {
   }
 
   tlsStatus(): TlsStatus | null {
+    return null;
+  }
+
+  peerNames(): CertificateNames | null {
     return null;
   }
 

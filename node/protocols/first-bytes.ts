@@ -1,19 +1,33 @@
 /**
- * A new connection until its protocol is known: waits for eight bytes, then
- * hands the socket over. Who speaks nothing we know is told what we would have
- * liked, `AMQP 0 0 9 1`, and closed (behaviours 5, 7); who says nothing is
- * closed after the handshake time-out (behaviour 8).
+ * A new connection until its protocol is known: waits for eight bytes, then passes the socket to that protocol.
+ *
+ * A client with an unknown protocol receives `AMQP 0 0 9 1` and is disconnected (behaviours 5, 7). A silent client is
+ * disconnected after the handshake time-out (behaviour 8).
  */
-import type { ClientSocket, SocketListener } from './client-socket.ts';
+import type { Acceptor } from './accept/acceptor.ts';
+import { type ClientSocket, type SocketListener, TcpClientSocket } from './client-socket.ts';
 import type { FrontEndContext } from './front-end-context.ts';
 import type { PendingHandshake } from './handshakes.ts';
 import { PROTOCOL_HEADER_BYTES, type Protocol } from './protocol.ts';
 import type { TimerHandle } from './timers.ts';
+import { TlsClientSocket } from './tls-client-socket.ts';
 
 const PREFERRED_HEADER = Buffer.from('AMQP\x00\x00\x09\x01', 'latin1');
 
 /** After our header the client gets this long to read it and close. */
 const REFUSAL_LINGER_MS = 1000;
+
+/** Returns an acceptor that serves each connection with the protocol that its first bytes name. */
+export function protocolAcceptor(protocols: readonly Protocol[], context: FrontEndContext): Acceptor {
+  return ({ socket, ends, leave }) => {
+    // Bytes that arrived with the header of a proxy. The client socket does not use this read buffer.
+    const buffered: Buffer | null = socket.readableLength > 0 ? socket.read() : null;
+    const client =
+      'encrypted' in socket ? new TlsClientSocket(socket, ends, leave) : new TcpClientSocket(socket, ends, leave);
+    FirstBytes.take(client, protocols, context);
+    if (buffered !== null) client.onData(buffered);
+  };
+}
 
 export class FirstBytes implements SocketListener, PendingHandshake {
   private readonly socket: ClientSocket;
@@ -75,7 +89,6 @@ export class FirstBytes implements SocketListener, PendingHandshake {
   private refuse(): void {
     this.socket.write([PREFERRED_HEADER], () => {});
     this.socket.end();
-    // Who does not close his side is closed.
     this.context.timers.after(REFUSAL_LINGER_MS, () => this.socket.destroy());
   }
 

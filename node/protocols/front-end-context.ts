@@ -4,6 +4,7 @@
  */
 import type { Access } from '../access/access.ts';
 import type { BrokerForFrontEnds } from '../broker/front-end.ts';
+import type { CertificateLogin } from '../tls/certificate-user.ts';
 import type { ChannelPace } from './amqp091/channel-pace.ts';
 import type { InputTurn } from './amqp091/input-turn.ts';
 import type { BufferPool } from './buffer-pool.ts';
@@ -22,6 +23,9 @@ export interface FrontEndSettings {
   /** Proposed; 0 for none. */
   readonly heartbeatSeconds: number;
   readonly handshakeTimeoutMs: number;
+  /** `auth_mechanisms`, in the configured order. */
+  readonly mechanisms: readonly string[];
+  readonly certificateLogin: CertificateLogin;
   readonly maxMessageBytes: number;
   /** 0 for never. */
   readonly consumerTimeoutMs: number;

@@ -1,17 +1,11 @@
 /**
- * One TCP port on which clients connect. Opening it fails with a sentence that
- * names address and reason; what becomes of that is the caller's decision.
- *
- *   accept -> [header of the proxy] -> [TLS handshake] -> first bytes: which protocol?
+ * One TCP port on which clients connect, for any protocol. It checks the limits of connections, runs the steps of
+ * `accept/acceptor.ts`, and passes the connection on.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { descriptorOf } from '../../cluster/drivers/peer/descriptors.ts';
-import type { ServerTls } from '../tls/server-tls.ts';
-import { type ClientSocket, endsOf, TcpClientSocket } from './client-socket.ts';
-import { FirstBytes } from './first-bytes.ts';
-import type { FrontEndContext } from './front-end-context.ts';
-import type { Protocol } from './protocol.ts';
-import type { TlsEntrance } from './tls-entrance.ts';
+import { type AcceptContext, type Acceptor, type AcceptSteps, withSteps } from './accept/acceptor.ts';
+import { endsOf } from './client-socket.ts';
 
 export interface ListenerAddress {
   /** Null for all interfaces, IPv4 and IPv6. */
@@ -20,21 +14,14 @@ export interface ListenerAddress {
   readonly port: number;
 }
 
-export interface ListenerOptions {
-  /** Connections the system holds that were not accepted yet. */
+export interface ListenerOptions extends AcceptSteps {
+  /** Maximum number of connections that the system queues until they are accepted. */
   readonly backlog: number;
-  /** Null: without TLS. */
-  readonly tls: ListenerTls | null;
-}
-
-export interface ListenerTls {
-  readonly certificates: ServerTls;
-  readonly handshakeTimeoutMs: number;
 }
 
 /** The port could not be opened. */
 export class ListenFault extends Error {
-  /** The system's word for it: EADDRINUSE, EACCES, EADDRNOTAVAIL, ... */
+  /** The system's error code: EADDRINUSE, EACCES, EADDRNOTAVAIL, ... */
   readonly code: string;
 
   constructor(text: string, code: string) {
@@ -61,44 +48,31 @@ export class Listener {
   static async open(
     address: ListenerAddress,
     options: ListenerOptions,
-    protocols: readonly Protocol[],
-    context: FrontEndContext,
+    context: AcceptContext,
+    serve: Acceptor,
   ): Promise<Listener> {
-    const serve = (client: ClientSocket): void => FirstBytes.take(client, protocols, context);
-    const entrance = await tlsEntrance(options.tls, context, serve);
+    const accept = await withSteps(options, context, serve);
     const server = createServer({ noDelay: true, pauseOnConnect: true }, (socket: Socket) => {
-      // Gone between accept and here: it has no address any more.
+      // A socket has no address if the client has already disconnected.
       const descriptor = descriptorOf(socket);
       if (socket.remoteAddress === undefined || !context.room.enter(descriptor)) {
         socket.destroy();
         return;
       }
-      const leave = (): void => context.room.leave(descriptor);
-      if (entrance === null) serve(new TcpClientSocket(socket, endsOf(socket), leave));
-      else entrance.take(socket, endsOf(socket), once(leave));
+      accept({ socket, ends: endsOf(socket), leave: once(() => context.room.leave(descriptor)) });
     });
     await listen(server, address, options);
     // Accepting can fail later (no file descriptors left): the connection is lost, the listener is not.
     server.on('error', (error) => context.log.warning(`a connection could not be accepted: ${error.message}`));
     const bound = server.address();
     const port = bound !== null && typeof bound === 'object' ? bound.port : address.port;
-    return new Listener(address.host, port, entrance !== null, server);
+    return new Listener(address.host, port, options.tls !== null, server);
   }
 
-  /** No new connections; those that exist go on. */
+  /** Stops accepting connections. Existing ones stay open. */
   close(): void {
     this.server.close();
   }
-}
-
-async function tlsEntrance(
-  tls: ListenerTls | null,
-  context: FrontEndContext,
-  serve: (client: ClientSocket) => void,
-): Promise<TlsEntrance | null> {
-  if (tls === null) return null;
-  const { TlsEntrance } = await import('./tls-entrance.ts');
-  return new TlsEntrance(tls.certificates, tls.handshakeTimeoutMs, context, serve);
 }
 
 function once(run: () => void): () => void {

@@ -1,36 +1,54 @@
 /** One client's byte stream inside TLS. Protocols use it like any other `ClientSocket`. */
 import type { TLSSocket } from 'node:tls';
-import { certificateNames } from '../../proto/x509/certificate-names.ts';
+import { type CertificateNames, certificateNames } from '../../proto/x509/certificate-names.ts';
+import { MalformedDer } from '../../proto/x509/der.ts';
 import type { TlsStatus } from '../broker/front-end.ts';
 import { type ConnectionEnds, TcpClientSocket } from './client-socket.ts';
+
+interface PeerCertificate {
+  readonly names: CertificateNames;
+  readonly validity: string;
+}
 
 export class TlsClientSocket extends TcpClientSocket {
   override readonly isTls = true;
   private readonly tlsSocket: TLSSocket;
+  /** Of the first handshake. A certificate that is sent in a renegotiation has not been verified. */
+  private readonly peer: PeerCertificate | null;
 
   /** @param secured after the handshake. Other parameters: see `TcpClientSocket` */
   constructor(secured: TLSSocket, ends: ConnectionEnds, onGone: () => void) {
     super(secured, ends, onGone);
     this.tlsSocket = secured;
+    this.peer = peerCertificateOf(secured);
+  }
+
+  override peerNames(): CertificateNames | null {
+    return this.peer?.names ?? null;
   }
 
   override tlsStatus(): TlsStatus | null {
-    const { tlsSocket } = this;
+    const { tlsSocket, peer } = this;
     const protocol = tlsSocket.getProtocol();
     if (tlsSocket.destroyed || protocol === null) return null;
-    const certificate = tlsSocket.getPeerX509Certificate();
     return {
       protocol: protocol.toLowerCase(),
       ...cipherParts(tlsSocket.getCipher().standardName),
       peerCertificate:
-        certificate === undefined
-          ? null
-          : {
-              subject: certificateNames(certificate.raw).subject,
-              issuer: certificateNames(certificate.raw).issuer,
-              validity: `${timeText(certificate.validFrom)} - ${timeText(certificate.validTo)}`,
-            },
+        peer === null ? null : { subject: peer.names.subject, issuer: peer.names.issuer, validity: peer.validity },
     };
+  }
+}
+
+function peerCertificateOf(socket: TLSSocket): PeerCertificate | null {
+  const certificate = socket.getPeerX509Certificate();
+  if (certificate === undefined) return null;
+  try {
+    const validity = `${timeText(certificate.validFrom)} - ${timeText(certificate.validTo)}`;
+    return { names: certificateNames(certificate.raw), validity };
+  } catch (error) {
+    if (error instanceof MalformedDer) return null; // OpenSSL accepts more encodings; such a certificate names no user
+    throw error;
   }
 }
 

@@ -10,6 +10,8 @@ import type { Log } from '../log.ts';
 import { StartError } from '../node-options.ts';
 import type { TimerHandle, Timers } from '../protocols/timers.ts';
 import type { ServerTls } from './server-tls.ts';
+import type { CertificateFile } from './tls-files.ts';
+import type { TrustStore } from './trust-store.ts';
 
 /** Time between two checks of the files. */
 export const CHECK_MS = 5000;
@@ -18,14 +20,14 @@ export const EXPIRY_WARNING_MS = 14 * 24 * 3600 * 1000;
 
 /** A certificate file that a listener uses, for reports. */
 export interface CertificateStatus {
-  /** Prefix of the settings that name it: `ssl_options`. */
-  readonly prefix: string;
+  /** The setting that names the file: `ssl_options.certfile`. */
+  readonly key: string;
   readonly file: string;
-  readonly use: 'certfile' | 'cacertfile';
-  /** Of the certificates in the file, in milliseconds since 1970. */
-  readonly expiresAtMs: readonly number[];
-  /** The certificates in PEM. */
-  readonly pem: string;
+  /** Of the certificate that decides when the file expires. */
+  readonly subject: string;
+  readonly issuer: string;
+  /** Milliseconds since 1970. */
+  readonly expiresAtMs: number;
 }
 
 export interface NodeTlsOptions {
@@ -38,8 +40,9 @@ export interface NodeTlsOptions {
 
 export class NodeTls {
   private readonly options: NodeTlsOptions;
-  private readonly opened: ServerTls[] = [];
+  private readonly opened = new Set<ServerTls>();
   private timer: TimerHandle | null = null;
+  private trustStoreTimer: TimerHandle | null = null;
   private isStopped = false;
 
   constructor(options: NodeTlsOptions) {
@@ -49,14 +52,18 @@ export class NodeTls {
   /**
    * Reads the files of a kind of listener, and watches them from now on.
    * @param prefix of its settings, for messages: `ssl_options`, `management.ssl`
+   * @param trustStore if there is one, every client needs a certificate, as with RabbitMQ's plugin
    * @throws StartError if they can't be used
    */
-  async open(prefix: string, settings: TlsSettings): Promise<ServerTls> {
+  async open(prefix: string, configured: TlsSettings, trustStore: TrustStore | null = null): Promise<ServerTls> {
+    const { warnings, wallMs } = this.options;
+    const settings =
+      trustStore === null ? configured : { ...configured, isPeerVerified: true, isPeerCertRequired: true };
     const [{ ServerTls }, { TlsFault }] = await Promise.all([import('./server-tls.ts'), import('./tls-files.ts')]);
     try {
-      const tls = await ServerTls.load(prefix, settings, this.options.warnings);
+      const tls = await ServerTls.load({ prefix, settings, trustStore, warnings, wallMs });
       for (const note of tls.notes) this.options.log.warn(note);
-      this.opened.push(tls);
+      this.opened.add(tls);
       this.warnOfExpiry();
       this.plan();
       return tls;
@@ -66,16 +73,28 @@ export class NodeTls {
     }
   }
 
+  /** Stops watching the files of a closed listener, and clears its warnings. */
+  close(tls: ServerTls): void {
+    this.opened.delete(tls);
+    this.options.warnings.clear(tls.warningName);
+    for (const { key } of tls.files) this.options.warnings.clear(expiryWarningName(key));
+  }
+
+  /** Reads the directory, and again every `refreshMs` unless that is 0. */
+  async openTrustStore(directory: string, refreshMs: number): Promise<TrustStore> {
+    const { TrustStore } = await import('./trust-store.ts');
+    const store = new TrustStore(directory, this.options.warnings);
+    const refresh = async (): Promise<void> => {
+      await store.refresh();
+      if (refreshMs === 0 || this.isStopped) return;
+      this.trustStoreTimer = this.options.timers.after(refreshMs, () => void refresh());
+    };
+    await refresh();
+    return store;
+  }
+
   status(): readonly CertificateStatus[] {
-    return this.opened.flatMap(({ prefix, files }) =>
-      files.map(({ file, use, certificates }) => ({
-        prefix,
-        file,
-        use,
-        expiresAtMs: certificates.map(({ validTo }) => Date.parse(validTo)),
-        pem: certificates.map(String).join(''),
-      })),
-    );
+    return [...this.opened].flatMap(({ files }) => files.map(statusOf));
   }
 
   /** Reads changed files. Called regularly. */
@@ -87,6 +106,7 @@ export class NodeTls {
   stop(): void {
     this.isStopped = true;
     this.timer?.cancel();
+    this.trustStoreTimer?.cancel();
   }
 
   private plan(): void {
@@ -97,17 +117,31 @@ export class NodeTls {
 
   private warnOfExpiry(): void {
     const nowMs = this.options.wallMs();
-    for (const { prefix, file, use, expiresAtMs } of this.status()) {
-      const name = `tls-expiry ${prefix}.${use}`;
-      // A chain ends with its first certificate. Among authorities, an expiring one may have its successor beside it.
-      const endMs = use === 'certfile' ? Math.min(...expiresAtMs) : Math.max(...expiresAtMs);
+    for (const { key, file, expiresAtMs: endMs } of this.status()) {
+      const name = expiryWarningName(key);
       if (endMs - nowMs > EXPIRY_WARNING_MS) {
         this.options.warnings.clear(name);
         continue;
       }
       const day = new Date(endMs).toISOString().slice(0, 10);
-      const what = `the certificate in ${file} (${prefix}.${use}) ${endMs > nowMs ? 'expires' : 'expired'} on ${day}`;
+      const what = `the certificate in ${file} (${key}) ${endMs > nowMs ? 'expires' : 'expired'} on ${day}`;
       this.options.warnings.raise(name, `${what}; replace the file: the node reads it without a restart`);
     }
   }
+}
+
+/** A chain expires with its earliest certificate. Authorities expire with the latest: it may be the successor. */
+function statusOf({ key, file, use, certificates }: CertificateFile): CertificateStatus {
+  const byExpiry = [...certificates].sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
+  const { subject, issuer, validTo } = byExpiry.at(use === 'certfile' ? 0 : -1)!;
+  return { key, file, subject: oneLine(subject), issuer: oneLine(issuer), expiresAtMs: Date.parse(validTo) };
+}
+
+/** Node.js writes one attribute per line, and returns undefined for an empty name. */
+function oneLine(name = ''): string {
+  return name.split('\n').reverse().join(',');
+}
+
+function expiryWarningName(key: string): string {
+  return `tls-expiry ${key}`;
 }

@@ -6,61 +6,47 @@
  * servers: new connections use the new certificate, existing ones continue. If the new files can't be used, the
  * old certificate stays, and a warning says why.
  */
-import { stat } from 'node:fs/promises';
-import type { DetailedPeerCertificate, Server, TLSSocket, TlsOptions } from 'node:tls';
+import type { DetailedPeerCertificate, SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { TlsSettings } from '../config/settings-tls.ts';
-import { type CertificateFile, type LoadedTls, loadTls, TlsFault, type TrustedCertificates } from './tls-files.ts';
+import { type CertificateFile, type LoadedTls, loadTls, stampOfFile, TlsFault } from './tls-files.ts';
+import type { TrustStore } from './trust-store.ts';
 
-/** Certificates of clients that are trusted beside those of `cacertfile`; see `trust-store.ts`. */
-export interface TrustSource {
-  /** In PEM. A new array whenever they have changed. */
-  readonly trusted: TrustedCertificates;
+export interface ServerTlsOptions {
+  /** Prefix of the settings: `ssl_options`. */
+  readonly prefix: string;
+  readonly settings: TlsSettings;
+  /** Client certificates that are accepted in addition to those signed by `cacertfile`. */
+  readonly trustStore: TrustStore | null;
+  readonly warnings: Warnings;
+  /** Milliseconds since 1970. */
+  readonly wallMs: () => number;
 }
 
-const TRUST_NOBODY: TrustSource = { trusted: [] };
-
 export class ServerTls {
-  /** Prefix of its settings: `ssl_options`. */
-  readonly prefix: string;
-  private readonly settings: TlsSettings;
-  private readonly trust: TrustSource;
-  private readonly warnings: Warnings;
+  private readonly options: ServerTlsOptions;
   private readonly servers = new Set<Server>();
   private loaded: LoadedTls;
-  private usedTrust: TrustedCertificates;
   /** Of the files in use. */
   private stamp: string;
-  /** Of files that could not be used. They are tried once more: their replacement may have been under way. */
+  /** Of files that could not be used. Only a second failure is reported: the first may occur during a replacement. */
   private failedStamp = '';
 
-  private constructor(
-    prefix: string,
-    settings: TlsSettings,
-    trust: TrustSource,
-    warnings: Warnings,
-    loaded: LoadedTls,
-    stamp: string,
-  ) {
-    this.prefix = prefix;
-    this.settings = settings;
-    this.trust = trust;
-    this.warnings = warnings;
+  private constructor(options: ServerTlsOptions, loaded: LoadedTls, stamp: string) {
+    this.options = options;
     this.loaded = loaded;
-    this.usedTrust = trust.trusted;
     this.stamp = stamp;
   }
 
   /** @throws TlsFault if the files can't be used */
-  static async load(
-    prefix: string,
-    settings: TlsSettings,
-    warnings: Warnings,
-    trust: TrustSource = TRUST_NOBODY,
-  ): Promise<ServerTls> {
-    const stamp = await stampOf(settings);
-    const loaded = await loadTls(settings, prefix, trust.trusted);
-    return new ServerTls(prefix, settings, trust, warnings, loaded, stamp);
+  static async load(options: ServerTlsOptions): Promise<ServerTls> {
+    const stamp = await stampOf(options.settings);
+    return new ServerTls(options, await loadTls(options.settings, options.prefix), stamp);
+  }
+
+  /** Name of the warning about files that can't be used. */
+  get warningName(): string {
+    return `tls-files ${this.options.prefix}`;
   }
 
   get files(): readonly CertificateFile[] {
@@ -72,83 +58,70 @@ export class ServerTls {
     return this.loaded.notes;
   }
 
-  /** Returns the options for `tls.createServer` and `https.createServer`. Pass the server to `keepCurrent`. */
+  /** Returns the options for `tls.createServer`. The server must check each client with `refusalOf`. */
   serverOptions(): TlsOptions {
-    const { isPeerVerified, isPeerCertRequired } = this.settings;
-    return {
-      ...this.loaded.options,
-      requestCert: isPeerVerified,
-      // Without this, Node also accepts invalid certificates. `keepCurrent` refuses them.
-      rejectUnauthorized: isPeerVerified && isPeerCertRequired,
-    };
+    const { isPeerVerified, sniHosts } = this.options.settings;
+    const options = { ...this.loaded.options, requestCert: isPeerVerified, rejectUnauthorized: false };
+    if (sniHosts.size === 0) return options;
+    return { ...options, SNICallback: (name, done) => done(null, this.contextOf(name)) };
   }
 
-  /**
-   * Gives new certificates to the server until it closes. Refuses clients with an invalid certificate, with the event
-   * `tlsClientError`.
-   */
+  /** Gives renewed certificates to the server. */
   keepCurrent(server: Server): void {
     this.servers.add(server);
-    server.once('close', () => this.servers.delete(server));
-    server.prependListener('secureConnection', (socket) => {
-      const refusal = this.refusalOf(socket);
-      if (refusal === null) return;
-      server.emit('tlsClientError', new Error(refusal), socket);
-      socket.destroy();
-    });
   }
 
-  /** Returns why a client with this certificate is refused; null: it is welcome. */
-  private refusalOf(socket: TLSSocket): string | null {
-    const { isPeerVerified, isPeerCertRequired, depth } = this.settings;
-    if (!isPeerVerified) return null;
-    // Before getPeerX509Certificate: after that, Node 20 returns no chain.
+  /** Returns why the client is refused after its handshake, or null if it is accepted. */
+  refusalOf(socket: TLSSocket): string | null {
+    const { settings, prefix, trustStore, wallMs } = this.options;
+    if (!settings.isPeerVerified) return null;
+    // Must precede getPeerX509Certificate: after that call, Node.js 20 returns no chain.
     const certificate = socket.getPeerCertificate(true);
-    if (Object.keys(certificate).length === 0) return isPeerCertRequired ? 'the client has no certificate' : null;
+    if (certificate?.raw === undefined) return settings.isPeerCertRequired ? 'the client sent no certificate' : null;
+    if (trustStore?.has(certificate.fingerprint256) === true) {
+      const { valid_from: from, valid_to: to } = certificate;
+      const isValid = Date.parse(from) <= wallMs() && wallMs() <= Date.parse(to);
+      return isValid ? null : `the client's certificate is valid only from ${from} to ${to}`;
+    }
     if (!socket.authorized) return `the client's certificate is invalid: ${socket.authorizationError}`;
-    const intermediates = intermediateCount(certificate);
-    if (intermediates <= depth) return null;
-    return `the client's certificate has ${intermediates} intermediate certificates, ${this.prefix}.depth is ${depth}`;
+    const count = intermediateCount(certificate);
+    if (count <= settings.depth) return null;
+    return `the client's certificate has ${count} intermediate certificates, ${prefix}.depth is ${settings.depth}`;
   }
 
   /** Reads changed files. */
   async check(): Promise<void> {
-    const stamp = await stampOf(this.settings);
-    const { trusted } = this.trust;
-    if (stamp === this.stamp && trusted === this.usedTrust) return;
+    const { settings, prefix, warnings } = this.options;
+    const stamp = await stampOf(settings);
+    if (stamp === this.stamp && this.failedStamp === '') return;
     try {
-      this.loaded = await loadTls(this.settings, this.prefix, trusted);
+      this.loaded = await loadTls(settings, prefix);
     } catch (error) {
-      if (!(error instanceof TlsFault)) throw error; // expected: the files are wrong, or were replaced in this moment
-      if (stamp === this.failedStamp) this.warnings.raise(this.warningName, `${error.message}; the old one is used`);
+      if (!(error instanceof TlsFault)) throw error; // expected: the files are wrong, or are being replaced
+      if (stamp === this.failedStamp) warnings.raise(this.warningName, `${error.message}; the old one is used`);
       this.failedStamp = stamp;
       return;
     }
     this.stamp = stamp;
-    this.usedTrust = trusted;
     this.failedStamp = '';
-    this.warnings.clear(this.warningName);
+    warnings.clear(this.warningName);
     for (const server of this.servers) server.setSecureContext(this.loaded.options);
   }
 
-  private get warningName(): string {
-    return `tls-files ${this.prefix}`;
+  /** Returns the context for the host name that a client asks for; undefined selects the default certificate. */
+  private contextOf(hostName: string): SecureContext | undefined {
+    if (!/^[\w-][\w.-]*$/.test(hostName)) return undefined; // checkHost throws for some invalid names
+    const { sniHosts } = this.loaded;
+    const labelled = sniHosts.find(({ label }) => label.toLowerCase() === hostName.toLowerCase());
+    return (labelled ?? sniHosts.find(({ certificate }) => certificate.checkHost(hostName) !== undefined))?.context;
   }
 }
 
-/** Returns a text that differs after a file was replaced. */
-async function stampOf({ certFile, keyFile, caFile, dhFile }: TlsSettings): Promise<string> {
-  const files = [certFile, keyFile, caFile, dhFile].filter((file) => file !== null);
+/** Returns a text that changes when one of the files is replaced. */
+async function stampOf(settings: TlsSettings): Promise<string> {
+  const identities = [settings, ...settings.sniHosts.values()].flatMap(({ certFile, keyFile }) => [certFile, keyFile]);
+  const files = [...identities, settings.caFile, settings.dhFile].filter((file) => file !== null);
   return (await Promise.all(files.map(stampOfFile))).join(' ');
-}
-
-async function stampOfFile(file: string): Promise<string> {
-  try {
-    const { dev, ino, size, mtimeMs } = await stat(file);
-    return `${dev}:${ino}:${size}:${mtimeMs}`;
-  } catch {
-    return 'none'; // expected: `loadTls` says why it can't be read
-  }
 }
 
 /** Counts the certificates between the client's and its root, which has issued itself. */

@@ -6,30 +6,42 @@
  * passphrase, an unknown cipher. The error names the file and the reason.
  */
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
-import { createSecureContext, DEFAULT_CIPHERS, type SecureContextOptions, type SecureVersion } from 'node:tls';
+import { readFile, stat } from 'node:fs/promises';
+import {
+  createSecureContext,
+  DEFAULT_CIPHERS,
+  type SecureContext,
+  type SecureContextOptions,
+  type SecureVersion,
+} from 'node:tls';
 import type { Secret } from '../config/secret.ts';
-import { TLS_VERSIONS, type TlsSettings, type TlsVersion } from '../config/settings-tls.ts';
+import { TLS_VERSIONS, type TlsIdentity, type TlsSettings, type TlsVersion } from '../config/settings-tls.ts';
 import { opensslCiphers } from './cipher-names.ts';
 
 /** A certificate file, for warnings and reports. */
 export interface CertificateFile {
   readonly file: string;
-  /** `certfile`, or `cacertfile`. */
+  /** The setting that names the file: `ssl_options.certfile`. */
+  readonly key: string;
   readonly use: 'certfile' | 'cacertfile';
   /** The certificates in it. */
   readonly certificates: readonly X509Certificate[];
 }
 
+/** A certificate for clients that ask for one of its host names. */
+export interface SniHost {
+  readonly label: string;
+  readonly certificate: X509Certificate;
+  readonly context: SecureContext;
+}
+
 export interface LoadedTls {
   readonly options: SecureContextOptions;
+  readonly sniHosts: readonly SniHost[];
   readonly files: readonly CertificateFile[];
   /** Settings without effect, for the log. */
   readonly notes: readonly string[];
 }
-
-/** Certificates that are trusted beside those of `cacertfile`, in PEM. */
-export type TrustedCertificates = readonly string[];
 
 /** A file or setting that can't be used. The text names it. */
 export class TlsFault extends Error {
@@ -50,42 +62,64 @@ const nodeVersions: Readonly<Record<TlsVersion, { readonly name: SecureVersion; 
  * @param prefix of the keys of these settings, for messages: `ssl_options`
  * @throws TlsFault
  */
-export async function loadTls(
-  settings: TlsSettings,
-  prefix: string,
-  trusted: TrustedCertificates = [],
-): Promise<LoadedTls> {
-  const { certFile, keyFile, caFile, dhFile, password } = settings;
-  if (certFile === null || keyFile === null) {
-    throw new TlsFault(`TLS needs ${prefix}.certfile and ${prefix}.keyfile`);
+export async function loadTls(settings: TlsSettings, prefix: string): Promise<LoadedTls> {
+  const { caFile, dhFile } = settings;
+  if (settings.isRevocationChecked) {
+    throw new TlsFault(`${prefix}.crl_check: expected false, because revocation lists are not supported`);
   }
-  const [cert, key, ca, dhparam] = await Promise.all([certFile, keyFile, caFile, dhFile].map(readPem));
-  const own = certificatesIn(cert!, certFile);
-  const authorities = ca === undefined ? [] : certificatesIn(ca, caFile!);
-  checkKey(own[0]!, certFile, key!, keyFile, password, prefix);
   const { names, unknown } = opensslCiphers(settings.ciphers);
   if (names.length === 0 && unknown.length > 0) {
     throw new TlsFault(`${prefix}.ciphers: none of the ciphers is known; warrenctl cipher_suites lists the valid ones`);
   }
-  const options: SecureContextOptions = {
+  const authorities = caFile === null ? [] : certificatesIn(await readPem(caFile), caFile);
+  const common: SecureContextOptions = {
     ...protocolOptions(settings, names),
-    cert: cert!,
-    key: key!,
-    ...(password === null ? {} : { passphrase: password.expose() }),
-    ...(dhparam === undefined ? {} : { dhparam }),
-    // Without authorities, Node trusts those of the system: anyone with a certificate of the web would be accepted.
-    ca: [...(ca === undefined ? [] : [ca]), ...trusted],
-    ...(trusted.length === 0 ? {} : { allowPartialTrustChain: true }),
+    ...(dhFile === null ? {} : { dhparam: await readPem(dhFile) }),
+    // Also if it is empty: without this option, Node.js would accept certificates of all public authorities.
+    ca: authorities.map(String),
   };
+  const main = await loadIdentity(settings, prefix, common);
+  const files = [main.file];
+  if (caFile !== null) {
+    files.push({ file: caFile, key: `${prefix}.cacertfile`, use: 'cacertfile', certificates: authorities });
+  }
+  const sniHosts: SniHost[] = [];
+  for (const [label, identity] of settings.sniHosts) {
+    const { file, context } = await loadIdentity(identity, `${prefix}.sni_hosts.${label}`, common);
+    checkSameKeyType(file, main.file);
+    files.push(file);
+    sniHosts.push({ label, context, certificate: file.certificates[0]! });
+  }
+  const notes = unknown.map((name) => `${prefix}.ciphers: ${name} is not known to this OpenSSL and has no effect`);
+  return { options: main.options, sniHosts, files, notes };
+}
+
+async function loadIdentity(
+  { certFile, keyFile, password }: TlsIdentity,
+  prefix: string,
+  common: SecureContextOptions,
+): Promise<{ options: SecureContextOptions; context: SecureContext; file: CertificateFile }> {
+  if (certFile === null) throw new TlsFault(`TLS needs ${prefix}.certfile and ${prefix}.keyfile`);
+  const cert = await readPem(certFile);
+  const certificates = certificatesIn(cert, certFile);
+  if (keyFile === null && !cert.includes('PRIVATE KEY')) throw new TlsFault(`TLS needs ${prefix}.keyfile`);
+  const key = keyFile === null ? cert : await readPem(keyFile);
+  checkKey(certificates[0]!, certFile, key, keyFile ?? certFile, password, prefix);
+  const options = { ...common, cert, key, ...(password === null ? {} : { passphrase: password.expose() }) };
+  const file: CertificateFile = { file: certFile, key: `${prefix}.certfile`, use: 'certfile', certificates };
   try {
-    createSecureContext(options);
+    return { options, context: createSecureContext(options), file };
   } catch (error) {
     throw new TlsFault(`the settings ${prefix}.* can't be used: ${reasonOf(error)}`, error); // OpenSSL refuses them
   }
-  const files: CertificateFile[] = [{ file: certFile, use: 'certfile', certificates: own }];
-  if (caFile !== null) files.push({ file: caFile, use: 'cacertfile', certificates: authorities });
-  const notes = unknown.map((name) => `${prefix}.ciphers: ${name} is not known to this OpenSSL and has no effect`);
-  return { options, files, notes };
+}
+
+/** OpenSSL keeps one certificate per key type. With two types, it could send the default certificate despite SNI. */
+function checkSameKeyType(ofHost: CertificateFile, main: CertificateFile): void {
+  const [found, expected] = [ofHost, main].map(({ certificates }) => certificates[0]!.publicKey.asymmetricKeyType);
+  if (found !== expected) {
+    throw new TlsFault(`${ofHost.key} has a key of type ${found}, expected ${expected} as in ${main.key}`);
+  }
 }
 
 /** Returns the options that come from no file. */
@@ -94,7 +128,8 @@ function protocolOptions(settings: TlsSettings, cipherNames: readonly string[]):
   const oldest = versions[0]!;
   let secureOptions = 0;
   for (const version of TLS_VERSIONS) if (!versions.includes(version)) secureOptions |= nodeVersions[version].off;
-  if (!settings.isSessionReused) secureOptions |= constants.SSL_OP_NO_TICKET;
+  // A resumed session has no certificate chain, so its depth and expiry could not be checked.
+  if (!settings.isSessionReused || settings.isPeerVerified) secureOptions |= constants.SSL_OP_NO_TICKET;
   if (!settings.isRenegotiationAllowed) secureOptions |= constants.SSL_OP_NO_RENEGOTIATION;
   const ciphers = cipherNames.length === 0 ? DEFAULT_CIPHERS : cipherNames.join(':');
   const isOld = oldest === 'tlsv1' || oldest === 'tlsv1.1';
@@ -109,8 +144,7 @@ function protocolOptions(settings: TlsSettings, cipherNames: readonly string[]):
   };
 }
 
-async function readPem(file: string | null): Promise<Buffer | undefined> {
-  if (file === null) return undefined;
+async function readPem(file: string): Promise<Buffer> {
   try {
     const bytes = await readFile(file);
     if (!bytes.includes('-----BEGIN ')) throw new Error('it contains nothing in PEM format');
@@ -153,6 +187,16 @@ function checkKey(
   if (!isOfCertificate) throw new TlsFault(`the key in ${keyFile} does not belong to the certificate in ${certFile}`);
 }
 
-function reasonOf(error: unknown): string {
+/** Returns a text that changes when the file is changed or replaced. */
+export async function stampOfFile(file: string): Promise<string> {
+  try {
+    const { dev, ino, size, ctimeMs } = await stat(file);
+    return `${dev}:${ino}:${size}:${ctimeMs}`;
+  } catch {
+    return 'none'; // the attempt to read the file reports the reason
+  }
+}
+
+export function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -5,15 +5,21 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
+import { protocolAcceptor } from '../../node/protocols/first-bytes.ts';
 import { Listener, ListenFault } from '../../node/protocols/listener.ts';
 import { protocols } from '../../node/protocols/registry.ts';
 import { TestClient } from './support/client.ts';
 
-const options = { backlog: 16, tls: null };
+const options = { backlog: 16, tls: null, proxy: null };
 
 test('port 0 picks a free port, which speaks AMQP; a taken one is named', async () => {
   const { context } = new TestClient();
-  const listener = await Listener.open({ host: '127.0.0.1', port: 0 }, options, protocols, context);
+  const listener = await Listener.open(
+    { host: '127.0.0.1', port: 0 },
+    options,
+    context,
+    protocolAcceptor(protocols, context),
+  );
   try {
     assert.ok(listener.port > 0);
     const socket = connect(listener.port, '127.0.0.1');
@@ -22,7 +28,7 @@ test('port 0 picks a free port, which speaks AMQP; a taken one is named', async 
     assert.equal(answer.toString('latin1'), 'AMQP\x00\x00\x09\x01');
     socket.destroy();
     await assert.rejects(
-      Listener.open({ host: '127.0.0.1', port: listener.port }, options, protocols, context),
+      Listener.open({ host: '127.0.0.1', port: listener.port }, options, context, protocolAcceptor(protocols, context)),
       (error: unknown) => {
         assert.ok(error instanceof ListenFault);
         assert.equal(error.code, 'EADDRINUSE');

@@ -19,6 +19,8 @@ export interface CertificateRequest {
   /** `DNS:localhost,IP:127.0.0.1` */
   readonly alternativeNames?: string;
   readonly days?: number;
+  /** Extended key usage: `serverAuth`. */
+  readonly usage?: string;
   /** Encrypts the key. */
   readonly password?: string;
   /** True: it may sign other certificates. */
@@ -50,6 +52,20 @@ export class TestAuthority implements TestCertificate {
     return issue(this.folder, name, request, this);
   }
 
+  /** Returns a certificate that expired in the year 2020. Only `openssl ca` can set such dates. */
+  issueExpired(name: string): TestCertificate {
+    const valid = this.issue(name, { subject: `/CN=${name}` });
+    const path = join(this.folder, name);
+    const config = `[ca]\ndatabase = ${path}.index\nserial = ${path}.serial\npolicy = any\n[any]\ncommonName = supplied\n`;
+    writeFileSync(`${path}.conf`, config);
+    writeFileSync(`${path}.index`, '');
+    const signer = ['-config', `${path}.conf`, '-name', 'ca', '-cert', this.certFile, '-keyfile', this.keyFile];
+    const dates = ['-startdate', '200101000000Z', '-enddate', '200201000000Z'];
+    const files = ['-in', `${path}.csr`, '-out', valid.certFile, '-outdir', this.folder];
+    openssl(['ca', '-batch', '-notext', '-create_serial', '-md', 'sha256', ...signer, ...dates, ...files]);
+    return { ...valid, cert: readFileSync(valid.certFile) };
+  }
+
   /** Returns an authority whose certificate this one has signed. */
   intermediate(name: string): TestAuthority {
     return new TestAuthority(this.folder, this.issue(name, { subject: `/CN=${name}`, isAuthority: true }));
@@ -68,6 +84,7 @@ function issue(
   const configFile = join(folder, `${name}.conf`);
   const extensions = [
     `basicConstraints = critical,CA:${isAuthority ? 'TRUE' : 'FALSE'}`,
+    ...(request.usage === undefined ? [] : [`extendedKeyUsage = ${request.usage}`]),
     ...(alternativeNames === undefined ? [] : [`subjectAltName = ${alternativeNames}`]),
   ];
   writeFileSync(configFile, `[req]\ndistinguished_name = name\n[name]\n[extensions]\n${extensions.join('\n')}\n`);

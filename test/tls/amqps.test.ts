@@ -6,42 +6,15 @@ import { readFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { connect as connectTls, type SecureContextOptions } from 'node:tls';
+import { connect as connectTls } from 'node:tls';
 import { connect } from 'amqplib';
-import { startNode } from '../../node/index.ts';
-import type { Operable } from '../../node/node-options.ts';
 import { TestAuthority } from '../support/certificates.ts';
+import { authority, clientOptions, startTlsNode } from './support/tls-node.ts';
 
-const authority = TestAuthority.create();
-const server = authority.issue('server', { subject: '/CN=localhost', alternativeNames: 'DNS:localhost,IP:127.0.0.1' });
 const client = authority.issue('client', { subject: '/C=DE/O=Acme, Inc./CN=client one' });
 const stranger = TestAuthority.create('stranger').issue('client', { subject: '/CN=stranger' });
 
-const files = {
-  'listeners.ssl.default': '127.0.0.1:0',
-  'ssl_options.certfile': server.certFile,
-  'ssl_options.keyfile': server.keyFile,
-  'ssl_options.cacertfile': authority.certFile,
-};
-
-async function start(settings: Readonly<Record<string, string>>) {
-  const operables: Operable[] = [];
-  const logged: string[] = [];
-  const note = (text: string): void => void logged.push(text);
-  const node = await startNode({
-    config: { ...files, ...settings },
-    testing: { onOperable: (operable) => operables.push(operable) },
-    log: { debug: note, info: note, warn: note, error: note },
-  });
-  after(() => node.stop());
-  const { admin } = operables[0]!;
-  return { port: node.ports.amqps!, admin, logged };
-}
-
-function clientOptions(certificate: { readonly cert: Buffer; readonly key: Buffer } | null): SecureContextOptions {
-  return { ca: [authority.cert], ...(certificate === null ? {} : { cert: certificate.cert, key: certificate.key }) };
-}
-
+const start = (settings: Readonly<Record<string, string>>) => startTlsNode({ after }, settings);
 const usual = await start({ 'ssl_options.verify': 'verify_peer' });
 
 test('messages of all sizes pass unchanged in both directions', async () => {
@@ -97,7 +70,7 @@ const refusals = [
     'no certificate where one is required',
     await start({ 'ssl_options.verify': 'verify_peer', 'ssl_options.fail_if_no_peer_cert': 'true' }),
     null,
-    /did not return a certificate/,
+    /sent no certificate/,
   ],
 ] as const;
 for (const [what, node, certificate, reason] of refusals) {
@@ -135,14 +108,32 @@ test('only the configured versions are spoken', async () => {
   await (await connect(`amqps://localhost:${port}`, clientOptions(null))).close();
 });
 
-test('a handshake that does not go on is closed after the time limit, and needs no login of its own', async () => {
-  const { port, admin } = await start({ ssl_handshake_timeout: '100' });
-  const socket = createConnection(port, '127.0.0.1');
-  await once(socket, 'close');
-  const silent = connectTls({ port, host: 'localhost', ca: [authority.cert] });
-  await once(silent, 'secureConnect');
-  assert.equal(admin.node.status().connections, 0);
-  silent.destroy();
+test('an unfinished handshake is closed after the time limit', async () => {
+  const { port } = await start({ ssl_handshake_timeout: '100' });
+  await once(createConnection(port, '127.0.0.1'), 'close');
+});
+
+test('the host name that a client asks for selects the certificate', async () => {
+  const other = authority.issue('other', { subject: '/CN=other', alternativeNames: 'DNS:*.other.example' });
+  const { port } = await start({
+    'ssl_options.verify': 'verify_peer',
+    'ssl_options.sni_hosts.label.example.certfile': other.certFile,
+    'ssl_options.sni_hosts.label.example.keyfile': other.keyFile,
+  });
+  for (const [servername, expected] of [
+    ['MQ.other.example', 'other'],
+    ['label.example', 'other'],
+    ['unknown.example', 'localhost'],
+    ['not a name', 'localhost'],
+    ['', 'localhost'],
+  ] as const) {
+    const options = { ...clientOptions(client), servername, checkServerIdentity: () => undefined };
+    const socket = connectTls(port, '127.0.0.1', options);
+    socket.write('AMQP\x00\x00\x09\x01');
+    await once(socket, 'data');
+    assert.equal(socket.getPeerCertificate().subject.CN, expected, servername);
+    socket.destroy();
+  }
 });
 
 test('a client that speaks AMQP without TLS is refused', async () => {

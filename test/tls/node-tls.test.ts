@@ -42,6 +42,7 @@ function nodeTls(wallMs = () => Date.now()) {
 
 const mistakes: readonly (readonly [what: string, values: Readonly<Record<string, string>>, text: RegExp])[] = [
   ['no files', {}, /^TLS needs ssl_options.certfile and ssl_options.keyfile$/],
+  ['revocation lists', { crl_check: 'peer' }, /crl_check: expected false/],
   ['a missing file', { certfile: '/none.pem', keyfile: first.keyFile }, /^TLS file \/none.pem can't be used: ENOENT/],
   ['a key instead of a certificate', { certfile: first.keyFile, keyfile: first.keyFile }, /contains no certificate$/],
   ['the key of another certificate', { certfile: first.certFile, keyfile: second.keyFile }, /does not belong to the/],

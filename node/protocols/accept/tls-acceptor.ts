@@ -1,0 +1,52 @@
+/**
+ * Performs the TLS handshake of accepted connections, and closes those whose certificate is refused.
+ *
+ * The TLS server of Node.js does not listen here: it gets the connections from the listener. Its events contain only
+ * the TLS socket, so the accepted connection is looked up by its addresses.
+ */
+import type { Socket } from 'node:net';
+import { createServer } from 'node:tls';
+import type { AcceptContext, Accepted, Acceptor, ListenerTls } from './acceptor.ts';
+import { PendingSocket } from './pending-socket.ts';
+
+export function tlsAcceptor(tls: ListenerTls, context: AcceptContext, next: Acceptor): Acceptor {
+  const { certificates, handshakeTimeoutMs } = tls;
+  const handshakes = new Map<string, PendingSocket>();
+  const server = createServer({ ...certificates.serverOptions(), handshakeTimeout: handshakeTimeoutMs });
+  certificates.keepCurrent(server);
+  const logFailure = ({ ends }: Accepted, reason: string): void =>
+    context.log.warning(`${ends.peerHost}:${ends.peerPort}: TLS handshake failed: ${reason}`);
+
+  server.on('secureConnection', (socket) => {
+    const key = keyOf(socket);
+    const pending = handshakes.get(key);
+    handshakes.delete(key);
+    const refusal = certificates.refusalOf(socket);
+    if (pending !== undefined && refusal !== null) logFailure(pending.accepted, refusal);
+    if (refusal === null && pending?.finish() === true) next({ ...pending.accepted, socket });
+    else socket.destroy();
+  });
+  server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+    const pending = handshakes.get(keyOf(socket));
+    // Health checks of load balancers connect and disconnect. They are not logged.
+    if (pending !== undefined && error.code !== 'ECONNRESET') logFailure(pending.accepted, reasonOf(error));
+  });
+
+  return (accepted) => {
+    const key = keyOf(accepted.socket);
+    handshakes.set(key, new PendingSocket(accepted, handshakeTimeoutMs, context));
+    accepted.socket.once('close', () => {
+      if (handshakes.get(key)?.accepted === accepted) handshakes.delete(key);
+    });
+    server.emit('connection', accepted.socket);
+  };
+}
+
+/** The message of an OpenSSL error also contains codes and a source position. */
+function reasonOf(error: Error): string {
+  return 'reason' in error ? String(error.reason) : error.message;
+}
+
+function keyOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`;
+}
