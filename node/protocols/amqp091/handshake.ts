@@ -18,9 +18,10 @@ import { lookup } from '../../broker/queue/arguments.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndSettings, ProductInfo } from '../front-end-context.ts';
 import type { ClientCapabilities } from './channel-host.ts';
+import { externalUser, offeredMechanisms } from './mechanisms.ts';
 import { connectionError } from './method-errors.ts';
 import type { ProtocolVersion } from './protocol.ts';
-import { amqPlainCredentials, type Credentials, MECHANISMS, plainCredentials } from './sasl.ts';
+import { amqPlainCredentials, type Credentials, plainCredentials } from './sasl.ts';
 import { serverProperties } from './server-properties.ts';
 
 /** RabbitMQ's FRAME_MIN_SIZE: what every peer must be able to take. */
@@ -29,7 +30,7 @@ export const FRAME_MAX_MIN = 4096;
 export interface HandshakeHost {
   readonly peerHost: string;
   readonly name: string;
-  readonly socket: Pick<ClientSocket, 'host' | 'peerPort' | 'isTls'>;
+  readonly socket: Pick<ClientSocket, 'host' | 'peerPort' | 'isTls' | 'accessHost' | 'peerNames'>;
   readonly context: { readonly broker: { readonly events: ClientEvents } };
   sendMethod(method: Method): void;
   /** Nothing is said, and after three seconds the socket is closed. */
@@ -72,7 +73,7 @@ export class Handshake {
       versionMajor: isOld ? 8 : 0,
       versionMinor: isOld ? 0 : 9,
       serverProperties: serverProperties(this.product, !isOld),
-      mechanisms: MECHANISMS,
+      mechanisms: offeredMechanisms(this.settings, this.host.socket).join(' '),
       locales: 'en_US',
     });
   }
@@ -92,17 +93,30 @@ export class Handshake {
     this.clientProperties = method.clientProperties;
     this.capabilities = capabilitiesOf(method.clientProperties);
     this.mechanism = method.mechanism;
-    const credentials = credentialsOf(method);
-    if (credentials === 'malformed') this.host.closeSilently(`malformed ${method.mechanism} response`);
+    const isOffered = offeredMechanisms(this.settings, this.host.socket).includes(method.mechanism);
+    const credentials = isOffered ? credentialsOf(method) : 'unknown';
+    if (isOffered && method.mechanism === 'EXTERNAL') this.authenticateByCertificate();
+    else if (credentials === 'malformed') this.host.closeSilently(`malformed ${method.mechanism} response`);
     else if (credentials === 'unknown') this.host.closeSilently('unknown authentication mechanism');
     else if (credentials === 'empty') this.host.drop('empty AMQPLAIN response');
     else this.authenticate(credentials);
   }
 
   private authenticate({ user, password }: Credentials): void {
+    this.awaitLogin(user, this.access.authenticate(user, password, this.host.socket.accessHost));
+  }
+
+  private authenticateByCertificate(): void {
+    const user = externalUser(this.settings, this.host.socket);
+    const reason = `the certificate has no ${this.settings.certificateLogin.from} (ssl_cert_login_from)`;
+    if (user === null) this.awaitLogin('', Promise.resolve({ type: 'refused', reason }));
+    else this.awaitLogin(user, this.access.authenticateProven(user, this.host.socket.accessHost));
+  }
+
+  private awaitLogin(user: string, login: Promise<AuthResult>): void {
     this.state = 'authenticating';
     // Rejected only by a bug: a wrong login is a result.
-    void this.access.authenticate(user, password, this.host.peerHost).then((result) => {
+    void login.then((result) => {
       this.tell(user, result);
       if (this.state === 'authenticating') this.onAuthenticated(result);
     });

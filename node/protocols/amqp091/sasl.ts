@@ -7,8 +7,6 @@
 import { decodeTable, MalformedTable } from '../../../proto/amqp091/field-table-codec.ts';
 import { lookup } from '../../broker/queue/arguments.ts';
 
-export const MECHANISMS = 'PLAIN AMQPLAIN';
-
 export interface Credentials {
   readonly user: string;
   readonly password: string;

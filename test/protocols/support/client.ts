@@ -32,6 +32,8 @@ export const defaultSettings: FrontEndSettings = {
   channelMax: 2047,
   heartbeatSeconds: 60,
   handshakeTimeoutMs: 10_000,
+  mechanisms: ['PLAIN', 'AMQPLAIN'],
+  certificateLogin: { from: 'distinguished_name', sanType: 'dns', sanIndex: 0 },
   maxMessageBytes: 1_000_000,
   consumerTimeoutMs: 0,
 };

@@ -102,6 +102,10 @@ export class FakeSocket implements ClientSocket {
   private unwritten: (() => void)[] = [];
   private listener: SocketListener | null = null;
 
+  peerNames(): null {
+    return null;
+  }
+
   tlsStatus(): null {
     return null;
   }
