@@ -84,8 +84,8 @@ export const knownKeys: readonly KnownKeys[] = [
     ],
   },
   {
-    reason: 'logins with a client certificate are not built yet',
-    patterns: ['ssl_cert_login_from', 'ssl_cert_login_san_index', 'ssl_cert_login_san_type', 'trust_store.**'],
+    reason: 'trusted certificates are read from trust_store.directory only',
+    patterns: ['trust_store.**'],
   },
   {
     reason: 'the names of the other pods are derived from the name of this one, without the Kubernetes API',
@@ -134,7 +134,6 @@ export const knownKeys: readonly KnownKeys[] = [
   {
     reason: 'this way to log in is not built yet',
     patterns: [
-      'auth_mechanisms.*',
       'auth_ldap.**',
       'auth_oauth2.**',
       'credential_validator.**',
@@ -145,7 +144,6 @@ export const knownKeys: readonly KnownKeys[] = [
   {
     reason: 'it is not built yet',
     patterns: [
-      'proxy_protocol',
       'reverse_dns_lookups',
       'channel_max_per_node',
       'session_max_per_connection',

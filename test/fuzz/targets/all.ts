@@ -15,6 +15,7 @@ import { methods } from './methods.ts';
 import { patterns, topics } from './patterns.ts';
 import { linkMessages, peerStreams, relayFrames } from './peer.ts';
 import { properties } from './properties.ts';
+import { proxyHeaders } from './proxy-headers.ts';
 import { replicaReports, replicationFrames } from './replication.ts';
 import { numbers, pages, queueStates, raftRows } from './storage.ts';
 import { tables } from './tables.ts';
@@ -38,6 +39,7 @@ export const targets: readonly Target[] = [
   snapshots,
   definitions,
   certificates,
+  proxyHeaders,
   conf,
   settings,
   classic,
