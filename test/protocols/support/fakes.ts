@@ -102,13 +102,8 @@ export class FakeSocket implements ClientSocket {
   private unwritten: (() => void)[] = [];
   private listener: SocketListener | null = null;
 
-  peerNames(): null {
-    return null;
-  }
-
-  tlsStatus(): null {
-    return null;
-  }
+  readonly peerNames = (): null => null;
+  readonly tlsStatus = (): null => null;
 
   listen(listener: SocketListener): void {
     this.listener = listener;
