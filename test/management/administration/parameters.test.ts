@@ -93,8 +93,14 @@ test('only known feature flags can be enabled, and a mirroring policy counts as 
   await runSteps(api, [
     ['PUT /feature-flags/random_exchange/enable', {}, 204],
     ['PUT /feature-flags/nosuch/enable', {}, 400, /^unsupported$/],
-    ['GET /deprecated-features/used', null, 200, []],
+    // A node without a data directory is a ram node.
+    ['GET /deprecated-features/used?columns=name', null, 200, [{ name: 'ram_node_type' }]],
     ['PUT /policies/%2F/ha', { pattern: '', definition: { 'ha-mode': 'all' } }, 201],
-    ['GET /deprecated-features/used?columns=name', null, 200, [{ name: 'classic_queue_mirroring' }]],
+    [
+      'GET /deprecated-features/used?columns=name',
+      null,
+      200,
+      [{ name: 'classic_queue_mirroring' }, { name: 'ram_node_type' }],
+    ],
   ]);
 });
