@@ -17,7 +17,7 @@ import { featureStatuses } from '../../cluster/metadata/features.ts';
 import type { EffectivePolicy } from '../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { ChannelStatus, ClientConnection, ConnectionRegistry, ConnectionStatus } from '../broker/front-end.ts';
-import type { Queue } from '../broker/queue/queue.ts';
+import type { Queue, QueueStatus } from '../broker/queue/queue.ts';
 import {
   bindingColumns,
   type ColumnSet,
@@ -49,7 +49,7 @@ import {
   type TableOperations,
 } from './operations.ts';
 import type { QueueFinder } from './queue-operations.ts';
-import type { ReplicaRows } from './replica-rows.ts';
+import type { QueueReplicas, ReplicaRows } from './replica-rows.ts';
 import { listedUser } from './user-operations.ts';
 
 /** Which policies apply, by name. */
@@ -190,19 +190,7 @@ export class BrokerTableOperations implements LocalTables {
   }
 
   private queueRow(definition: QueueDefinition, queue: Queue | null, nodeName: string): QueueRow {
-    const { policyNames, replicas } = this;
-    return {
-      definition,
-      queue,
-      status: queue?.status() ?? null,
-      nodeName,
-      get policies() {
-        return policyNames.namesOfQueue(definition);
-      },
-      get replicas() {
-        return replicas?.of(definition) ?? null;
-      },
-    };
+    return new LazyQueueRow(this.policyNames, this.replicas, definition, queue, nodeName);
   }
 
   private *exchangeRows(vhost: string): Generator<ExchangeRow> {
@@ -248,19 +236,8 @@ export class BrokerTableOperations implements LocalTables {
     return vhost;
   }
 
-  /** Every queue is bound to the nameless exchange under its own name, as RabbitMQ shows it. */
   private *bindings(vhost: string): Generator<BindingDefinition> {
-    for (const { name } of [...this.view.queuesOf(vhost)]) {
-      yield {
-        vhost,
-        source: '',
-        destinationKind: 'queue',
-        destination: name,
-        routingKey: name,
-        arguments: [],
-        user: '',
-      };
-    }
+    for (const queue of [...this.view.queuesOf(vhost)]) yield defaultBinding(queue);
     for (const exchange of [...this.view.exchangesOf(vhost)]) {
       yield* [...this.view.bindingsFrom(vhost, exchange.name)];
     }
@@ -281,6 +258,48 @@ export class BrokerTableOperations implements LocalTables {
       for (const consumer of queue.consumers()) yield { queue, consumer };
     }
   }
+}
+
+/** Finds policies and replicas when the first column needs them. */
+class LazyQueueRow implements QueueRow {
+  readonly definition: QueueDefinition;
+  readonly queue: Queue | null;
+  readonly status: QueueStatus | null;
+  readonly nodeName: string;
+  private readonly policyNames: PolicyNames;
+  private readonly replicaRows: ReplicaRows | null;
+  private foundPolicies: EffectivePolicy | null = null;
+  private foundReplicas: QueueReplicas | null = null;
+
+  constructor(
+    policyNames: PolicyNames,
+    replicaRows: ReplicaRows | null,
+    definition: QueueDefinition,
+    queue: Queue | null,
+    nodeName: string,
+  ) {
+    this.definition = definition;
+    this.queue = queue;
+    this.status = queue?.status() ?? null;
+    this.nodeName = nodeName;
+    this.policyNames = policyNames;
+    this.replicaRows = replicaRows;
+  }
+
+  get policies(): EffectivePolicy {
+    this.foundPolicies ??= this.policyNames.namesOfQueue(this.definition);
+    return this.foundPolicies;
+  }
+
+  get replicas(): QueueReplicas | null {
+    this.foundReplicas ??= this.replicaRows?.of(this.definition) ?? null;
+    return this.foundReplicas;
+  }
+}
+
+/** Every queue is implicitly bound to the default exchange, with its name as the routing key. */
+export function defaultBinding({ vhost, name }: QueueDefinition): BindingDefinition {
+  return { vhost, source: '', destinationKind: 'queue', destination: name, routingKey: name, arguments: [], user: '' };
 }
 
 /** The list is sent over many turns; connections that come meanwhile are not in it. */

@@ -2,44 +2,62 @@
  * Paging, filters, sorting and columns of lists: the parameters `page`, `page_size`, `name`, `use_regex`, `sort`,
  * `sort_reverse` and `columns`, with RabbitMQ's meaning.
  *
- * A list has cheap rows, and a function that makes the complete objects. Only the objects of the page are made, unless
- * the list is sorted by a value that only they have.
+ * A list has cheap rows, and a function that makes objects from them. Complete objects are made only for the page. To
+ * sort by a value that the rows lack, that one key is read for all rows.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
+import { compilePattern } from '../../proto/base/pattern.ts';
+import { compareTexts, Slices } from '../admin/objects/slices.ts';
 import { isObject, type JsonObject, type JsonValue } from './json-input.ts';
-import { SLICE_MS } from './json-output.ts';
+import { jsonPieces } from './json-output.ts';
 import { type Answer, ApiError, badRequest, json, rows } from './route.ts';
+import { sampleCountOf } from './statistics-json.ts';
 
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 500;
-/** Rows that are completed together when the whole list is answered. */
-const ROWS_AT_ONCE = 200;
+const COLUMNS_MAX = 100;
+/** Rows in one call of `complete`: for whole objects, and for a sort key. */
+const OBJECTS_AT_ONCE = 50;
+const SORT_KEYS_AT_ONCE = 250;
+/** Rows times samples per counter, in one call of `complete` and in one response (about 25 MB). */
+const SAMPLES_AT_ONCE = 250;
+const SAMPLES_MAX = 50_000;
+
+/** The parts of an object that a request needs. A source may return more. */
+export interface Wanted {
+  /** Keys at the top level of the object; null for all. */
+  readonly keys: ReadonlySet<string> | null;
+  /** False while only a sort key is read. */
+  readonly hasHistory: boolean;
+}
 
 export interface ListSource<T> {
+  /** In the default order. */
   readonly rows: Iterable<T> | AsyncIterable<T>;
-  /** The text to which the filter `name` applies. */
+  /** Returns the members whose data is missing so far. */
+  silentNodes?(): readonly string[];
+  /** Returns the text to which the filter `name` applies. */
   nameOf(row: T): string;
   /** Returns the value of a column of the row; undefined if only the complete object has it. */
   valueOf(row: T, column: string): JsonValue | undefined;
-  /** Makes the complete objects, in the same order. */
-  complete(rows: readonly T[]): readonly JsonObject[] | Promise<readonly JsonObject[]>;
+  /** Makes one object for each row, in the same order. */
+  complete(rows: readonly T[], wanted: Wanted): readonly JsonObject[] | Promise<readonly JsonObject[]>;
 }
 
 interface Page {
   readonly number: number;
   readonly size: number;
-  readonly matches: (name: string) => boolean;
 }
 
 /** Answers a list whose rows are complete objects already. */
 export function objectList(
   list: Iterable<JsonObject> | AsyncIterable<JsonObject>,
   query: URLSearchParams,
+  silentNodes: readonly string[] = [],
 ): Promise<Answer> {
   return listAnswer(
     {
       rows: list,
+      silentNodes: () => silentNodes,
       nameOf: (row) => String(row['name'] ?? ''),
       valueOf: (row, column) => valueAt(row, column) ?? null,
       complete: (found) => found,
@@ -48,87 +66,121 @@ export function objectList(
   );
 }
 
-/** @throws ApiError 400 for parameters that are wrong */
+/** @throws ApiError 400 for invalid parameters */
 export async function listAnswer<T>(source: ListSource<T>, query: URLSearchParams): Promise<Answer> {
   const page = pageOf(query);
-  const columns = columnsOf(query);
-  const sort = query.get('sort');
-  const isReverse = query.get('sort_reverse') === 'true';
-  const project = (row: JsonObject): JsonObject => (columns === null ? row : projected(row, columns));
-  if (page === null && (sort === null || sort === '')) {
-    return rows(inBatches(source, project));
-  }
-  const slices = new Slices();
-  let total = 0;
-  let found: T[] = [];
-  for await (const row of source.rows) {
-    total++;
-    if (page === null || page.matches(source.nameOf(row))) found.push(row);
-    if (slices.isOver()) await slices.next();
-  }
-  let complete: readonly JsonObject[] | null = null;
-  if (sort !== null && sort !== '') {
-    if (found.every((row) => source.valueOf(row, sort) !== undefined)) {
-      found = await sorted(found, (row) => source.valueOf(row, sort) ?? null, isReverse, slices);
-    } else {
-      const all: JsonObject[] = [];
-      for (let i = 0; i < found.length; i += ROWS_AT_ONCE) {
-        all.push(...(await source.complete(found.slice(i, i + ROWS_AT_ONCE))));
-        if (slices.isOver()) await slices.next();
-      }
-      complete = await sorted(all, (row) => valueAt(row, sort) ?? null, isReverse, slices);
-    }
-  }
-  const count = found.length;
+  const all = await collected(source.rows);
+  const found = await sorted(source, page === null ? all : await filtered(source, all, query), query);
   if (page === null) {
-    return rows(complete === null ? inBatches({ ...source, rows: found }, project) : complete.map(project));
+    const objects = completed(source, found, query);
+    // The first batch is made before the headers: it may fail, or find a member that does not answer.
+    const first = await objects.next();
+    return withSilentNodes(rows(joined(first.done ? [] : [first.value], objects)), source.silentNodes?.());
   }
-  const pageCount = Math.max(1, Math.ceil(count / page.size));
-  if (page.number > pageCount) {
-    throw new ApiError(
-      400,
-      'page_out_of_range',
-      `Page out of range, page: ${page.number} page size: ${page.size}, len: ${count}`,
-    );
+  const pageCount = Math.ceil(found.length / page.size);
+  if (page.number > Math.max(1, pageCount)) {
+    const reason = `Page out of range, page: ${page.number} page size: ${page.size}, len: ${found.length}`;
+    throw new ApiError(400, 'page_out_of_range', reason);
   }
-  const from = (page.number - 1) * page.size;
-  const items =
-    complete === null
-      ? await source.complete(found.slice(from, from + page.size))
-      : complete.slice(from, from + page.size);
-  return json({
-    filtered_count: count,
-    item_count: items.length,
-    items: items.map(project),
+  const shown = found.slice((page.number - 1) * page.size, page.number * page.size);
+  const items = await collected(jsonPieces(completed(source, shown, query)));
+  const counts = JSON.stringify({
+    filtered_count: found.length,
+    item_count: shown.length,
     page: page.number,
     page_count: pageCount,
     page_size: page.size,
-    total_count: total,
+    total_count: all.length,
+    ...silentField(source.silentNodes?.()),
   });
+  const pieces = joined([`${counts.slice(0, -1)},"items":`], items, ['}']);
+  const answer: Answer = { status: 200, body: { type: 'text', contentType: 'application/json', pieces } };
+  return withSilentNodes(answer, source.silentNodes?.());
+}
+
+/** Answers a single object, reduced to `columns`. */
+export function objectAnswer(object: JsonObject, query: URLSearchParams, silentNodes: readonly string[] = []): Answer {
+  return withSilentNodes(json({ ...projected(object, columnsOf(query)), ...silentField(silentNodes) }), silentNodes);
+}
+
+/** For lists that ignore `page` in RabbitMQ: their clients expect an array. */
+export function withoutPaging(query: URLSearchParams): URLSearchParams {
+  return new URLSearchParams([...query].filter(([name]) => name !== 'page'));
+}
+
+export function wantedOf(query: URLSearchParams): Wanted {
+  const columns = columnsOf(query);
+  return { keys: columns === null ? null : new Set(columns.keys()), hasHistory: true };
+}
+
+export function isWanted({ keys }: Wanted, key: string): boolean {
+  return keys === null || keys.has(key);
+}
+
+/** Returns a boolean parameter, false by default. @throws ApiError 400 */
+export function flagOf(query: URLSearchParams, name: string): boolean {
+  const text = query.get(name)?.toLowerCase() || 'false';
+  if (text !== 'true' && text !== 'false') throw badRequest(`${name}: expected true or false`);
+  return text === 'true';
 }
 
 /** Returns the value at a path such as `message_stats.publish_details.rate`. */
 export function valueAt(row: JsonObject, path: string): JsonValue | undefined {
+  return valueBelow(row, path.split('.'));
+}
+
+function valueBelow(row: JsonObject, path: readonly string[]): JsonValue | undefined {
   let value: JsonValue | undefined = row;
-  for (const name of path.split('.')) {
+  for (const name of path) {
     if (!isObject(value) || !Object.hasOwn(value, name)) return undefined;
     value = value[name];
   }
   return value;
 }
 
-async function* inBatches<T>(
-  source: ListSource<T>,
-  project: (row: JsonObject) => JsonObject,
-): AsyncGenerator<JsonObject> {
-  let batch: T[] = [];
-  for await (const row of source.rows) {
-    batch.push(row);
-    if (batch.length < ROWS_AT_ONCE) continue;
-    for (const complete of await source.complete(batch)) yield project(complete);
-    batch = [];
+function silentField(names: readonly string[] = []): JsonObject {
+  return names.length === 0 ? {} : { silent_nodes: [...names].sort() };
+}
+
+/** Adds the header that names the members whose data is missing. */
+export function withSilentNodes(answer: Answer, names: readonly string[] = []): Answer {
+  if (names.length === 0) return answer;
+  return { ...answer, headers: { 'x-silent-nodes': [...names].sort().map(encodeURI).join(', ') } };
+}
+
+async function collected<T>(list: Iterable<T> | AsyncIterable<T>): Promise<readonly T[]> {
+  if (Array.isArray(list)) return list;
+  const slices = new Slices();
+  const all: T[] = [];
+  for await (const item of list) {
+    all.push(item);
+    await slices.pause();
   }
-  if (batch.length > 0) for (const complete of await source.complete(batch)) yield project(complete);
+  return all;
+}
+
+async function* joined<T>(...lists: readonly (Iterable<T> | AsyncIterable<T>)[]): AsyncGenerator<T> {
+  for (const list of lists) yield* list;
+}
+
+async function* completed<T>(
+  source: ListSource<T>,
+  list: readonly T[],
+  query: URLSearchParams,
+): AsyncGenerator<JsonObject> {
+  const samples = sampleCountOf(query);
+  if (samples * list.length > SAMPLES_MAX) {
+    const reason = `${list.length} objects with ${samples} samples each: expected at most ${SAMPLES_MAX} samples`;
+    throw new ApiError(400, 'invalid_range_parameters', `${reason}; use smaller pages or a larger increment`);
+  }
+  const columns = columnsOf(query);
+  const wanted = wantedOf(query);
+  for await (const batch of new Slices().batches(
+    list,
+    Math.min(OBJECTS_AT_ONCE, Math.ceil(SAMPLES_AT_ONCE / samples)),
+  )) {
+    for (const object of await source.complete(batch, wanted)) yield projected(object, columns);
+  }
 }
 
 function pageOf(query: URLSearchParams): Page | null {
@@ -139,113 +191,94 @@ function pageOf(query: URLSearchParams): Page | null {
   if (!isNumber(number) || (size !== null && !isNumber(size))) throw badRequest('Pagination parameters are invalid');
   const page = { number: Number(number), size: size === null ? PAGE_SIZE_DEFAULT : Number(size) };
   if (page.number < 1 || page.size < 1 || page.size > PAGE_SIZE_MAX) {
-    throw new ApiError(
-      400,
-      'invalid_pagination_parameters',
-      `Invalid pagination parameters: page number ${number}, page size ${size ?? 'undefined'}`,
-    );
+    const reason = `Invalid pagination parameters: page number ${number}, page size ${size ?? 'undefined'}`;
+    throw new ApiError(400, 'invalid_pagination_parameters', reason);
   }
-  return { ...page, matches: filterOf(query) };
+  return page;
 }
 
-function filterOf(query: URLSearchParams): (name: string) => boolean {
+async function filtered<T>(source: ListSource<T>, all: readonly T[], query: URLSearchParams): Promise<readonly T[]> {
   const text = query.get('name') ?? '';
-  if (text === '') return () => true;
-  if (query.get('use_regex') === 'true') {
-    const pattern = compilePattern(text);
-    if (pattern.type === 'error') throw badRequest(`Pagination parameters are invalid: name: ${pattern.message}`);
-    return (name) => matches(pattern, name);
+  if (text === '') return all;
+  const lowerCase = text.toLowerCase();
+  const matches =
+    query.get('use_regex') === 'true' ? patternFilter(text) : (name: string) => name.toLowerCase().includes(lowerCase);
+  const slices = new Slices();
+  const found: T[] = [];
+  for (const row of all) {
+    if (matches(source.nameOf(row))) found.push(row);
+    await slices.pause();
   }
-  const wanted = text.toLowerCase();
-  return (name) => name.toLowerCase().includes(wanted);
+  return found;
 }
 
-function matches(pattern: Pattern, name: string): boolean {
-  const outcome = pattern.test(name);
-  if (outcome === 'too-complex')
-    throw badRequest('Pagination parameters are invalid: name: the pattern is too complex');
-  return outcome === 'match';
+function patternFilter(text: string): (name: string) => boolean {
+  const invalid = (problem: string): ApiError => badRequest(`Pagination parameters are invalid: name: ${problem}`);
+  const pattern = compilePattern(text);
+  if (pattern.type === 'error') throw invalid(pattern.message);
+  return (name) => {
+    const outcome = pattern.test(name);
+    if (outcome === 'too-complex') throw invalid('the pattern is too complex');
+    return outcome === 'match';
+  };
 }
 
-function columnsOf(query: URLSearchParams): readonly string[] | null {
-  const text = query.get('columns');
-  return text === null ? null : text.split(',').filter((column) => column !== '');
-}
+/** The selected members of an object; null selects the whole value. */
+type Columns = Map<string, Columns> | null;
 
-function projected(row: JsonObject, columns: readonly string[]): JsonObject {
-  const result = new Map<string, JsonValue>();
-  for (const column of columns) {
-    const value = valueAt(row, column);
-    if (value !== undefined) setAt(result, column.split('.'), value);
-  }
-  return Object.fromEntries(result);
-}
-
-/** Columns such as `a.b` and `a.c` are members of one object. */
-function setAt(target: Map<string, JsonValue>, [name = '', ...rest]: readonly string[], value: JsonValue): void {
-  if (rest.length === 0) {
-    target.set(name, value);
-    return;
-  }
-  const before = target.get(name);
-  const inner = new Map(isObject(before) ? Object.entries(before) : []);
-  setAt(inner, rest, value);
-  target.set(name, Object.fromEntries(inner));
-}
-
-/** Lets the event loop continue when a slice of time is over. */
-class Slices {
-  private endsMs = performance.now() + SLICE_MS;
-
-  isOver(): boolean {
-    return performance.now() > this.endsMs;
-  }
-
-  async next(): Promise<void> {
-    await nextTurn();
-    this.endsMs = performance.now() + SLICE_MS;
-  }
-}
-
-/** Sorts in slices: runs of some rows at once, then merges them. Stable. */
-async function sorted<T>(
-  list: readonly T[],
-  keyOf: (row: T) => JsonValue,
-  isReverse: boolean,
-  slices: Slices,
-): Promise<T[]> {
-  const entries = list.map((row) => ({ row, key: keyOf(row) }));
-  const order = isReverse ? -1 : 1;
-  const compare = (a: { key: JsonValue }, b: { key: JsonValue }): number => order * compareValues(a.key, b.key);
-  let runs: { row: T; key: JsonValue }[][] = [];
-  for (let i = 0; i < entries.length; i += ROWS_AT_ONCE) {
-    runs.push(entries.slice(i, i + ROWS_AT_ONCE).sort(compare));
-    if (slices.isOver()) await slices.next();
-  }
-  while (runs.length > 1) {
-    const merged: typeof runs = [];
-    for (let i = 0; i < runs.length; i += 2) {
-      const [left = [], right = []] = [runs[i], runs[i + 1]];
-      const both: { row: T; key: JsonValue }[] = [];
-      let l = 0;
-      let r = 0;
-      while (l < left.length || r < right.length) {
-        const takesLeft = r >= right.length || (l < left.length && compare(left[l]!, right[r]!) <= 0);
-        both.push(takesLeft ? left[l++]! : right[r++]!);
-        if (both.length % ROWS_AT_ONCE === 0 && slices.isOver()) await slices.next();
-      }
-      merged.push(both);
+function columnsOf(query: URLSearchParams): Columns {
+  const paths = query.get('columns')?.split(',');
+  if (paths === undefined) return null;
+  if (paths.length > COLUMNS_MAX) throw badRequest(`columns: expected at most ${COLUMNS_MAX} names`);
+  const root: Columns = new Map();
+  for (const path of paths) {
+    const names = path.split('.');
+    const last = names.pop() ?? '';
+    let parent: Columns = root;
+    for (const name of names) {
+      if (parent?.has(name) === false) parent.set(name, new Map());
+      parent = parent?.get(name) ?? null;
     }
-    runs = merged;
+    parent?.set(last, null);
   }
-  return (runs[0] ?? []).map(({ row }) => row);
+  return root;
 }
 
-/** Numbers before texts, as in Erlang; null before both. */
+function projected(object: JsonObject, columns: Columns): JsonObject {
+  if (columns === null) return object;
+  const members: [string, JsonValue][] = [];
+  for (const [name, inner] of columns) {
+    if (!Object.hasOwn(object, name)) continue;
+    const value = object[name] ?? null;
+    const reduced = (item: JsonValue): JsonValue => (isObject(item) ? projected(item, inner) : item);
+    members.push([name, Array.isArray(value) ? value.map(reduced) : reduced(value)]);
+  }
+  return Object.fromEntries(members);
+}
+
+async function sorted<T>(source: ListSource<T>, list: readonly T[], query: URLSearchParams): Promise<readonly T[]> {
+  const isReverse = flagOf(query, 'sort_reverse');
+  const column = query.get('sort') ?? '';
+  if (column === '') return isReverse ? [...list].reverse() : list;
+  const path = column.split('.');
+  const wanted = { keys: new Set(path.slice(0, 1)), hasHistory: false };
+  const slices = new Slices();
+  const entries: { readonly row: T; readonly key: JsonValue }[] = [];
+  for await (const batch of slices.batches(list, SORT_KEYS_AT_ONCE)) {
+    let keys = batch.map((row) => source.valueOf(row, column));
+    if (keys.includes(undefined)) keys = (await source.complete(batch, wanted)).map((row) => valueBelow(row, path));
+    entries.push(...batch.map((row, i) => ({ row, key: keys[i] ?? null })));
+  }
+  const ordered = (await slices.sorted(entries, (a, b) => compareValues(a.key, b.key))).map(({ row }) => row);
+  return isReverse ? ordered.reverse() : ordered;
+}
+
+/** Missing values, lists and objects come first, and have no order among themselves. */
+const TYPE_ORDER = ['object', 'boolean', 'number', 'string'];
+
 function compareValues(a: JsonValue, b: JsonValue): number {
   if (typeof a === 'number' && typeof b === 'number') return a - b;
-  if (typeof a === 'string' && typeof b === 'string') return a < b ? -1 : a > b ? 1 : 0;
-  const rank = (value: JsonValue): number => ['object', 'boolean', 'number', 'string'].indexOf(typeof value);
-  if (rank(a) !== rank(b)) return rank(a) - rank(b);
-  return Number(a) - Number(b) || 0;
+  if (typeof a === 'string' && typeof b === 'string') return compareTexts(a, b);
+  if (typeof a === 'boolean' && typeof b === 'boolean') return Number(a) - Number(b);
+  return a === b ? 0 : TYPE_ORDER.indexOf(typeof a) - TYPE_ORDER.indexOf(typeof b);
 }

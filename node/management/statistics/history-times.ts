@@ -6,7 +6,7 @@ import { AdminRefusal } from '../../admin/operations.ts';
 import type { History, SampleRange } from '../../admin/statistics-operations.ts';
 
 /** Samples in one history. RabbitMQ has the same limit. */
-const SAMPLES_MAX = 500;
+export const SAMPLES_MAX = 500;
 
 /** `count` samples, the newest at `untilMs` (Unix), the others every `incrementMs` before it. */
 export interface SampleTimes {

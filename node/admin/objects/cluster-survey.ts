@@ -1,0 +1,140 @@
+/**
+ * Reads columns (`../columns.ts`) of selected objects from the nodes that have them, for one request. A node that fails
+ * to answer is not asked again, and is named in `silentNodes`.
+ *
+ * It asks only questions that the first release knows. Columns that a member does not know are null.
+ */
+import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { selectConnections } from '../connection-operations.ts';
+import type { Cell } from '../operations.ts';
+import { isRunning } from '../peers/cluster-operations.ts';
+import { Listing } from '../peers/cluster-tables.ts';
+import type { ObjectParts } from './object-operations.ts';
+import { Slices } from './slices.ts';
+
+/** Cells by column name. */
+export type Fields = Record<string, Cell>;
+
+type ClientKind = 'connections' | 'channels';
+type RowsById = ReadonlyMap<number, readonly (readonly Cell[])[]>;
+
+const CONNECTIONS_AT_ONCE = 50;
+
+export class ClusterSurvey {
+  /** Names of the members that are down or did not answer. */
+  readonly silentNodes = new Set<string>();
+  private readonly parts: ObjectParts;
+  private readonly members: readonly NodeDefinition[];
+
+  constructor(parts: ObjectParts) {
+    this.parts = parts;
+    this.members = [...parts.metadata.view.rows('nodes')];
+    for (const member of this.members) {
+      if (!isRunning(member, parts.nodeId, parts.reports)) this.silentNodes.add(member.name);
+    }
+  }
+
+  /** Returns the name of the leader's node. For a queue without a leader, this is the node of its first replica. */
+  nodeOf({ leader, replication }: QueueDefinition): string {
+    return this.parts.metadata.view.get('nodes', leader || (replication?.replicas[0]?.nodeId ?? ''))?.name ?? '';
+  }
+
+  /** Returns one row for each queue. If its leader does not answer, its `state` is `down` and its counts are null. */
+  async queues(queues: readonly QueueDefinition[], columns: readonly string[]): Promise<readonly Fields[]> {
+    if (columns.length === 0) return queues.map(() => ({}));
+    const remote = await this.askLeaders('queues', queues, columns);
+    return queues.map((queue) => {
+      const [cells = []] =
+        remote.get(queue.id) ??
+        this.ofLedQueue('queues', queue, columns) ??
+        this.parts.rows.ofDownQueue(queue, columns, this.nodeOf(queue));
+      return fieldsOf(columns, cells);
+    });
+  }
+
+  /** Returns the consumers of the queues, with the additional field `vhost`. */
+  async consumers(queues: readonly QueueDefinition[], columns: readonly string[]): Promise<readonly Fields[]> {
+    const found: Fields[] = [];
+    const slices = new Slices();
+    for await (const batch of slices.batches(queues)) {
+      const remote = await this.askLeaders('consumers', batch, columns);
+      for (const queue of batch) {
+        for (const cells of remote.get(queue.id) ?? this.ofLedQueue('consumers', queue, columns) ?? []) {
+          found.push(fieldsOf(columns, cells, { vhost: queue.vhost }));
+          await slices.pause();
+        }
+      }
+    }
+    return found;
+  }
+
+  /**
+   * Returns connections or their channels, with the additional field `node`.
+   * @param connections names or ids of connections; null for all. Members of the first release always send all.
+   */
+  async clients(
+    kind: ClientKind,
+    columns: readonly string[],
+    connections: readonly string[] | null,
+  ): Promise<readonly Fields[]> {
+    const { nodeId, broker, rows } = this.parts;
+    const found: Fields[] = [];
+    const own = { node: this.members.find((member) => member.nodeId === nodeId)?.name ?? '' };
+    const selected = selectConnections(broker.connections, connections);
+    for await (const batch of new Slices().batches(selected, CONNECTIONS_AT_ONCE)) {
+      for (const connection of batch) {
+        for (const cells of rows.ofConnection(kind, connection, columns))
+          found.push(fieldsOf(columns, cells, { ...own }));
+      }
+    }
+    await this.askOthers(kind, columns, async (listing, member) => {
+      for await (const cells of listing.ofConnections(member.nodeId, connections)) {
+        found.push(fieldsOf(columns, cells, { node: member.name }));
+      }
+    });
+    return found;
+  }
+
+  /** Returns null if this node does not lead the queue. */
+  private ofLedQueue(
+    kind: 'queues' | 'consumers',
+    { leader, vhost, name }: QueueDefinition,
+    columns: readonly string[],
+  ): Iterable<readonly Cell[]> | null {
+    const queue = leader === this.parts.nodeId ? this.parts.finder.find(vhost, name) : null;
+    return queue === null ? null : this.parts.rows.ofQueue(kind, queue, columns);
+  }
+
+  private async askLeaders(
+    kind: 'queues' | 'consumers',
+    queues: readonly QueueDefinition[],
+    columns: readonly string[],
+  ): Promise<RowsById> {
+    const found = new Map<number, readonly (readonly Cell[])[]>();
+    await this.askOthers(kind, columns, async (listing, { nodeId }) => {
+      for (const [id, rows] of await listing.ofQueues(queues.filter(({ leader }) => leader === nodeId))) {
+        found.set(id, rows);
+      }
+    });
+    return found;
+  }
+
+  /** Runs `ask` for all other members that have answered so far, in parallel. */
+  private async askOthers(
+    kind: string,
+    columns: readonly string[],
+    ask: (listing: Listing, member: NodeDefinition) => Promise<void>,
+  ): Promise<void> {
+    const { metadata, reports, nodeId } = this.parts;
+    if (reports === null) return;
+    const listing = new Listing(metadata.view, reports, kind, columns);
+    const others = this.members.filter((member) => member.nodeId !== nodeId && !this.silentNodes.has(member.name));
+    await Promise.all(others.map((member) => ask(listing, member)));
+    for (const member of others) if (listing.isSilent(member.nodeId)) this.silentNodes.add(member.name);
+  }
+}
+
+function fieldsOf(columns: readonly string[], cells: readonly Cell[], fields: Fields = {}): Fields {
+  for (let i = 0; i < columns.length; i++) fields[columns[i]!] = cells[i] ?? null;
+  return fields;
+}

@@ -1,0 +1,72 @@
+/**
+ * Operations on selected queues, exchanges, bindings, connections, channels and consumers. `TableOperations` lists all
+ * objects of a kind; these read only the objects of one page, and change objects with the permissions of a user.
+ */
+import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
+import type { Broker } from '../../broker/broker.ts';
+import type { PeerReports } from '../peers/peer-reports.ts';
+import type { QueueFinder } from '../queue-operations.ts';
+import type { LocalTables, PolicyNames } from '../table-operations.ts';
+import { ClusterSurvey } from './cluster-survey.ts';
+import { byVhostAndName, Slices } from './slices.ts';
+import { type ActingUser, UserDeclarations } from './user-declarations.ts';
+
+export interface ObjectOperations {
+  /** The definitions, which every node has. */
+  readonly declared: MetadataView;
+  /** Returns all queues, sorted by virtual host and name. */
+  sortedQueues(): Promise<readonly QueueDefinition[]>;
+  /** Returns the name of the policy that applies, or null. */
+  policyOf(exchange: ExchangeDefinition): string | null;
+  /** Begins to read the state of objects from their nodes. Use one survey for each request. */
+  survey(): ClusterSurvey;
+  asUser(user: ActingUser, vhost: string): UserDeclarations;
+}
+
+export interface ObjectParts {
+  readonly nodeId: string;
+  readonly metadata: MetadataClient;
+  readonly broker: Pick<Broker, 'connections' | 'nextConnectionId' | 'openDeclaringSession'>;
+  readonly finder: QueueFinder;
+  readonly rows: LocalTables;
+  readonly policies: PolicyNames;
+  /** Null if the node is not part of a cluster. */
+  readonly reports: PeerReports | null;
+}
+
+export class NodeObjectOperations implements ObjectOperations {
+  private readonly parts: ObjectParts;
+  /** Kept until a queue changes: sorting 10,000 names costs more than the rest of a page. */
+  private sorted: Promise<readonly QueueDefinition[]> | null = null;
+
+  constructor(parts: ObjectParts) {
+    this.parts = parts;
+    parts.metadata.subscribe({
+      onChanges: (changes) => {
+        if (this.sorted !== null && changes.some(({ table }) => table === 'queues')) this.sorted = null;
+      },
+    });
+  }
+
+  get declared(): MetadataView {
+    return this.parts.metadata.view;
+  }
+
+  sortedQueues(): Promise<readonly QueueDefinition[]> {
+    this.sorted ??= new Slices().sorted([...this.declared.rows('queues')], byVhostAndName);
+    return this.sorted;
+  }
+
+  policyOf(exchange: ExchangeDefinition): string | null {
+    return this.parts.policies.namesOfExchange(exchange).policy?.name ?? null;
+  }
+
+  survey(): ClusterSurvey {
+    return new ClusterSurvey(this.parts);
+  }
+
+  asUser(user: ActingUser, vhost: string): UserDeclarations {
+    return new UserDeclarations(this.parts, user, vhost);
+  }
+}

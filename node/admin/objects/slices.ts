@@ -1,0 +1,51 @@
+/** Long work on lists, divided into slices so that clients are served in between. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+
+const SLICE_MS = 2;
+/** Items that are processed between two readings of the clock. */
+const STEP_COUNT = 250;
+
+export class Slices {
+  private endsMs = performance.now() + SLICE_MS;
+
+  /** Waits for the next turn of the event loop if the current slice is over. */
+  async pause(): Promise<void> {
+    if (performance.now() < this.endsMs) return;
+    await nextTurn();
+    this.endsMs = performance.now() + SLICE_MS;
+  }
+
+  async *batches<T>(list: readonly T[], size = STEP_COUNT): AsyncGenerator<T[]> {
+    for (let at = 0; at < list.length; at += size) {
+      await this.pause();
+      yield list.slice(at, at + size);
+    }
+  }
+
+  /** Returns a sorted copy. The sort is stable. */
+  async sorted<T>(list: readonly T[], compare: (a: T, b: T) => number): Promise<readonly T[]> {
+    await this.pause();
+    if (list.length <= STEP_COUNT) return [...list].sort(compare);
+    const middle = list.length >> 1;
+    const left = await this.sorted(list.slice(0, middle), compare);
+    const right = await this.sorted(list.slice(middle), compare);
+    if (compare(left[middle - 1]!, right[0]!) <= 0) return left.concat(right);
+    const merged: T[] = [];
+    let l = 0;
+    let r = 0;
+    while (l < left.length && r < right.length) {
+      merged.push(compare(left[l]!, right[r]!) <= 0 ? left[l++]! : right[r++]!);
+      if (merged.length % STEP_COUNT === 0) await this.pause();
+    }
+    return merged.concat(left.slice(l), right.slice(r));
+  }
+}
+
+export function compareTexts(a: string, b: string): number {
+  return a === b ? 0 : a < b ? -1 : 1;
+}
+
+/** The default order of lists. */
+export function byVhostAndName<T extends { readonly vhost: string; readonly name: string }>(a: T, b: T): number {
+  return compareTexts(a.vhost, b.vhost) || compareTexts(a.name, b.name);
+}

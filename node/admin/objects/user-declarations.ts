@@ -1,0 +1,87 @@
+/**
+ * Declares and deletes objects for a user who has no connection. Each call uses a `Session`, so validation,
+ * permissions and limits are those of AMQP. All methods throw `Refusal`.
+ */
+import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
+import { type Rights, whenDecided } from '../../access/access.ts';
+import { preconditionFailed, resourceText } from '../../broker/declare/names.ts';
+import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../../broker/session.ts';
+import { AdminRefusal } from '../operations.ts';
+import { isRunning } from '../peers/cluster-operations.ts';
+import { LiveQueueOperations } from '../queue-operations.ts';
+import type { ObjectParts } from './object-operations.ts';
+
+export interface ActingUser {
+  readonly name: string;
+  readonly tags: readonly string[];
+  readonly rights: Rights;
+}
+
+export class UserDeclarations {
+  private readonly parts: ObjectParts;
+  private readonly user: ActingUser;
+  private readonly vhost: string;
+
+  constructor(parts: ObjectParts, user: ActingUser, vhost: string) {
+    this.parts = parts;
+    this.user = user;
+    this.vhost = vhost;
+  }
+
+  /** @param nodeName places the queue as if the user were connected to this member; null for the local node */
+  async declareQueue(queue: Omit<DeclareQueue, 'isPassive' | 'isExclusive'>, nodeName: string | null): Promise<void> {
+    const node = nodeName === null ? null : this.runningMember(nodeName);
+    await this.inSession((session) => session.declareQueue({ ...queue, isPassive: false, isExclusive: false }), node);
+  }
+
+  async deleteQueue(
+    name: string,
+    conditions: { readonly ifEmpty: boolean; readonly ifUnused: boolean },
+  ): Promise<void> {
+    await this.inSession((session) => session.queueForDeleting(name));
+    try {
+      await new LiveQueueOperations(this.parts.finder).delete(this.vhost, name, conditions);
+    } catch (error) {
+      if (!(error instanceof AdminRefusal) || (error.kind !== 'in-use' && error.kind !== 'not-empty')) throw error;
+      throw preconditionFailed(`${resourceText('queue', name, this.vhost)} ${error.kind.replace('-', ' ')}`);
+    }
+  }
+
+  async purgeQueue(name: string): Promise<void> {
+    await this.inSession((session) => session.queueForReading(name));
+    await new LiveQueueOperations(this.parts.finder).purge(this.vhost, name);
+  }
+
+  declareExchange(exchange: Omit<DeclareExchange, 'isPassive'>): Promise<void> {
+    return this.inSession((session) => session.declareExchange({ ...exchange, isPassive: false }));
+  }
+
+  deleteExchange(name: string, { ifUnused }: { readonly ifUnused: boolean }): Promise<void> {
+    return this.inSession((session) => session.deleteExchange(name, ifUnused));
+  }
+
+  bind(binding: BindingRequest): Promise<void> {
+    return this.inSession((session) => session.bind(binding));
+  }
+
+  unbind(binding: BindingRequest): Promise<void> {
+    return this.inSession((session) => session.unbind(binding));
+  }
+
+  /** The session owns no channels and no exclusive queues, so there is nothing to close. */
+  private inSession<T>(act: (session: Session) => T | Promise<T>, node: NodeDefinition | null = null): Promise<T> {
+    const { broker } = this.parts;
+    const { name: user, tags, rights } = this.user;
+    const connectionId = broker.nextConnectionId();
+    const identity = { user, tags, rights, vhost: this.vhost, connectionId, connectionName: 'HTTP API' };
+    return whenDecided(() => act(broker.openDeclaringSession(identity, node)));
+  }
+
+  private runningMember(name: string): NodeDefinition {
+    const { metadata, nodeId, reports } = this.parts;
+    for (const member of metadata.view.rows('nodes')) {
+      if (member.name === name && isRunning(member, nodeId, reports)) return member;
+    }
+    throw preconditionFailed(`Node ${name} could not be contacted`);
+  }
+}

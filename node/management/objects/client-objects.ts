@@ -1,0 +1,144 @@
+/**
+ * Connections, channels and consumers as the HTTP API shows them.
+ *
+ * Source: responses of RabbitMQ 3.13.7.
+ */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { channelColumns, connectionColumns, consumerColumns } from '../../admin/columns.ts';
+import type { Fields } from '../../admin/objects/cluster-survey.ts';
+import { byVhostAndName, Slices } from '../../admin/objects/slices.ts';
+import type { JsonObject } from '../json-input.ts';
+import { valueAt, type Wanted } from '../list-query.ts';
+import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
+
+export type ClientKind = 'connections' | 'channels';
+
+/** Identifies a connection or a channel, and decides who may see it. */
+export type Client = Readonly<Record<'pid' | 'name' | 'vhost' | 'user' | 'node', string>>;
+
+const CONNECTION_COLUMNS = Object.keys(connectionColumns.columns).filter((name) => name !== 'pid');
+const CHANNEL_COLUMNS = Object.keys(channelColumns.columns).filter((name) => name !== 'pid' && name !== 'connection');
+const CONSUMER_COLUMNS = Object.keys(consumerColumns.columns).filter(
+  (name) => name !== 'user' && name !== 'connection',
+);
+
+/** Returns the connections or channels of the cluster, sorted. @param connection only this one, or its channels */
+export async function findClients(
+  { survey }: ObjectReader,
+  kind: ClientKind,
+  connection: string | null,
+): Promise<readonly Client[]> {
+  const rows = await survey.clients(kind, ['pid', 'name', 'vhost', 'user'], connection === null ? null : [connection]);
+  const clients = rows as readonly Client[]; // these columns are strings
+  const isSelected = ({ name }: Client): boolean => (kind === 'channels' ? connectionOf(name) : name) === connection;
+  return new Slices().sorted(connection === null ? clients : clients.filter(isSelected), byVhostAndName);
+}
+
+/** The name of a channel is `CONNECTION (NUMBER)`. */
+export function connectionOf(channel: string): string {
+  return channel.replace(/ \(\d+\)$/, '');
+}
+
+export async function connectionObjects(
+  reader: ObjectReader,
+  clients: readonly Client[],
+  wanted: Wanted,
+): Promise<readonly JsonObject[]> {
+  if (!reader.hasStatistics) return clients;
+  const names = clients.map(({ name }) => name);
+  const [rows, counters] = await Promise.all([
+    rowsByName(reader, 'connections', CONNECTION_COLUMNS, names),
+    reader.counters('connections', clients, ({ name }) => name, wanted),
+  ]);
+  return clients.map((client, i) => {
+    const object = clientObject(client, rows);
+    const providedName = valueAt(object, 'client_properties.connection_name');
+    const named = typeof providedName === 'string' ? { user_provided_name: providedName } : {};
+    return { ...object, type: 'network', ...named, ...counters[i] };
+  });
+}
+
+export async function channelObjects(
+  reader: ObjectReader,
+  clients: readonly Client[],
+  wanted: Wanted,
+): Promise<readonly JsonObject[]> {
+  const names = clients.map(({ name }) => connectionOf(name));
+  const [rows, connections, counters] = await Promise.all([
+    rowsByName(reader, 'channels', CHANNEL_COLUMNS, names),
+    rowsByName(reader, 'connections', ['name', 'peer_host', 'peer_port'], names),
+    reader.counters('channels', clients, ({ name }) => name, wanted),
+  ]);
+  return clients.map((client, i) => ({
+    ...clientObject(client, rows),
+    connection_details: connections.get(names[i]!) ?? { name: names[i]! },
+    pending_raft_commands: 0,
+    ...counters[i],
+  }));
+}
+
+/** @param channel only the consumers of the channel with this name */
+export async function consumerObjects(
+  reader: ObjectReader,
+  queues: readonly QueueDefinition[],
+  channel: string | null = null,
+): Promise<readonly JsonObject[]> {
+  const rows = await reader.survey.consumers(queues, CONSUMER_COLUMNS);
+  const objects: JsonObject[] = [];
+  for await (const some of new Slices().batches(rows)) {
+    const batch = some.filter((row) => channel === null || channelOfConsumer(row).name === channel);
+    if (batch.length === 0) continue;
+    const channels = batch.map(channelOfConsumer);
+    const names = channels.map((found) => found.connection_name);
+    const connections = await rowsByName(reader, 'connections', ['name', 'peer_host', 'peer_port', 'user'], names);
+    for (const [i, row] of batch.entries()) {
+      const { queue_name: name = '', vhost = '', channel_pid: _, ...own } = withoutNulls(row);
+      objects.push({
+        ...own,
+        queue: { name, vhost },
+        channel_details: { ...connections.get(names[i]!), ...channels[i] },
+      });
+    }
+  }
+  return objects;
+}
+
+/** Returns `owner_pid_details` for an exclusive queue, and no keys for other queues. */
+export async function ownerFields({ survey }: ObjectReader, { owner }: QueueDefinition): Promise<JsonObject> {
+  const id = owner?.connectionId ?? null;
+  if (id === null) return {};
+  for (const { pid, ...details } of await survey.clients(
+    'connections',
+    ['pid', 'name', 'peer_host', 'peer_port'],
+    [id],
+  )) {
+    if (pid === `<${id}>`) return { owner_pid_details: asJson(details) };
+  }
+  return {};
+}
+
+/** A client may have closed since it was found. */
+function clientObject(client: Client, rows: ReadonlyMap<string, JsonObject>): JsonObject {
+  const row = rows.get(client.name) ?? { ...client, state: 'closed' };
+  return { ...row, user_who_performed_action: client.user, ...REDUCTIONS, ...GARBAGE_COLLECTION };
+}
+
+/** Reads `channel_pid` (`<CONNECTION.NUMBER>`), which members of every release report. */
+function channelOfConsumer(consumer: Fields): { name: string; connection_name: string; number: number } {
+  const [, connection = '', number = ''] = /^<(.*)\.(\d+)>$/.exec(String(consumer['channel_pid'])) ?? [];
+  return { name: `${connection} (${number})`, connection_name: connection, number: Number(number) };
+}
+
+export function withoutNulls(row: Readonly<Record<string, unknown>>): JsonObject {
+  return asJson(Object.fromEntries(Object.entries(row).filter(([, cell]) => cell !== null)));
+}
+
+async function rowsByName(
+  { survey }: ObjectReader,
+  kind: ClientKind,
+  columns: readonly string[],
+  connections: readonly string[],
+): Promise<ReadonlyMap<string, JsonObject>> {
+  const rows = await survey.clients(kind, columns, connections);
+  return new Map(rows.map((row) => [String(row['name']), asJson(row)]));
+}

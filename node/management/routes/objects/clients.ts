@@ -1,0 +1,178 @@
+/**
+ * Routes for connections and channels. Users see and close their own connections. The tag `monitoring` sees all of
+ * them, and `administrator` may close all of them.
+ */
+import { Slices } from '../../../admin/objects/slices.ts';
+import type { BrokerOperations } from '../../../admin/operations.ts';
+import { listAnswer, objectAnswer, objectList, valueAt, wantedOf, withSilentNodes } from '../../list-query.ts';
+import {
+  type Client,
+  type ClientKind,
+  channelObjects,
+  connectionObjects,
+  connectionOf,
+  consumerObjects,
+  findClients,
+  withoutNulls,
+} from '../../objects/client-objects.ts';
+import { ObjectReader } from '../../objects/object-reader.ts';
+import {
+  type Answer,
+  type ApiRequest,
+  type ApiUser,
+  NO_CONTENT,
+  notAuthorised,
+  type Route,
+  type UserTag,
+} from '../../route.ts';
+import { historyParameters } from '../../statistics-json.ts';
+
+const DEFAULT_REASON = 'Closed via management plugin';
+const CLOSED_AT_ONCE = 20;
+
+const KINDS = {
+  connections: { objectsOf: connectionObjects, query: historyParameters('data_rates') },
+  channels: { objectsOf: channelObjects, query: historyParameters('msg_rates') },
+};
+
+export const clientRoutes: readonly Route[] = [
+  clientList('connections', '/api/connections', 'Lists the connections that the user may see.'),
+  clientList('connections', '/api/vhosts/:vhost/connections', 'Lists the connections of a virtual host.'),
+  {
+    method: 'GET',
+    path: '/api/connections/:connection',
+    tag: 'management',
+    summary: 'Returns a connection.',
+    query: KINDS.connections.query,
+    handle: async ({ params: { connection = '' }, query, user }, operations) => {
+      const reader = new ObjectReader(query, operations);
+      const client = await ownClient(reader, 'connections', connection, user, 'monitoring');
+      const [object = {}] = await connectionObjects(reader, [client], wantedOf(query));
+      return objectAnswer(withoutNulls(object), query, reader.silentNodes());
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/api/connections/:connection',
+    tag: 'management',
+    summary: 'Closes a connection. The client gets the text of the header X-Reason.',
+    handle: async (request, operations) => {
+      const { connection = '' } = request.params;
+      const reader = new ObjectReader(request.query, operations);
+      await close(
+        [await ownClient(reader, 'connections', connection, request.user, 'administrator')],
+        request,
+        operations,
+      );
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/connections/username/:username',
+    tag: 'management',
+    summary: 'Lists name, virtual host and node of the connections of a user.',
+    handle: async (request, operations) => {
+      const reader = new ObjectReader(request.query, operations);
+      return objectList(await connectionsOfUser(reader, request, 'monitoring'), request.query, reader.silentNodes());
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/api/connections/username/:username',
+    tag: 'management',
+    summary: 'Closes all connections of a user. The clients get the text of the header X-Reason.',
+    handle: async (request, operations) => {
+      const reader = new ObjectReader(request.query, operations);
+      await close(await connectionsOfUser(reader, request, 'administrator'), request, operations);
+      return withSilentNodes(NO_CONTENT, reader.silentNodes());
+    },
+  },
+  clientList('channels', '/api/channels', 'Lists the channels that the user may see.'),
+  clientList('channels', '/api/vhosts/:vhost/channels', 'Lists the channels of a virtual host.'),
+  clientList('channels', '/api/connections/:connection/channels', 'Lists the channels of a connection.'),
+  {
+    method: 'GET',
+    path: '/api/channels/:channel',
+    tag: 'management',
+    summary: 'Returns a channel with its consumers.',
+    query: KINDS.channels.query,
+    handle: showChannel,
+  },
+];
+
+function clientList(kind: ClientKind, path: string, summary: string): Route {
+  const handle: Route['handle'] = async ({ params: { vhost, connection = null }, query, user }, operations) => {
+    const reader = new ObjectReader(query, operations);
+    if (connection !== null) await ownClient(reader, 'connections', connection, user, 'monitoring');
+    const seesAll = user.has('monitoring');
+    const isListed = (client: Client): boolean =>
+      (seesAll || client.user === user.name) && (vhost === undefined || client.vhost === vhost);
+    return listAnswer<Client>(
+      {
+        rows: (await findClients(reader, kind, connection)).filter(isListed),
+        silentNodes: reader.silentNodes,
+        nameOf: ({ name }) => name,
+        valueOf: valueAt,
+        complete: (clients, wanted) => KINDS[kind].objectsOf(reader, clients, wanted),
+      },
+      query,
+    );
+  };
+  return { method: 'GET', path, tag: 'management', summary, query: KINDS[kind].query, isShared: true, handle };
+}
+
+async function showChannel(
+  { params: { channel = '' }, query, user }: ApiRequest,
+  operations: BrokerOperations,
+): Promise<Answer> {
+  const reader = new ObjectReader(query, operations);
+  const client = await ownClient(reader, 'channels', channel, user, 'monitoring');
+  const [object = {}] = await channelObjects(reader, [client], wantedOf(query));
+  const queues = object['consumer_count'] === 0 ? [] : [...operations.objects.declared.queuesOf(client.vhost)];
+  const details = { consumer_details: await consumerObjects(reader, queues, channel), publishes: [], deliveries: [] };
+  return objectAnswer({ ...object, ...details }, query, reader.silentNodes());
+}
+
+/** Finds a connection or channel. The user must be its owner or have the tag. @throws ApiError 401, 404 */
+async function ownClient(
+  reader: ObjectReader,
+  kind: ClientKind,
+  name: string,
+  user: ApiUser,
+  tag: UserTag,
+): Promise<Client> {
+  const candidates = await findClients(reader, kind, kind === 'channels' ? connectionOf(name) : name);
+  const found = candidates.find((client) => client.name === name);
+  if (found === undefined) throw reader.notFound();
+  checkOwner(user, found.user, tag);
+  return found;
+}
+
+async function connectionsOfUser(
+  reader: ObjectReader,
+  { params: { username = '' }, user }: ApiRequest,
+  tag: UserTag,
+): Promise<readonly Client[]> {
+  checkOwner(user, username, tag);
+  return (await findClients(reader, 'connections', null)).filter((client) => client.user === username);
+}
+
+function checkOwner(user: ApiUser, owner: string, tag: UserTag): void {
+  if (user.name !== owner && !user.has(tag)) throw notAuthorised('User not authorised to access object');
+}
+
+/** Closes as many connections as it can, and then throws the first failure. */
+async function close(
+  clients: readonly Client[],
+  { headers }: ApiRequest,
+  { connections }: BrokerOperations,
+): Promise<void> {
+  // Node.js decodes headers as Latin-1; clients send UTF-8.
+  const reason = Buffer.from(String(headers['x-reason'] ?? DEFAULT_REASON), 'latin1').toString();
+  const failures: unknown[] = [];
+  for await (const batch of new Slices().batches(clients, CLOSED_AT_ONCE)) {
+    await Promise.all(batch.map(({ pid }) => connections.close(pid, reason).catch((error) => failures.push(error))));
+  }
+  if (failures.length > 0) throw failures[0];
+}
