@@ -43,7 +43,7 @@ import { RemoteQueue } from './remote/remote-queue.ts';
 import { ReplyDirectory } from './reply-to.ts';
 import { type MessageSource, Republishing } from './republishing.ts';
 import type { Identity, Session } from './session.ts';
-import type { NewQueuePlacement, SessionContext } from './session-context.ts';
+import { type NewQueuePlacement, type SessionContext, vhostOf } from './session-context.ts';
 import { Topology } from './topology.ts';
 import { UnusableQueue } from './unusable-queue.ts';
 
@@ -259,6 +259,19 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       throw new Refusal('access-refused', `access to vhost '${name}' refused for user '${user}'`);
     }
     return new BrokerSession(this.session, identity, vhost);
+  }
+
+  /**
+   * Opens a session for declarations without a connection, so connection limits do not apply.
+   * @param node new queues are placed as if the client were connected to this member; null for the local node
+   */
+  openDeclaringSession(identity: Identity, node: Pick<SessionContext, 'nodeId' | 'incarnation'> | null): Session {
+    const vhost = vhostOf(this.session, identity.vhost);
+    if (!identity.rights.mayEnterVhost(vhost.name)) {
+      throw new Refusal('access-refused', `access to vhost '${vhost.name}' refused for user '${identity.user}'`);
+    }
+    const { nodeId, incarnation } = node ?? this.session;
+    return new BrokerSession({ ...this.session, nodeId, incarnation }, identity, vhost);
   }
 
   /** For messages of the broker itself. Each has its own limits. */

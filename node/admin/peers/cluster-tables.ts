@@ -99,7 +99,7 @@ export class ClusterTables implements TableOperations {
 }
 
 /** The state of one list in progress: the nodes that did not answer, and the notes for the operator. */
-class Listing {
+export class Listing {
   readonly notes: string[] = [];
   readonly columns: readonly string[];
   private readonly view: MetadataView;
@@ -155,9 +155,10 @@ class Listing {
     }
   }
 
-  async *ofConnections(nodeId: string): AsyncGenerator<Cells> {
+  /** @param only names or ids of connections; null for all */
+  async *ofConnections(nodeId: string, only: readonly string[] | null = null): AsyncGenerator<Cells> {
     for (let after: unknown = -1; after !== null; ) {
-      const answer = await this.ask(nodeId, { about: this.about, columns: this.columns, after });
+      const answer = await this.ask(nodeId, { about: this.about, columns: this.columns, after, only });
       if (answer === null) return;
       yield* answer['rows'] as readonly Cells[];
       const next = answer['after'];

@@ -4,6 +4,7 @@ import { administrationRoutes } from './administration/all.ts';
 import { authRoutes } from './auth.ts';
 import { healthRoutes } from './health.ts';
 import { nodeRoutes } from './nodes.ts';
+import { objectRoutes } from './objects/all.ts';
 import { overviewRoutes } from './overview.ts';
 
 export const apiRoutes: readonly Route[] = [
@@ -12,4 +13,5 @@ export const apiRoutes: readonly Route[] = [
   ...authRoutes,
   ...nodeRoutes,
   ...healthRoutes,
+  ...objectRoutes,
 ];
