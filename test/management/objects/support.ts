@@ -1,5 +1,8 @@
 /** Clients, users and waiting for the tests of queues, exchanges, bindings and connections. */
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
@@ -14,7 +17,7 @@ export const PASSWORD = 'secret';
  * Starts a node with the virtual hosts `v` and `other`. `guest` may do everything in both. `plain` and `monitor` may use
  * the names in `v` that begin with `own`. `root` is an administrator without permissions.
  */
-export function startWithUsers(context: Context, definitions: object = {}): Promise<ApiNode> {
+export async function startWithUsers(context: Context, definitions: object = {}): Promise<ApiNode> {
   const grant = (user: string, vhost: string, pattern: string) => ({
     user,
     vhost,
@@ -22,24 +25,30 @@ export function startWithUsers(context: Context, definitions: object = {}): Prom
     write: pattern,
     read: pattern,
   });
-  return startApiNode(context, {
-    definitions: {
-      vhosts: [{ name: 'v' }, { name: 'other' }],
-      users: [
-        { name: 'guest', password: 'guest', tags: ['administrator'] },
-        { name: 'root', password: PASSWORD, tags: ['administrator'] },
-        { name: 'monitor', password: PASSWORD, tags: ['monitoring'] },
-        { name: 'plain', password: PASSWORD, tags: ['management'] },
-      ],
-      permissions: [
-        grant('guest', 'v', '.*'),
-        grant('guest', 'other', '.*'),
-        grant('plain', 'v', '^own'),
-        grant('monitor', 'v', '^own'),
-      ],
-      ...definitions,
-    },
+  const text = JSON.stringify({
+    vhosts: [{ name: 'v' }, { name: 'other' }],
+    users: [
+      { name: 'guest', password: 'guest', tags: ['administrator'] },
+      { name: 'root', password: PASSWORD, tags: ['administrator'] },
+      { name: 'monitor', password: PASSWORD, tags: ['monitoring'] },
+      { name: 'plain', password: PASSWORD, tags: ['management'] },
+    ],
+    permissions: [
+      grant('guest', 'v', '.*'),
+      grant('guest', 'other', '.*'),
+      grant('plain', 'v', '^own'),
+      grant('monitor', 'v', '^own'),
+    ],
+    ...definitions,
   });
+  const folder = mkdtempSync(join(tmpdir(), 'warren-objects-'));
+  try {
+    const file = join(folder, 'definitions.json');
+    writeFileSync(file, text);
+    return await startApiNode(context, { config: { load_definitions: file, collect_statistics_interval: 1000 } });
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 }
 
 export interface AmqpClient {
@@ -50,7 +59,8 @@ export interface AmqpClient {
 }
 
 /** The connection ends when its node stops. */
-export async function amqpClient(port: number, vhost: string, username = 'guest'): Promise<AmqpClient> {
+export async function amqpClient(port: number | null, vhost: string, username = 'guest'): Promise<AmqpClient> {
+  assert.ok(port !== null);
   const password = username === 'guest' ? 'guest' : PASSWORD;
   const clientProperties = { connection_name: `client of ${username}` };
   const model = await connect(
