@@ -66,7 +66,7 @@ export class Announcements {
         if (this.isEventsOn) this.events.onChanges(changes);
       },
     });
-    this.unsubscribe = plugins.subscribe(() => void this.followPlugin());
+    this.unsubscribe = plugins.subscribe(() => this.followPlugin());
     await this.followPlugin();
     if (!(log instanceof LogExchange) || !(await this.create(DEFAULT_VHOST, LOG_EXCHANGE))) return;
     log.connect({

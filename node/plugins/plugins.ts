@@ -1,36 +1,112 @@
 /**
- * The set of enabled plugins. Warren has no plugins that can be installed; the names of RabbitMQ's plugins switch parts
- * of the node on and off while it runs.
+ * The enabled plugins of a node. Warren loads no plugins: the names of RabbitMQ's plugins switch parts of the node on
+ * and off while it runs. Those parts subscribe to this object.
+ *
+ * The *configured* plugins are the names that the operator gave. The *enabled* plugins also include their dependencies,
+ * and exclude the names whose function Warren does not have.
  */
-export class Plugins {
-  private names: ReadonlySet<string>;
-  private readonly listeners = new Set<() => void>();
+import { AdminRefusal } from '../admin/operations.ts';
+import { effectivePlugins, isKnownPlugin, withDependencies } from './catalogue.ts';
 
-  constructor(names: Iterable<string>) {
-    this.names = new Set(names);
+export const PLUGIN_ACTIONS = ['enable', 'disable', 'set'] as const;
+export type PluginAction = (typeof PLUGIN_ACTIONS)[number];
+
+/** Keeps the configured plugins. Both methods throw an AdminRefusal that names the file and the problem. */
+export interface PluginStore {
+  read(): readonly string[];
+  write(names: readonly string[]): void;
+}
+
+export interface PluginOperations {
+  /** Returns the stored names. They may have been changed offline since the node started. */
+  configured(): readonly string[];
+  /** Returns the names of the enabled plugins, sorted. */
+  enabled(): readonly string[];
+  /**
+   * Changes the configured plugins. Resolves when the change is in effect and stored.
+   * @throws AdminRefusal invalid for an unknown name; unavailable if a port or the file can't be used. The plugins are
+   *   unchanged then.
+   */
+  change(action: PluginAction, names: readonly string[]): Promise<void>;
+}
+
+/** Starts or stops a part of the node. A rejection cancels the change. */
+type PluginListener = () => Promise<void> | void;
+
+export class Plugins implements PluginOperations {
+  private names: readonly string[];
+  private readonly store: PluginStore;
+  private readonly listeners = new Set<PluginListener>();
+  /** Changes run one after the other. */
+  private changing: Promise<void> = Promise.resolve();
+
+  /** @param store by default, changes last until the process ends */
+  constructor(names: readonly string[], store: PluginStore = memoryStore(names)) {
+    this.names = effectivePlugins(names);
+    this.store = store;
   }
 
   isEnabled(name: string): boolean {
-    return this.names.has(name);
+    return this.names.includes(name);
   }
 
-  /** Returns the names of the enabled plugins, sorted. */
   enabled(): readonly string[] {
-    return [...this.names].sort();
+    return this.names;
   }
 
-  /** Replaces the set, and tells the listeners. */
-  set(names: Iterable<string>): void {
-    this.names = new Set(names);
-    for (const listener of [...this.listeners]) listener();
+  configured(): readonly string[] {
+    return this.store.read();
   }
 
-  /** Calls `listener` after each change. Returns the function that ends this. */
-  subscribe(listener: () => void): () => void {
+  change(action: PluginAction, names: readonly string[]): Promise<void> {
+    const done = this.changing.then(() => this.configure(changedNames(this.store.read(), action, names)));
+    this.changing = done.catch(() => {}); // the caller gets the error
+    return done;
+  }
+
+  /** Calls `listener` after each change. Returns a function that ends the subscription. */
+  subscribe(listener: PluginListener): () => void {
     this.listeners.add(listener);
     return () => void this.listeners.delete(listener);
   }
+
+  /** Stores the names last, because a stored plugin that can't start would prevent the next start of the node. */
+  private async configure(names: readonly string[]): Promise<void> {
+    const before = this.names;
+    try {
+      await this.apply(effectivePlugins(names));
+      this.store.write(names);
+    } catch (error) {
+      // A fault of a port or of the disk.
+      await this.apply(before);
+      throw new AdminRefusal('unavailable', error instanceof Error ? error.message : String(error));
+    }
+  }
+
+  private async apply(names: readonly string[]): Promise<void> {
+    this.names = names;
+    for (const listener of [...this.listeners]) await listener();
+  }
 }
 
-/** Enabled if there is no file that says otherwise. */
-export const DEFAULT_PLUGINS: readonly string[] = ['rabbitmq_management', 'rabbitmq_prometheus'];
+/** Returns the configured names after an action. Disabling a plugin also disables the plugins that need it. */
+function changedNames(before: readonly string[], action: PluginAction, names: readonly string[]): readonly string[] {
+  if (action === 'disable') {
+    return before.filter((name) => !withDependencies([name]).some((needed) => names.includes(needed)));
+  }
+  const unknown = names.filter((name) => !isKnownPlugin(name));
+  if (unknown.length > 0) {
+    throw new AdminRefusal('invalid', `The following plugins were not found: ${unknown.join(', ')}`);
+  }
+  return [...new Set(action === 'set' ? names : [...before, ...names])].sort();
+}
+
+function memoryStore(initial: readonly string[]): PluginStore {
+  let stored = initial;
+  return {
+    read: () => stored,
+    write: (names) => {
+      stored = names;
+    },
+  };
+}

@@ -1,0 +1,108 @@
+/** `plugins list` and `plugins is_enabled`, with the output of rabbitmq-plugins 3.13. */
+import { compilePattern } from '../../../proto/base/pattern.ts';
+import { availablePlugins, effectivePlugins, type PluginEntry } from '../../plugins/catalogue.ts';
+import { rabbitmqVersion } from '../../version.ts';
+import type { OfflineContext } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { UsageMistake } from '../options.ts';
+import type { PluginState, PluginTarget } from './plugin-target.ts';
+
+const MARKS = { enabled: 'E', implicit: 'e', not_enabled: ' ' } as const;
+
+interface Row extends PluginEntry {
+  readonly name: string;
+  readonly enabled: keyof typeof MARKS;
+  readonly running: boolean;
+}
+
+type Format = 'minimal' | 'normal' | 'verbose';
+
+export async function listPlugins(context: OfflineContext, target: PluginTarget, patternText = '.*'): Promise<void> {
+  const { options, nodeName, say, print } = context;
+  const { own } = options;
+  const pattern = compilePattern(patternText);
+  if (pattern.type === 'error') throw new UsageMistake(`invalid pattern ${patternText}: ${pattern.message}`);
+  // The parser reads -e as the short form of --if-empty.
+  const withImplicit = own['implicitlyEnabled'] === true || own['ifEmpty'] === true;
+  const isShown = ({ enabled }: Row): boolean =>
+    withImplicit ? enabled !== 'not_enabled' : own['enabled'] !== true || enabled === 'enabled';
+  const rows = rowsOf(await target.state()).filter((row) => isShown(row) && pattern.test(row.name) === 'match');
+  const format =
+    own['verbose'] === true ? 'verbose' : own['minimal'] === true || options.isSilent ? 'minimal' : 'normal';
+  if (context.isJson) {
+    const plugins = rows.map((row) => rowJson(row, format));
+    return print(`${JSON.stringify({ status: target.isOnline ? 'running' : 'node_down', format, plugins })}\n`);
+  }
+  say(`Listing plugins with pattern "${patternText}" ...`);
+  if (format !== 'minimal') {
+    const status = target.isOnline
+      ? `* = running on ${nodeName}`
+      : `[failed to contact ${nodeName} - status not shown]`;
+    say(` Configured: E = explicitly enabled; e = implicitly enabled\n | Status: ${status}\n |/`);
+  }
+  const width = Math.max(...rows.map(({ name }) => name.length));
+  for (const row of rows) print(`${rowText(row, format, width)}\n`);
+}
+
+/** @throws CommandFailure unless all of these plugins are enabled */
+export async function checkEnabled(
+  context: OfflineContext,
+  target: PluginTarget,
+  names: readonly string[],
+): Promise<void> {
+  const { nodeName, say, print } = context;
+  const subject = subjectOf(names).toLowerCase();
+  say(
+    target.isOnline
+      ? `Asking node ${nodeName} if ${subject} enabled...`
+      : `Inferring if ${subject} from local environment...`,
+  );
+  const state = await target.state();
+  const enabled = target.isOnline && !state.isRunning ? [] : state.enabled;
+  const place = target.isOnline ? ` on node ${nodeName}` : '';
+  const missing = names.filter((name) => !enabled.includes(name));
+  if (missing.length > 0) {
+    const text = `${subjectOf(missing)} not enabled${place}. Enabled plugins and dependencies: ${enabled.join(', ')}`;
+    throw new CommandFailure(ExitCode.unavailable, text);
+  }
+  const message = `${subjectOf(names)} enabled${place}`;
+  print(`${context.isJson ? JSON.stringify({ result: 'ok', message }) : message}\n`);
+}
+
+function subjectOf(names: readonly string[]): string {
+  return names.length === 1 ? `Plugin ${names[0]} is` : `Plugins ${names.join(', ')} are`;
+}
+
+function rowsOf({ configured, enabled, isRunning }: PluginState): readonly Row[] {
+  const effective = effectivePlugins(configured);
+  return [...availablePlugins].map(([name, entry]) => ({
+    ...entry,
+    name,
+    enabled: configured.includes(name) ? 'enabled' : effective.includes(name) ? 'implicit' : 'not_enabled',
+    running: isRunning && enabled.includes(name),
+  }));
+}
+
+function rowText({ name, enabled, running, needs, description }: Row, format: Format, width: number): string {
+  if (format === 'minimal') return name;
+  const marks = `[${MARKS[enabled]}${running ? '*' : ' '}]`;
+  if (format === 'normal') return `${marks} ${name.padEnd(width)} ${rabbitmqVersion}`;
+  return [
+    `${marks} ${name}`,
+    `     Version:     \t${rabbitmqVersion}`,
+    `     Dependencies:\t[${needs.join(',')}]`,
+    `     Description: \t${description}`,
+  ].join('\n');
+}
+
+function rowJson({ name, enabled, running, needs, description }: Row, format: Format): object {
+  if (format === 'minimal') return { name };
+  const normal = {
+    enabled,
+    name,
+    running,
+    version: rabbitmqVersion,
+    running_version: running ? rabbitmqVersion : null,
+  };
+  return format === 'normal' ? normal : { ...normal, dependencies: needs, description };
+}

@@ -1,0 +1,43 @@
+/** What the plugin commands work on: a running node, or the plugins file of a node that is not contacted. */
+import { flagOf, textsOf } from '../../admin/admin-codec.ts';
+import { type PluginAction, Plugins } from '../../plugins/plugins.ts';
+import type { PluginsFile } from '../../plugins/plugins-file.ts';
+import type { AdminLink } from '../admin-link.ts';
+
+export interface PluginState {
+  readonly configured: readonly string[];
+  readonly enabled: readonly string[];
+  /** False offline, and while the broker is stopped. */
+  readonly isRunning: boolean;
+}
+
+export interface PluginTarget {
+  readonly isOnline: boolean;
+  state(): Promise<PluginState>;
+  change(action: PluginAction, names: readonly string[]): Promise<void>;
+}
+
+export function nodeTarget(link: AdminLink): PluginTarget {
+  return {
+    isOnline: true,
+    state: async () => {
+      const reply = await link.call('ListPlugins', {});
+      return {
+        configured: textsOf(reply, 'configured'),
+        enabled: textsOf(reply, 'enabled'),
+        isRunning: flagOf(reply, 'isRunning'),
+      };
+    },
+    change: async (action, names) => void (await link.call('ChangePlugins', { action, names })),
+  };
+}
+
+/** @throws AdminRefusal if the file is invalid */
+export function fileTarget(file: PluginsFile): PluginTarget {
+  const plugins = new Plugins(file.read(), file);
+  return {
+    isOnline: false,
+    state: async () => ({ configured: plugins.configured(), enabled: plugins.enabled(), isRunning: false }),
+    change: (action, names) => plugins.change(action, names),
+  };
+}

@@ -1,0 +1,146 @@
+/**
+ * Reads and writes `enabled_plugins`, an Erlang list such as `[rabbitmq_management].` The node and the offline commands
+ * both use this module.
+ *
+ * If the file is read-only, a change is written to `enabled_plugins.override` in the data directory, as
+ * `{ListOfTheFile, ChangedList}.` The override applies while the file still has that list, so the later change wins.
+ */
+import {
+  closeSync,
+  fchmodSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { AdminRefusal } from '../admin/operations.ts';
+import { type ErlangTerm, parseErlangTerm } from '../config/erlang-terms.ts';
+import { DEFAULT_PLUGINS } from './catalogue.ts';
+import { type PluginStore, Plugins } from './plugins.ts';
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/**
+ * Returns the plugins of a node that starts. An ephemeral node reads the file of the variable, and stores nothing.
+ * @throws AdminRefusal if the file is invalid
+ */
+export function loadPlugins(environment: Environment, dataDir: string, isEphemeral: boolean): Plugins {
+  if (isEphemeral) {
+    const path = namedPath(environment);
+    return new Plugins(path === null ? DEFAULT_PLUGINS : readList(path));
+  }
+  const file = new PluginsFile(environment, dataDir);
+  file.removeStaleOverride();
+  return new Plugins(file.read(), file);
+}
+
+export class PluginsFile implements PluginStore {
+  readonly path: string;
+  private readonly overridePath: string;
+
+  constructor(environment: Environment, dataDir: string) {
+    this.path = namedPath(environment) ?? join(dataDir, 'enabled_plugins');
+    this.overridePath = join(dataDir, 'enabled_plugins.override');
+  }
+
+  read(): readonly string[] {
+    return this.readOverride() ?? readList(this.path);
+  }
+
+  write(names: readonly string[]): void {
+    const fault = faultOf(() => replaceFile(this.path, `${listText(names)}.\n`));
+    const overrideFault = faultOf(() => {
+      if (fault === null) rmSync(this.overridePath, { force: true });
+      else replaceFile(this.overridePath, `{${listText(readList(this.path))},\n ${listText(names)}}.\n`);
+    });
+    if (overrideFault === null) return;
+    const faults = fault === null ? overrideFault : `${fault}; ${overrideFault}`;
+    throw new AdminRefusal('unavailable', `the enabled plugins can't be stored: ${faults}`);
+  }
+
+  /** Without this, an old override would apply again when the file gets its former list back. */
+  removeStaleOverride(): void {
+    // A data directory that can't be written is reported when the node opens it.
+    if (this.readOverride() === null) faultOf(() => rmSync(this.overridePath, { force: true }));
+  }
+
+  /** Returns null if there is no override for the current list of the file. */
+  private readOverride(): readonly string[] | null {
+    const term = readTerm(this.overridePath);
+    if (term === null) return null;
+    const [base, names] = term.type === 'tuple' ? term.items.map((item) => namesOf(item, this.overridePath)) : [];
+    if (base === undefined || names === undefined) throw unreadable(this.overridePath, 'expected two lists; delete it');
+    return listText(base) === listText(readList(this.path)) ? names : null;
+  }
+}
+
+function namedPath(environment: Environment): string | null {
+  return environment['RABBITMQ_ENABLED_PLUGINS_FILE'] || null;
+}
+
+function readList(path: string): readonly string[] {
+  const term = readTerm(path);
+  return term === null ? DEFAULT_PLUGINS : namesOf(term, path);
+}
+
+/** Returns null if the file does not exist. An empty file is an empty list. */
+function readTerm(path: string): ErlangTerm | null {
+  try {
+    return parseErlangTerm(readFileSync(path, 'utf8')) ?? { type: 'list', items: [], line: 1 };
+  } catch (error) {
+    // A syntax error, or a fault of the file system.
+    if (!(error instanceof Error)) throw error;
+    if ('code' in error && (error.code === 'ENOENT' || error.code === 'ENOTDIR')) return null;
+    throw unreadable(path, error.message);
+  }
+}
+
+function namesOf(term: ErlangTerm, path: string): readonly string[] {
+  const expected = 'expected a list of names such as [rabbitmq_management,rabbitmq_prometheus].';
+  if (term.type !== 'list') throw unreadable(path, expected);
+  const names = term.items.map((item) => {
+    if (item.type !== 'atom') throw unreadable(path, `line ${item.line}: ${expected}`);
+    return item.name;
+  });
+  return [...new Set(names)].sort();
+}
+
+function unreadable(path: string, reason: string): AdminRefusal {
+  return new AdminRefusal('unavailable', `${path} can't be read: ${reason}`);
+}
+
+function listText(names: readonly string[]): string {
+  const atoms = names.map((name) => (/^[a-z]\w*$/.test(name) ? name : `'${name.replace(/['\\]/g, '\\$&')}'`));
+  return `[${atoms.join(',')}]`;
+}
+
+/** Replaces a file atomically. Everybody may read it, because root writes it for a node that runs as another user. */
+function replaceFile(path: string, content: string): void {
+  const temporary = `${path}.new`;
+  mkdirSync(dirname(path), { recursive: true });
+  rmSync(temporary, { force: true });
+  const file = openSync(temporary, 'wx');
+  try {
+    writeFileSync(file, content);
+    fchmodSync(file, 0o644);
+    fsyncSync(file);
+    renameSync(temporary, path);
+  } finally {
+    closeSync(file);
+    rmSync(temporary, { force: true });
+  }
+}
+
+/** Runs a file operation. Returns the text of its error, or null if it succeeded. */
+function faultOf(operation: () => void): string | null {
+  try {
+    operation();
+    return null;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
