@@ -26,6 +26,11 @@ const checkout = fileURLToPath(new URL('..', import.meta.url));
 const ours = ['bin', 'dist/lib', 'dist/licences', 'proto/peer', 'package.json', 'LICENSE', 'NOTICE'];
 const warrenctl = `#!/bin/sh
 # For the node of this machine; another --data-dir behind it wins.
+if [ -z "$RABBITMQ_ENABLED_PLUGINS_FILE" ]; then
+  # The same file as in the systemd unit.
+  file=$(sed -n 's/^RABBITMQ_ENABLED_PLUGINS_FILE=//p' /etc/default/warren 2>/dev/null | tail -n 1 | tr -d "\\"'")
+  export RABBITMQ_ENABLED_PLUGINS_FILE="\${file:-/etc/warren/enabled_plugins}"
+fi
 exec "$(dirname "$0")/../lib/warren/bin/warrenctl" --data-dir /var/lib/warren "$@"
 `;
 

@@ -2,7 +2,7 @@
 #
 #   docker build -t warren -f deploy/docker/Dockerfile .
 #
-# Data is in /var/lib/warren and nothing else is written: the root file system
+# Only /var/lib/warren, which has the data, must be writable: the root file system
 # may be read-only. Environment and configuration files are those of RabbitMQ's
 # image. See docs/deployment.md.
 ARG NODE_IMAGE=node:20-slim
@@ -14,15 +14,22 @@ RUN npm ci
 COPY . .
 RUN node deploy/build.mjs
 RUN node deploy/install.mjs --root /installed
+RUN for tool in bin/rabbitmq*; do ln -s ../lib/warren/$tool /installed/usr/bin/; done
 
 FROM ${NODE_IMAGE}
+# For rabbitmqadmin.
+RUN apt-get update && apt-get install -y --no-install-recommends python3 && rm -rf /var/lib/apt/lists/*
 COPY --from=build /installed/usr /usr
 COPY deploy/docker/start.sh /usr/bin/start-warren
 RUN install -d -o 1000 -g 1000 -m 700 /var/lib/warren
+# Writable, for `RUN rabbitmq-plugins enable --offline ...` in derived images.
+RUN install -d -o 1000 -g 1000 /etc/rabbitmq
+ENV RABBITMQ_ENABLED_PLUGINS_FILE=/etc/rabbitmq/enabled_plugins
 # The image's user "node", as a number: Kubernetes checks that it is not root.
 USER 1000:1000
 VOLUME /var/lib/warren
 WORKDIR /var/lib/warren
-EXPOSE 5672 25672
+# AMQP, HTTP API and metrics, each without and with TLS; other nodes.
+EXPOSE 5672 5671 15672 15671 15692 15691 25672
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["start-warren"]

@@ -4,7 +4,9 @@
 #   docker compose up --build --detach --wait
 #
 # AMQP is then on the ports 5672, 5673 and 5674 of this machine, for the user
-# warren with the password in .env.
+# warren with the password in .env. The HTTP API is on 15672 to 15674, and the
+# metrics are on 15692 to 15694. For TLS, mount certificates and a configuration
+# (docs/tls.md), and publish 5671, 15671 and 15691.
 name: warren
 
 x-node: &node
@@ -37,17 +39,17 @@ services:
   warren1:
     <<: *node
     hostname: warren1
-    ports: ['127.0.0.1:5672:5672']
+    ports: ['127.0.0.1:5672:5672', '127.0.0.1:15672:15672', '127.0.0.1:15692:15692']
     volumes: ['warren1:/var/lib/warren']
   warren2:
     <<: *node
     hostname: warren2
-    ports: ['127.0.0.1:5673:5672']
+    ports: ['127.0.0.1:5673:5672', '127.0.0.1:15673:15672', '127.0.0.1:15693:15692']
     volumes: ['warren2:/var/lib/warren']
   warren3:
     <<: *node
     hostname: warren3
-    ports: ['127.0.0.1:5674:5672']
+    ports: ['127.0.0.1:5674:5672', '127.0.0.1:15674:15672', '127.0.0.1:15694:15692']
     volumes: ['warren3:/var/lib/warren']
 
 volumes:

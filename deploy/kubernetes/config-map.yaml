@@ -12,3 +12,5 @@ data:
     cluster_formation.k8s.service_name = warren-nodes
     # How many nodes found the cluster. It stays as it is when there are more or fewer later.
     cluster_formation.target_cluster_size_hint = 3
+  enabled_plugins: |
+    [rabbitmq_management,rabbitmq_prometheus].

@@ -1,4 +1,5 @@
-# Clients reach AMQP only. Who reaches the port between nodes and knows the cookie is a member.
+# AMQP and the HTTP API are open to all clients. The metrics need no login, so only pods can reach them.
+# The port between nodes is for Warren's pods only: anybody who reaches it and knows the cookie can become a member.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -13,6 +14,14 @@ spec:
   ingress:
     - ports:
         - port: amqp
+        - port: amqps
+        - port: management
+        - port: management-tls
+    - from:
+        - namespaceSelector: {}
+      ports:
+        - port: prometheus
+        - port: prometheus-tls
     - from:
         - podSelector:
             matchLabels:

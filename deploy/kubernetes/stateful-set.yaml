@@ -74,9 +74,22 @@ spec:
                   name: warren
                   key: password
                   optional: true
+            - name: RABBITMQ_ENABLED_PLUGINS_FILE
+              value: /etc/warren/enabled_plugins
+          # The TLS ports are open only if warren.conf configures them.
           ports:
             - name: amqp
               containerPort: 5672
+            - name: amqps
+              containerPort: 5671
+            - name: management
+              containerPort: 15672
+            - name: management-tls
+              containerPort: 15671
+            - name: prometheus
+              containerPort: 15692
+            - name: prometheus-tls
+              containerPort: 15691
             - name: peers
               containerPort: 25672
           # The process answers, also while it waits for other nodes: for 10 minutes after a start, for 2 later.

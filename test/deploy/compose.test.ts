@@ -44,15 +44,15 @@ test('every node has the names of all nodes in its configuration', () => {
   }
 });
 
-test('each node has its own volume and its own port, which is reachable from this machine only', () => {
+test('each node has its own volume and its own ports, which are reachable from this machine only', () => {
   const mounted = names.map((name) => services[name]!.volumes);
   assert.deepEqual(
     mounted,
     Object.keys(volumes).map((volume) => [`${volume}:/var/lib/warren`]),
   );
   const ports = names.flatMap((name) => services[name]!.ports);
-  assert.equal(new Set(ports).size, names.length);
-  for (const port of ports) assert.match(port, /^127\.0\.0\.1:\d+:5672$/);
+  assert.equal(new Set(ports.map((port) => port.split(':')[1])).size, 3 * names.length);
+  for (const port of ports) assert.match(port, /^127\.0\.0\.1:\d+:(5672|15672|15692)$/);
 });
 
 test('no secret has a default value, and the health check uses warrenctl', () => {

@@ -80,6 +80,8 @@ test('the installed package starts a node with its unit; removing the package ke
   const environment = { DEBIAN_FRONTEND: 'noninteractive', LC_ALL: 'C' };
   const run = (script: string): string => machine.run(script, { mounts, environment });
 
+  // The temporary machine is a copy of this system, which may have RabbitMQ.
+  run('rm -f /usr/sbin/rabbitmq* /usr/bin/rabbitmq*');
   run(`dpkg --force-depends --install /tmp/package/${basename(file)}`);
   assert.equal(run('stat -c "%U %G %a" /var/lib/warren'), 'warren warren 750\n');
   assert.equal(
@@ -88,6 +90,7 @@ test('the installed package starts a node with its unit; removing the package ke
   );
   assert.equal(run('if which systemd-analyze >/dev/null; then systemd-analyze verify warren.service 2>&1; fi'), '');
 
+  run('rabbitmq-plugins set --offline rabbitmq_event_exchange');
   const [user] = unit('User');
   const said = run(`
     install -d -o ${user} /run/${unit('RuntimeDirectory')[0]}
@@ -95,12 +98,14 @@ test('the installed package starts a node with its unit; removing the package ke
       ${unit('ExecStart')[0]} --port 0 2>/tmp/log &
     export MAINPID=$!
     ${unit('ExecStartPost')[0]}
-    warrenctl -q add_vhost shop
+    rabbitmq-plugins list -e
+    rabbitmqctl -q add_vhost shop
     warrenctl -q list_vhosts --no-table-headers
     kill $MAINPID
     wait $MAINPID
     echo "ended with $?"`);
   assert.match(said, /^Warren \S+ serves as rabbit@/m);
+  assert.match(said, /^\[E\*\] rabbitmq_event_exchange/m);
   assert.match(said, /^shop$/m);
   assert.match(said, /^ended with 0$/m);
 
@@ -108,6 +113,6 @@ test('the installed package starts a node with its unit; removing the package ke
   assert.throws(() => run(`export MAINPID=$(sh -c 'echo $$'); ${unit('ExecStartPost')[0]}`));
 
   run('dpkg --purge warren');
-  assert.equal(run('ls /usr/bin/warren /usr/lib/warren /etc/warren 2>/dev/null || true'), '');
+  assert.equal(run('ls /usr/bin/warren /usr/bin/rabbitmq* /usr/lib/warren /etc/warren 2>/dev/null || true'), '');
   assert.ok(run('ls /var/lib/warren').includes('messages'));
 });

@@ -25,17 +25,23 @@ test('an image built from the checkout works for an unprivileged user on a read-
   mkdirSync(join(configuration, 'conf.d'), { recursive: true });
   writeFileSync(join(configuration, 'rabbitmq.conf'), 'default_user = of-the-file\ndefault_vhost = shop\n');
   writeFileSync(join(configuration, 'conf.d/10.conf'), 'default_user = of-the-folder\n');
+  writeFileSync(join(configuration, 'enabled_plugins'), '[].\n');
 
   const {
     machine,
     entrypoint,
     user,
     folder,
+    environment,
     volume: place,
   } = buildImage(context, repositoryRoot, 'deploy/docker/Dockerfile');
   assert.ok(user > 0, 'not root');
   const installed = Number(machine.run('du -sb /usr/lib/warren').split('\t')[0]);
   assert.ok(installed < installedBytesMax, `${installed} bytes, at most ${installedBytesMax}`);
+  // A derived image enables plugins. The path is given because the base system may have RabbitMQ's own tools.
+  const derived =
+    '/usr/bin/rabbitmq-plugins set --offline rabbitmq_tracing >/dev/null; cat /etc/rabbitmq/enabled_plugins';
+  assert.equal(machine.run(derived, { user, environment }), '[rabbitmq_tracing].\n');
   // As Docker does, a new volume starts with the files that the image has in its place.
   machine.run(
     `cp -a ${place}/. /tmp/volume; chown --reference=${place} /tmp/volume; chmod --reference=${place} /tmp/volume`,
@@ -46,7 +52,9 @@ test('an image built from the checkout works for an unprivileged user on a read-
   const said = machine.run(
     `${entrypoint.join(' ')} --port 0 --ready-file ready.json 2>log &
     until [ -e ready.json ]; do kill -0 $! || { cat log; exit 1; }; sleep 0.1; done
-    warrenctl -q list_permissions -p shop --no-table-headers
+    /usr/bin/rabbitmq-plugins enable rabbitmq_event_exchange
+    /usr/bin/rabbitmq-plugins list --offline -E
+    /usr/bin/rabbitmqctl -q list_permissions -p shop --no-table-headers
     port=$(node -p 'JSON.parse(fs.readFileSync("ready.json")).ports.amqp')
     warren perf --uri "amqp://of-the-folder:secret@127.0.0.1:$port/shop" --count 100 --durable --persistent --confirm 10 --quiet
     if touch /tmp/x 2>/dev/null; then echo 'the system can be written to'; fi
@@ -58,10 +66,12 @@ test('an image built from the checkout works for an unprivileged user on a read-
       folder,
       isReadOnly: true,
       mounts: { [place]: volume, '/etc/rabbitmq': configuration },
-      environment: { RABBITMQ_DEFAULT_PASS: 'secret', RABBITMQ_ERLANG_COOKIE: 'of the environment' },
+      environment: { ...environment, RABBITMQ_DEFAULT_PASS: 'secret', RABBITMQ_ERLANG_COOKIE: 'of the environment' },
     },
   );
   assert.match(said, /^of-the-folder\t\.\*\t\.\*\t\.\*$/m);
+  assert.match(said, /^\[E \] rabbitmq_event_exchange/m);
+  assert.ok(readdirSync(volume).includes('enabled_plugins.override'));
   assert.match(said, / 0 lost, 0 repeated/);
   assert.doesNotMatch(said, /can be written to/);
   assert.match(said, /^ended with 0$/m);

@@ -35,7 +35,8 @@ function configOfPod(): ResolvedConfig & { readonly configFile: string } {
   const { entries, problems } = parseRabbitmqConf(file!, line.configFile);
   const environment = Object.fromEntries(container.env!.map(({ name, value }) => [name, value ?? 'secret']));
   const known = entriesOfEnvironment(environment);
-  assert.equal(known.length, container.env!.length, 'every variable is one that Warren reads');
+  assert.equal(environment['RABBITMQ_ENABLED_PLUGINS_FILE'], join(dirname(line.configFile), 'enabled_plugins'));
+  assert.equal(known.length + 1, container.env!.length, 'every variable is one that Warren reads');
   return { ...resolveConfig([...entries, ...known, ...line.entries], problems), configFile: line.configFile };
 }
 
@@ -51,7 +52,7 @@ test('every selector matches the pods', () => {
     set.spec!.selector.matchLabels,
     resourceOf<PodDisruptionBudget>('PodDisruptionBudget').spec!.selector!.matchLabels,
     podSelector.matchLabels,
-    ...ingress!.flatMap(({ from = [] }) => from.map((peer) => peer.podSelector!.matchLabels)),
+    ...ingress!.flatMap(({ from = [] }) => from.flatMap((peer) => peer.podSelector?.matchLabels ?? [])),
     ...affinity.map(({ podAffinityTerm }) => podAffinityTerm.labelSelector!.matchLabels),
     resourceOf<Service>('Service').spec!.selector,
     resourceOf<Service>('Service', set.spec!.serviceName).spec!.selector,
@@ -76,7 +77,15 @@ test('Warren accepts its configuration without a warning, and finds the other po
 
 test('the container has the ports that a node opens, and services and network policies refer to these ports only', () => {
   const { values } = configOfPod();
-  const opened = { amqp: values.tcpListeners[0]!.port, peers: values.clusterPort ?? USUAL_PEER_PORT };
+  const opened = {
+    amqp: values.tcpListeners[0]!.port,
+    peers: values.clusterPort ?? USUAL_PEER_PORT,
+    amqps: 5671,
+    management: 15672,
+    'management-tls': 15671,
+    prometheus: 15692,
+    'prometheus-tls': 15691,
+  };
   assert.deepEqual(Object.fromEntries(ports.map(({ name, containerPort }) => [name, containerPort])), opened);
   for (const name of ['warren', set.spec!.serviceName]) {
     for (const { port, targetPort } of resourceOf<Service>('Service', name).spec!.ports!) {
@@ -87,7 +96,7 @@ test('the container has the ports that a node opens, and services and network po
   const everybody = rules
     .filter(({ from }) => from === undefined)
     .flatMap((rule) => rule.ports!.map(({ port }) => port));
-  assert.deepEqual(everybody, ['amqp']);
+  assert.deepEqual(everybody, ['amqp', 'amqps', 'management', 'management-tls']);
   assert.deepEqual(rules.flatMap((rule) => rule.ports!.map(({ port }) => port)).sort(), Object.keys(opened).sort());
 });
 

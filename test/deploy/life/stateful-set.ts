@@ -227,7 +227,10 @@ export class StatefulSetLife {
   }
 
   private get environment(): Readonly<Record<string, string>> {
-    const ofContainer = container.env!.map(({ name, valueFrom }) => [name, SECRET[valueFrom!.secretKeyRef!.key]!]);
+    const ofContainer = container.env!.map(({ name, value, valueFrom }) => [
+      name,
+      value ?? SECRET[valueFrom!.secretKeyRef!.key]!,
+    ]);
     return { ...this.api.environment, ...Object.fromEntries(ofContainer) };
   }
 }

@@ -16,6 +16,7 @@ export interface Image {
   readonly user: number;
   readonly folder: string;
   readonly volume: string;
+  readonly environment: Readonly<Record<string, string>>;
 }
 
 interface Instruction {
@@ -44,6 +45,7 @@ export function buildImage(context: Owner, root: string, file: string): Image {
   mkdirSync(between);
   const mounts = { [CONTEXT]: sent, [BETWEEN]: between, [homedir()]: homedir() };
   const stages = new Map<string, Stage>();
+  const environment: Record<string, string> = {};
   let stage: Stage | null = null;
   for (const { word, rest } of instructionsOf(readFileSync(join(root, file), 'utf8'))) {
     if (word === 'ARG' && stage === null) continue; // selects the base image
@@ -54,7 +56,9 @@ export function buildImage(context: Owner, root: string, file: string): Image {
     }
     if (stage === null) throw new Error(`${word} before FROM`);
     const options = { mounts, folder: stage.folder, environment: { HOME: homedir() } };
+    if (word === 'RUN' && rest.startsWith('apt-get ')) continue; // the base image has the packages of this system
     if (word === 'RUN') stage.machine.run(rest, options);
+    else if (word === 'ENV') Object.assign(environment, Object.fromEntries([rest.split('=')]));
     else if (word === 'WORKDIR') {
       stage.machine.run(`mkdir -p ${rest}`);
       stage.folder = rest;
@@ -72,6 +76,7 @@ export function buildImage(context: Owner, root: string, file: string): Image {
   return {
     machine,
     folder,
+    environment,
     entrypoint: JSON.parse(settings.get('ENTRYPOINT') ?? '[]'),
     user: Number.parseInt(settings.get('USER') ?? '0', 10),
     volume: settings.get('VOLUME') ?? '',
