@@ -36,6 +36,9 @@ export interface CommandContext {
   readonly isJson: boolean;
 }
 
+/** The context of a command that runs without a node. `nodeName` is the name that the node probably has. */
+export type OfflineContext = Omit<CommandContext, 'link' | 'table'>;
+
 export interface CliCommand {
   readonly name: string;
   readonly group: string;
@@ -54,6 +57,8 @@ export interface CliCommand {
   /** Checks everything that does not need the node. @throws CommandFailure, UsageMistake */
   check(args: readonly string[], options: CliOptions, world: CliWorld): void;
   run(context: CommandContext): Promise<void>;
+  /** Runs instead of `run` with `--offline`, or if the node of this machine is down. */
+  runOffline?(context: OfflineContext): Promise<void>;
 }
 
 type Declaration = Partial<CliCommand> & Pick<CliCommand, 'name' | 'group' | 'usage' | 'summary' | 'run'>;

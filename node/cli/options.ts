@@ -45,6 +45,11 @@ export const VALUE_SEPARATOR = '\n';
 const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--online', 'online'],
   ['--offline', 'offline'],
+  ['--all', 'all'],
+  ['-v, --verbose', 'verbose'],
+  ['-m, --minimal', 'minimal'],
+  ['-E, --enabled', 'enabled'],
+  ['--implicitly-enabled', 'implicitlyEnabled'],
   ['--local', 'local'],
   ['--global', 'global'],
   ['--user <username>', 'user'],

@@ -26,6 +26,7 @@ import { replicaCommands } from './commands-replicas.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
 import { createTableSink, isForPeople } from './formatters.ts';
 import { type CliOptions, flagOfOwnOption, type ParsedLine, parseLine, UsageMistake } from './options.ts';
+import { pluginCommands } from './plugins/commands-plugins.ts';
 
 export const cliCommands: readonly CliCommand[] = [
   ...nodeCommands,
@@ -33,6 +34,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...explainCommands,
   ...clusterCommands,
   ...podCommands,
+  ...pluginCommands,
   ...membershipCommands,
   ...replicaCommands,
   ...memberCommands,
@@ -94,25 +96,20 @@ async function execute(
   };
   try {
     command.check(args, options, world);
-    link = await open(options, world);
+    const print = (text: string): void => world.writeOut(text);
+    const common = { args, options, world, say, print, isJson: formatter === 'json' };
+    link = await (command.runOffline === undefined ? open(options, world) : openUnlessOffline(options, world));
+    if (link === null) {
+      await command.runOffline?.({ ...common, nodeName: guessedName(options, world) });
+      return ExitCode.ok;
+    }
     const ping = await link.call('Ping', {});
     const nodeName = nameIn(ping, options);
     const unmet = whyNotNow(command, textOf(ping, 'appState'), options);
     if (unmet !== null) return usageFailure(world, words, unmet, command, 'Error');
     showBanner(nodeName);
-    const print = (text: string): void => world.writeOut(text);
     const table = createTableSink({ formatter, hasHeaders: options.hasTableHeaders, write: print });
-    const context: CommandContext = {
-      args,
-      options,
-      link,
-      nodeName,
-      world,
-      say,
-      print,
-      table,
-      isJson: formatter === 'json',
-    };
+    const context: CommandContext = { ...common, link, nodeName, table };
     await command.run(context);
     return ExitCode.ok;
   } catch (error) {
@@ -127,6 +124,20 @@ async function open(options: CliOptions, world: CliWorld): Promise<AdminLink> {
   const address = addressOf(options, world);
   const cookie = cookieOf(options, world);
   return world.openLink({ address, cookie, timeoutMs: options.timeoutSeconds * 1000 });
+}
+
+/** Returns null with `--offline`, and if the node of this machine is down or has never run. */
+async function openUnlessOffline(options: CliOptions, world: CliWorld): Promise<AdminLink | null> {
+  if (options.own['offline'] === true) return null;
+  try {
+    return await open(options, world);
+  } catch (error) {
+    const hasNoCookie = error instanceof CommandFailure && options.cookieFile === null;
+    const isDown = hasNoCookie || (error instanceof LinkFault && error.kind === 'unreachable');
+    const needsNode = options.own['online'] === true || options.node !== null || options.address !== null;
+    if (isDown && !needsNode) return null;
+    throw error;
+  }
 }
 
 /** Returns the node's name. @throws LinkFault if it is not the node that the user named. */

@@ -49,6 +49,10 @@ export class NodeHost implements ProcessOperations {
     return this.door?.nodeName ?? '';
   }
 
+  get plugins(): ProcessOperations['plugins'] {
+    return this.options.plugins;
+  }
+
   get appState(): AppState {
     if (this.starting !== null) return 'starting';
     return this.node === null ? 'stopped' : 'running';

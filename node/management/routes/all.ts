@@ -2,6 +2,7 @@
 import type { Route } from '../route.ts';
 import { administrationRoutes } from './administration/all.ts';
 import { authRoutes } from './auth.ts';
+import { cliRoutes } from './cli.ts';
 import { healthRoutes } from './health.ts';
 import { nodeRoutes } from './nodes.ts';
 import { objectRoutes } from './objects/all.ts';
@@ -11,6 +12,7 @@ export const apiRoutes: readonly Route[] = [
   ...overviewRoutes,
   ...administrationRoutes,
   ...authRoutes,
+  ...cliRoutes,
   ...nodeRoutes,
   ...healthRoutes,
   ...objectRoutes,
