@@ -77,7 +77,7 @@ export class HttpServices {
     this.login = new Login(access, metadata.view, (reason, address) =>
       options.log.warn('HTTP login refused', { reason, address }),
     );
-    this.unsubscribe = options.plugins.subscribe(() => void this.follow());
+    this.unsubscribe = options.plugins.subscribe(() => this.follow());
   }
 
   /** @throws StartError if a port that was set cannot be opened */
@@ -119,20 +119,21 @@ export class HttpServices {
 
   /** Opens and closes ports after a change of the enabled plugins. */
   private follow(): Promise<void> {
-    this.changing = this.changing.then(async () => {
+    const done = this.changing.then(async () => {
       for (const service of services) {
         const listener = this.open.get(service);
         const isWanted = this.parts.options.plugins.isEnabled(service.plugin) && !this.isClosed;
         if (isWanted === (listener !== undefined)) continue;
         if (listener === undefined) {
-          await this.openOne(service).catch((error: unknown) => this.parts.options.log.error(String(error)));
+          await this.openOne(service);
         } else {
           this.open.delete(service);
           await listener.close();
         }
       }
     });
-    return this.changing;
+    this.changing = done.catch(() => {}); // the command that changed the plugins reports it
+    return done;
   }
 
   private async openOne(service: HttpService): Promise<void> {
