@@ -52,7 +52,9 @@ test('every selector matches the pods', () => {
     set.spec!.selector.matchLabels,
     resourceOf<PodDisruptionBudget>('PodDisruptionBudget').spec!.selector!.matchLabels,
     podSelector.matchLabels,
-    ...ingress!.flatMap(({ from = [] }) => from.flatMap((peer) => peer.podSelector?.matchLabels ?? [])),
+    ...ingress!.flatMap(({ from = [] }) =>
+      from.filter((peer) => peer.namespaceSelector === undefined).map((peer) => peer.podSelector!.matchLabels),
+    ),
     ...affinity.map(({ podAffinityTerm }) => podAffinityTerm.labelSelector!.matchLabels),
     resourceOf<Service>('Service').spec!.selector,
     resourceOf<Service>('Service', set.spec!.serviceName).spec!.selector,
