@@ -1,6 +1,5 @@
 /**
- * The broker with its own queues on a store in memory: publishing, expiry, dead letters
- * and deletion through all rooms of node/broker, without sockets and disk.
+ * The whole broker with real queues and an in-memory store: publishing, expiry, dead letters and deletion.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -33,7 +32,7 @@ class Client {
     return this.publisher.publish(route, message(exchange, key, options), ++this.token);
   }
 
-  /** Takes a message as read; null when there is none. */
+  /** Gets and acknowledges a message. Returns null if the queue is empty. */
   take(queue: Queue): Message | null {
     const replies: QueueReply[] = [];
     const holder = this.world.broker.nextHolderId();
@@ -79,7 +78,7 @@ test('a message goes from the publisher through an exchange into a queue and is 
   assert.deepEqual(client.takeBodies(queue), ['1']);
 });
 
-test('behaviours 129 and 131: what expires goes to the dead-letter exchange with its death', async () => {
+test('behaviours 129 and 131: an expired message goes to the dead-letter exchange with death headers', async () => {
   const client = new Client();
   await client.declare('source', [
     ['x-message-ttl', { t: 'I', v: 50 }],
@@ -98,7 +97,7 @@ test('behaviours 129 and 131: what expires goes to the dead-letter exchange with
   assert.deepEqual(new Map(headers ?? []).get('x-first-death-reason'), text('expired'));
 });
 
-test('behaviour 135: two queues that expire into each other end the circle', async () => {
+test('behaviour 135: a message is dropped when two queues expire it into each other', async () => {
   const client = new Client();
   const circle = (other: string): FieldTable => [
     ['x-message-ttl', { t: 'I', v: 10 }],

@@ -64,7 +64,7 @@ test('behaviour 14: a vhost is entered only with a permission in it', () => {
   assert.throws(() => world.session(), { kind: 'access-refused', message });
 });
 
-test('behaviour 146: a vhost full of connections takes no more until one ends', () => {
+test('behaviour 146: a vhost at its connection limit refuses connections until one closes', () => {
   const world = new World({
     before: [{ type: 'put-vhost', vhost: vhost('vlim', { maxConnections: 1 }), mode: 'put' }],
   });
@@ -75,7 +75,7 @@ test('behaviour 146: a vhost full of connections takes no more until one ends', 
   world.session({ vhost: 'vlim' });
 });
 
-test('behaviour 147: a user with the most connections or channels gets no more', () => {
+test('behaviour 147: a user at the connection or channel limit cannot open more', () => {
   const world = new World({ before: [user('ul', { maxConnections: 1 }), user('uc', { maxChannels: 2 })] });
   connect(world, { user: 'ul' });
   const message = `connection refused for user 'ul': user connection limit (1) is reached`;
@@ -92,7 +92,7 @@ test('behaviour 147: a user with the most connections or channels gets no more',
   second.openChannel();
 });
 
-test('behaviour 147: the channels of a connection that ended count no more', async () => {
+test('behaviour 147: channels of a closed connection do not count towards the limit', async () => {
   const world = new World({ before: [user('uc', { maxChannels: 2 })] });
   const session = world.session({ user: 'uc' });
   session.openChannel();
@@ -114,7 +114,7 @@ test('behaviour 149: connections of a deleted user or vhost are closed with the 
   );
 });
 
-test('a deleted vhost takes its queues along, and its name is free for a new one', async () => {
+test('deleting a vhost deletes its queues, and its name can be reused', async () => {
   const world = new World({ before: [{ type: 'put-vhost', vhost: vhost('v'), mode: 'put' }] });
   await world.session({ vhost: 'v' }).declareQueue(queueRequest('q'));
   const queue = world.queue('q', 'v');
@@ -125,7 +125,7 @@ test('a deleted vhost takes its queues along, and its name is free for a new one
   assert.equal(world.broker.topology.vhosts.get('v')!.queues.size, 0);
 });
 
-test('what the metadata holds at start is live after load, and the store is told which queues there are', () => {
+test('loading creates the objects in the metadata, and tells the store which queues exist', () => {
   const world = new World({
     before: [
       { type: 'declare-queue', queue: queueDefinition('q'), nodeId: 'node1' },
@@ -180,7 +180,7 @@ test('a changed policy reaches every queue and alternate exchange of the vhost, 
   assert.ok('generation' in before && !publisher.isCurrent(before));
 });
 
-test('behaviour 150: alarms name what is low, once per change', () => {
+test('behaviour 150: listeners get the reason for an alarm once per change', () => {
   const { alarms } = new World().broker;
   const seen: (string | null)[] = [];
   const listener = { onAlarm: (reason: string | null) => seen.push(reason) };
@@ -197,7 +197,7 @@ test('behaviour 150: alarms name what is low, once per change', () => {
   assert.equal(alarms.reason, 'low on disk');
 });
 
-test('with hardly any memory left nothing new is declared; what is there can be used, redeclared and deleted', async () => {
+test('with critically low memory, new objects are refused, but existing queues can be redeclared', async () => {
   const world = new World();
   const session = world.session();
   await session.declareQueue(queueRequest('q'));
@@ -225,7 +225,7 @@ test('connection ids name node, incarnation and a number that is never used twic
   assert.notEqual(broker.nextHolderId(), broker.nextHolderId());
 });
 
-test('a queue that asks to be deleted is deleted by its id, and told why when that cannot be', async () => {
+test('a queue that requests its deletion is deleted by id, or gets the reason for the failure', async () => {
   const world = new World();
   const session = world.session();
   await session.declareQueue(queueRequest('q'));

@@ -1,4 +1,4 @@
-/** The ring of pending publishes against a map: any order of answers, gaps, growth. */
+/** Compares the ring of pending publishes with a Map, for answers in any order, gaps and growth. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -37,7 +37,7 @@ test('the tracker counts answers per token as a map would, whatever their order'
   fc.assert(property, { numRuns: 200 });
 });
 
-test('one token that is never answered keeps the others findable', () => {
+test('an unanswered token does not prevent the tracking of later ones', () => {
   const tracker = new ConfirmTracker();
   tracker.open(1, content, 1);
   for (let token = 2; token < 100_000; token++) {
@@ -59,10 +59,10 @@ test('an answer for a token that is not pending is a bug', () => {
   assert.throws(() => tracker.open(5, content, 1), /tokens of a publisher rise/);
 });
 
-test('a publisher that waits for answers is known by the number it stops at', () => {
+test('the tracker learns the number of unconfirmed messages at which a publisher waits', () => {
   const tracker = new ConfirmTracker();
   let token = 0;
-  /** @returns after which of `count` publishes it may be waiting */
+  /** Publishes `count` messages. Returns the numbers of those after which the publisher seems to wait. */
   const publish = (count: number): number[] => {
     const waits: number[] = [];
     for (let i = 1; i <= count; i++) {
@@ -90,7 +90,7 @@ test('a publisher that waits for answers is known by the number it stops at', ()
   assert.deepEqual(publish(200), [200], 'full at once');
   answer(200);
 
-  publish(10); // a smaller one: too patient once, and then known
+  publish(10); // a smaller window is missed once, and then recognised
   answer(10);
   assert.deepEqual(publish(10), [10]);
 

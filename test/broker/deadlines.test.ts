@@ -1,4 +1,4 @@
-/** The heap of deadlines against a sorted list, its bound per call, and who is woken. */
+/** The heap of deadlines: comparison with a sorted list, the limit per call, and wake-ups of its owner. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -17,7 +17,7 @@ class Item implements DeadlineItem {
   }
 }
 
-test('what is due runs in order, once, and everything else waits: as a sorted list would say', () => {
+test('only due items run, once each and in order', () => {
   const step = fc.tuple(fc.nat({ max: 9 }), fc.oneof(fc.nat({ max: 100 }), fc.constant(Number.POSITIVE_INFINITY)));
   const property = fc.property(fc.array(step, { maxLength: 60 }), fc.nat({ max: 100 }), (steps, nowMs) => {
     const heap = new DeadlineHeap(() => {});
@@ -63,7 +63,7 @@ test('an item may set itself again while it runs', () => {
   assert.equal(item.runs, 1);
 });
 
-test('the owner is woken only when the next moment becomes an earlier one', () => {
+test('the owner is woken only when the next deadline moves to an earlier time', () => {
   const wakes: number[] = [];
   const heap = new DeadlineHeap((atMs) => wakes.push(atMs));
   const [a, b] = [new Item(), new Item()];

@@ -1,6 +1,6 @@
 /**
- * Goal: an exchange that is being deleted routes nothing, however long its
- * bindings take to go. Method: a command's changes are told in two halves.
+ * A deleted exchange routes nothing, even while its bindings are still being removed. The tests pass the changes of one
+ * command to the broker in two parts.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -28,7 +28,7 @@ async function bound(): Promise<World> {
   return world;
 }
 
-/** The changes of deleting x, the state being what it is afterwards. */
+/** Deletes exchange x in the metadata, and returns the changes without passing them to the broker. */
 function deletion(world: World): readonly Change[] {
   const told: Change[] = [];
   const tell = world.broker.onChanges.bind(world.broker);

@@ -1,6 +1,5 @@
 /**
- * What the door lets in, what it refuses in which words, and what it rewrites, on
- * properties encoded from words.
+ * The checks of published messages: accepted properties, error texts, and rewritten properties.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -22,7 +21,7 @@ function refusalOf(options: MessageOptions): readonly [string, string] | null {
   return admitted instanceof Refusal ? [admitted.kind, admitted.message] : null;
 }
 
-test('what the broker acts on is read from the properties, the rest stays as it came', () => {
+test('the properties that the broker uses are parsed, and the others stay unchanged', () => {
   const admitted = message('x', 'k', {
     deliveryMode: 2,
     priority: 7,
@@ -46,7 +45,7 @@ test('a message without properties is transient, without priority, and does not 
   assert.equal(message('x', 'k', { deliveryMode: 1 }).isPersistent, false);
 });
 
-test('nothing is copied while nothing has to be changed', () => {
+test('a message that needs no change is not copied', () => {
   const door = new MessageDoor('guest', []);
   const bytes = Buffer.from([0x10, 0x00, 2, 0x61, 0x62]);
   const admitted = door.admit(address, bytes, 0, 3, 3, 5, [], 2, false);
@@ -65,14 +64,14 @@ test('behaviour 102: an expiration that is no number of milliseconds is refused'
   assert.equal(refusalOf({ expiration: '0' }), null);
 });
 
-test('behaviour 103: a user id has to be the own one, unless the user is an impersonator', () => {
+test('behaviour 103: user_id must match the login, unless the user is an impersonator', () => {
   const reason = `user_id property set to 'other' but authenticated user was 'guest'`;
   assert.deepEqual(refusalOf({ userId: 'other' }), ['precondition-failed', reason]);
   assert.equal(refusalOf({ userId: 'guest' }), null);
   assert.equal(refusalOf({ userId: 'other', tags: ['monitoring', 'impersonator'] }), null);
 });
 
-test('behaviour 104: CC and BCC become routing keys; CC stays visible, BCC goes', () => {
+test('behaviour 104: CC and BCC become routing keys, and only BCC is removed', () => {
   const admitted = message('x', 'k', {
     headers: [
       ['a', text('1')],
@@ -91,7 +90,7 @@ test('behaviour 104: CC and BCC become routing keys; CC stays visible, BCC goes'
   assert.equal(admitted.body().toString(), 'the body');
 });
 
-test('behaviour 104: CC or BCC that is no array is refused; what is no text in it is passed over', () => {
+test('behaviour 104: CC and BCC must be arrays, and items that are not strings are ignored', () => {
   const reason = (name: string, type: string) => `invalid message: {unacceptable_type_in_header,"${name}",${type}}`;
   assert.deepEqual(refusalOf({ headers: [['CC', text('a')]] }), ['precondition-failed', reason('CC', 'longstr')]);
   assert.deepEqual(refusalOf({ headers: [['BCC', { t: 'I', v: 1 }]] }), [
@@ -124,7 +123,7 @@ test('BCC and the reply name are rewritten together', () => {
   assert.equal(propertiesOf(admitted).replyTo, 'amq.rabbitmq.reply-to.token');
 });
 
-test('a rewritten message is no longer the frames it came in, its tail is kept', () => {
+test('a rewritten message is not marked as framed, and keeps its whole body', () => {
   const door = new MessageDoor('guest', []);
   door.replyAddress = 'amq.rabbitmq.reply-to.t';
   const replyTo = Buffer.from('amq.rabbitmq.reply-to');
@@ -136,7 +135,7 @@ test('a rewritten message is no longer the frames it came in, its tail is kept',
   assert.deepEqual([admitted.isFramed, admitted.body().toString(), admitted.bodyBytes], [false, 'headtail', 8]);
 });
 
-test('one door judges each message by itself', () => {
+test('the properties of a refused message do not leak into the next one', () => {
   const door = new MessageDoor('guest', []);
   const full = Buffer.from([0x09, 0x00, 5, 3, 0x61, 0x62, 0x63]); // priority 5, expiration abc
   assert.ok(door.admit(address, full, 0, 7, 7, 7, [], 0, false) instanceof Refusal);

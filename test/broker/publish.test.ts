@@ -1,6 +1,6 @@
 /**
- * Publishing to fake queues that answer at once, late, in any order, with `moved`,
- * `rejected` and `gone`: what the publisher is told, and in which order queues are asked.
+ * Publishing to fake queues that answer immediately, late or out of order, also with `moved`, `rejected` and `gone`.
+ * The tests check the results for the publisher and the order of the calls to the queues.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -51,8 +51,8 @@ const binding = (source: string, destination: string, routingKey = '') =>
 
 const tokensOf = (queue: FakeQueue): readonly number[] => queue.taken.map(({ token }) => token);
 
-// Consumers find their prepared method by the Address itself.
-test('routes with the same words to one queue share their Address, whoever publishes', async () => {
+// Consumers cache the encoded method by the identity of the Address.
+test('publishers share one Address for the same exchange, routing key and single queue', async () => {
   const scene = new Scene();
   await scene.queues('a', 'b');
   await scene.session.bind(binding('amq.direct', 'a', 'a'));
@@ -62,7 +62,7 @@ test('routes with the same words to one queue share their Address, whoever publi
   assert.equal(other.address, address);
   for (const [exchange, key] of [
     ['', 'b'], // another queue
-    ['amq.direct', 'a'], // the same queue, other words
+    ['amq.direct', 'a'], // the same queue, another exchange
     ['amq.fanout', 'a'], // two queues
   ] as const) {
     const route = scene.route(exchange, key);
@@ -71,7 +71,7 @@ test('routes with the same words to one queue share their Address, whoever publi
   }
 });
 
-test('what the queues answer at once is the answer of the publish', async () => {
+test('if all queues answer immediately, publish returns the combined result', async () => {
   const cases: readonly (readonly [PublishOutcome, PublishOutcome, PublishResult])[] = [
     [accepted, accepted, PublishResult.accepted],
     [accepted, rejected, PublishResult.rejected],
@@ -132,7 +132,7 @@ test('answers may come in any order', async () => {
   );
 });
 
-test('a message that goes nowhere is unroutable, through the nameless exchange too', async () => {
+test('a message that reaches no queue is unroutable, also on the default exchange', async () => {
   const scene = new Scene();
   assert.equal(scene.publish('amq.direct', 'k'), PublishResult.unroutable);
   assert.equal(scene.publish('', 'nobody'), PublishResult.unroutable);
@@ -156,7 +156,7 @@ test('behaviour 58: publishing to an internal exchange is refused', async () => 
   );
 });
 
-test('behaviour 142: publishing needs write, and the nameless exchange is called amq.default', () => {
+test('behaviour 142: publishing needs write permission, and the default exchange is checked as amq.default', () => {
   const scene = new Scene();
   scene.world.rights.denied.add('write amq.default').add('write nope');
   const texts = ['', 'nope'].map((exchange) => {
@@ -220,7 +220,7 @@ test('a route is current until the topology, a user, a permission or a policy ch
   assert.deepEqual(isStale, [true, false, true, true]);
 });
 
-test('wouldRoute tells and gives nothing to a queue', async () => {
+test('wouldRoute reports whether a message is routable without publishing it', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   const would = (exchange: string, key: string) =>
@@ -232,7 +232,7 @@ test('wouldRoute tells and gives nothing to a queue', async () => {
   assert.deepEqual(a!.asked, []);
 });
 
-test('counters of an exchange say what came in and how many copies went out', async () => {
+test('an exchange counts published messages and their copies in queues', async () => {
   const scene = new Scene();
   await scene.queues('a', 'b', 'c');
   scene.publish('amq.fanout', 'k');
@@ -259,7 +259,7 @@ test('a queue that answers moved at once is asked again at the end of the turn, 
   assert.equal(scene.publish('amq.fanout', 'k'), PublishResult.accepted);
 });
 
-test('after moved, what was in flight goes to the new leader first, in order', async () => {
+test('after moved, unanswered messages go to the new leader first, in order', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [pending];
@@ -289,7 +289,7 @@ test('after moved, what was in flight goes to the new leader first, in order', a
   ]);
 });
 
-test('a queue that answers moved at once is not asked again before it has answered what it has', async () => {
+test('after moved, a publish is retried only when all earlier ones are answered', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [pending, moved, accepted];
@@ -305,7 +305,7 @@ test('a queue that answers moved at once is not asked again before it has answer
   );
 });
 
-test('a queue that goes on answering moved is asked at growing distances, at most two times a second', async () => {
+test('repeated moved answers are retried with exponential backoff, up to 500 ms', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [moved];
@@ -326,14 +326,14 @@ test('a queue that goes on answering moved is asked at growing distances, at mos
   broker.advance(clock.nowMs);
   scene.world.endTurns();
   assert.deepEqual(scene.sink.done, [[1, true]]);
-  // Once it has answered it is asked at once again the next time.
+  // A success resets the backoff.
   a!.outcomes = [moved, accepted];
   scene.publish('amq.fanout', 'k');
   scene.world.endTurns();
   assert.deepEqual(scene.sink.done.at(-1), [2, true]);
 });
 
-test('what waits for a new leader counts as routed and lost when the queue is deleted', async () => {
+test('a message that waits for a new leader is confirmed when the queue is deleted', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [moved];
@@ -343,7 +343,7 @@ test('what waits for a new leader counts as routed and lost when the queue is de
   assert.deepEqual(scene.sink.done, [[1, true]]);
 });
 
-test('what was on its way to a moved queue is seen through after the publisher has closed, without a word', async () => {
+test('a publish to a moved queue is retried after the publisher has closed, without a confirm', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [moved, accepted];
@@ -354,7 +354,7 @@ test('what was on its way to a moved queue is seen through after the publisher h
   assert.deepEqual(scene.sink.done, []);
 });
 
-test('a publisher is held while any of its queues says full, and told once each way', async () => {
+test('a publisher is paused while any of its queues is full, and notified once per change', async () => {
   const scene = new Scene();
   const [a, b] = await scene.queues('a', 'b');
   scene.publish('amq.fanout', 'k');
@@ -368,7 +368,7 @@ test('a publisher is held while any of its queues says full, and told once each 
   assert.deepEqual(scene.sink.flow, [false, true]);
 });
 
-test('a full queue whose leader moved no longer holds the publisher', async () => {
+test('a publisher resumes when the leader of its full queue moves', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [pending];
@@ -378,7 +378,7 @@ test('a full queue whose leader moved no longer holds the publisher', async () =
   assert.deepEqual(scene.sink.flow, [false, true]);
 });
 
-test('a publisher with too much unanswered is held until half of it is answered', async () => {
+test('a publisher with too many unanswered messages is paused until half are answered', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [pending];
@@ -422,7 +422,7 @@ test('behaviour 126: an answer to a reply address goes to the consumer, without 
   assert.ok(scene.session.isReplyAddress('amq.rabbitmq.reply-to'));
 });
 
-test('mayStore is false only where no queue would put the message on disk for good', async () => {
+test('mayStore is false only if no queue would store the message durably', async () => {
   const scene = new Scene();
   const isStored = (isPersistent: boolean) =>
     scene.publisher.mayStore(

@@ -1,4 +1,4 @@
-/** Reply consumers: order, the limits while the client takes nothing, and their end. */
+/** Direct reply-to consumers: order, limits under back-pressure, and closing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConsumerSink } from '../../node/broker/queue/queue.ts';
@@ -25,7 +25,7 @@ function replying() {
   return { client, directory, reply: directory.add(client, 1) };
 }
 
-test('replies wait in order while the client takes nothing', () => {
+test('replies are buffered in order while the client is paused', () => {
   const { client, reply } = replying();
   reply.deliver(message('', reply.address, { body: '1' }));
   reply.setFlow(false);
@@ -41,7 +41,7 @@ test('replies wait in order while the client takes nothing', () => {
   );
 });
 
-test('a client that takes nothing costs a bounded number of replies, and a bounded number of bytes', () => {
+test('the replies buffered for a paused client are limited in number and in bytes', () => {
   const many = replying();
   many.reply.setFlow(false);
   for (let i = 0; i < HELD_REPLIES_MAX + 5; i++) many.reply.deliver(message('', 'r', { body: String(i) }));

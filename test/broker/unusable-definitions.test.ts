@@ -1,8 +1,8 @@
 /**
- * Goal: no content of the metadata prevents a start or ends a node. What cannot
- * be used is named in a warning, refuses clients with the reason, and can be
- * deleted. Method: rows past all checks, as earlier releases may have imported
- * them, single ones and at random.
+ * No content of the metadata prevents a start or crashes a node. An unusable object causes a warning, refuses clients
+ * with the reason, and can be deleted.
+ *
+ * The tests insert chosen and random rows without validation, as earlier releases may have imported them.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -96,7 +96,7 @@ test('a queue of an unknown type refuses clients with the reason, and can be del
   assert.equal(client.queue().status().state, 'running');
 });
 
-test('a binding without its queue is named, can be removed, and works once the queue is there', async () => {
+test('a binding to a missing queue causes a warning, can be removed, and works once the queue exists', async () => {
   const putRows = (state: MetadataState): void => {
     for (const routingKey of ['k', 'l']) state.put('bindings', binding({ source: 'amq.direct', routingKey }));
   };
@@ -299,7 +299,7 @@ async function useAll(world: World): Promise<void> {
   world.endTurns();
 }
 
-test('whatever policies and arguments ask, a queue of a cluster is placed on nodes that are there', () => {
+test('replicas are placed on existing nodes for any policies and arguments', () => {
   const nodes: readonly PlacementNode[] = ['a', 'b', 'c'].map((nodeId) => ({
     ...node({ nodeId, name: `rabbit@${nodeId}` }),
     replicas: 0,

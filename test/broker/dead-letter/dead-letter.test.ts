@@ -1,6 +1,6 @@
 /**
- * Dead letters from fake queue to fake queue: content of the copy, routing keys, when
- * the source is told, circles, chains and limits.
+ * Dead-lettering between fake queues: content of the copy, routing keys, the answer to the source, cycles, chains and
+ * limits.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -77,7 +77,7 @@ test('behaviours 131, 133 and 136: the copy has new headers, no expiration, and 
   assert.deepEqual(yard.answered, [1]);
 });
 
-test('what may have been sent already is sent as redelivered', async () => {
+test('a dead letter that may have been sent before is marked as redelivered', async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source', '', 'target');
   const target = await yard.queue('target');
@@ -128,7 +128,7 @@ test('behaviour 135: without exchange, without queue, or without dead-letter exc
   assert.deepEqual(yard.answered, [1, 2, 3, 4]);
 });
 
-test('a dead letter that goes nowhere is counted; of a circle and of a limit an operator is told, once for each queue', async () => {
+test('dropped dead letters are counted, and a cycle or an exceeded limit is logged once per queue', async () => {
   const yard = new Graveyard();
   const lonely = await yard.queue('lonely', 'missing');
   const circle = await yard.queue('circle', '', 'circle');
@@ -197,7 +197,7 @@ test('a target that refuses loses its copy, one whose leader moved is asked agai
   assert.deepEqual([bodiesOf(target), yard.answered], [['again'], [1, 2]]);
 });
 
-test('a target that nobody can lead now is waited for; what was under way there goes again as redelivered', async () => {
+test('dead letters wait for a target without a leader, and unanswered ones are resent as redelivered', async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source', '', 'target');
   const target = await yard.queue('target');
@@ -215,7 +215,7 @@ test('a target that nobody can lead now is waited for; what was under way there 
   ]);
 });
 
-test('so many wait for a target without a leader that no queue stands still for it; the others are lost, and counted', async () => {
+test('a limited number of dead letters wait for a target without a leader; the rest are dropped and counted', async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source', '', 'target');
   const target = await yard.queue('target');
@@ -236,14 +236,14 @@ test('with the strategy at-least-once a target that refuses is asked again, and 
   yard.die(source, dying({ body: 'kept' }));
   assert.deepEqual([bodiesOf(a), yard.answered], [['kept'], []]);
   yard.pass(RETRY_MS);
-  b.answer(rejected); // its node went while it had it
+  b.answer(rejected); // its node failed before it stored the message
   yard.pass(RETRY_MS);
   assert.deepEqual(yard.answered, []);
   b.answer(accepted);
   assert.deepEqual([bodiesOf(a), yard.answered, source.counters.deadLettersLost], [['kept'], [1], 0]);
   assert.equal(b.taken.at(-1)!.message.isRepeated, true);
 
-  // Another node leads the source: it sends what has not arrived.
+  // The source has a new leader, which takes over the retries.
   b.outcomes = [rejected, accepted];
   yard.die(source, dying({ body: 'another’s' }));
   const before = b.taken.length;
@@ -252,7 +252,7 @@ test('with the strategy at-least-once a target that refuses is asked again, and 
   assert.equal(b.taken.length, before);
 });
 
-// Each queue drops an older message while it takes one: without the line this would be some 20,000 stack frames.
+// Each queue drops a message while it accepts one. Recursion would need about 20,000 stack frames.
 test('a chain of overflowing queues does not grow the stack', async () => {
   const yard = new Graveyard();
   const length = 4000;
@@ -264,7 +264,7 @@ test('a chain of overflowing queues does not grow the stack', async () => {
   assert.equal(yard.answered.length, length);
 });
 
-test('one message that falls through ever new queues ends after 256 of them', async () => {
+test('a message is dropped after it was dead-lettered through 256 different queues', async () => {
   const yard = new Graveyard();
   const queues: FakeQueue[] = [];
   for (let i = 0; i < 300; i++) queues.push(await yard.queue(`q${i}`, '', `q${i + 1}`));
@@ -274,7 +274,7 @@ test('one message that falls through ever new queues ends after 256 of them', as
   assert.equal(yard.answered.length, 257);
 });
 
-test('headers that leave no room for a death are not written in a way that nobody could read', async () => {
+test('a dead letter is dropped if x-death would make its headers too large to parse', async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source', '', 'target');
   const target = await yard.queue('target');
@@ -283,7 +283,7 @@ test('headers that leave no room for a death are not written in a way that nobod
   assert.deepEqual([bodiesOf(target), yard.answered], [[], [1]]);
 });
 
-test('a policy change moves where the dead go', async () => {
+test('a policy change redirects dead letters', async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source');
   const target = await yard.queue('target');
@@ -298,7 +298,7 @@ test('a policy change moves where the dead go', async () => {
   assert.deepEqual(bodiesOf(target), ['second']);
 });
 
-/** Of the newest death. */
+/** Returns the count of the newest x-death entry. */
 function countIn(headers: FieldTable): unknown {
   const deaths = findField(headers, 'x-death');
   const newest = deaths?.t === 'A' ? deaths.v[0] : undefined;
@@ -344,7 +344,7 @@ test('a message that a client publishes again with its x-death is delayed again,
   }
 });
 
-test('a circle is cut whatever x-death a client has published', async () => {
+test('a cycle is detected regardless of the x-death header that a client has published', async () => {
   const yard = new Graveyard();
   yard.world.metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
   const [one, two] = [await yard.queue('one', '', 'two'), await yard.queue('two', '', 'one')];

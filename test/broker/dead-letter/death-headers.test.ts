@@ -1,6 +1,5 @@
 /**
- * The tables of x-death as the original writes them (tried on RabbitMQ 3.10), the cutting
- * of circles, and the bounds.
+ * The x-death header as RabbitMQ 3.10 writes it, the detection of cycles, and the size limits.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -116,11 +115,11 @@ test('entries of one queue and reason that a publisher sent become one, with the
   assert.deepEqual(deaths.v.slice(3), [text('no death'), text('no death')]);
 });
 
-test('an x-death that a client made up is replaced', () => {
+test('a malformed x-death from a client is replaced', () => {
   assert.deepEqual(deathsOf(withDeath([['x-death', text('nonsense')]], death(), true)), ['1 expired q']);
 });
 
-test('behaviour 135: a circle of automatic deaths is cut, a rejection in it lets it go on', () => {
+test('behaviour 135: a dead-letter cycle is stopped unless it includes a rejection', () => {
   const cases: readonly (readonly [why: string, deaths: readonly Partial<Death>[], target: string, isCut: boolean])[] =
     [
       ['never died there', [{ queue: 'a' }], 'b', false],
@@ -138,7 +137,7 @@ test('behaviour 135: a circle of automatic deaths is cut, a rejection in it lets
   }
 });
 
-test('x-death is bounded: a rejection pushes out the oldest deaths, a death by itself finds no room', () => {
+test('in a full x-death, a rejection evicts the oldest entries, and an expiry in a new queue is refused', () => {
   let headers: FieldTable = [];
   for (let i = 0; i < DEATHS_MAX; i++) headers = withDeath(headers, death({ queue: `q${i}` }), true);
   assert.equal(deathsOf(headers).length, DEATHS_MAX);
@@ -149,7 +148,7 @@ test('x-death is bounded: a rejection pushes out the oldest deaths, a death by i
   assert.ok(deathsOf(rejected).length <= DEATHS_MAX);
 });
 
-test('where x-death is full, the deaths that came with a publish make place', () => {
+test('in a full x-death, entries that the publisher sent are evicted', () => {
   let headers: FieldTable = [];
   for (let i = 0; i < DEATHS_MAX; i++) headers = withDeath(headers, death({ queue: `q${i}` }), true);
   const next = withDeathOrNull(headers, death({ queue: 'new' }), true, 3);

@@ -1,6 +1,6 @@
 /**
- * bind and unbind on the real metadata state machine: missing ends, repetition, rights,
- * and many bindings of one queue.
+ * bind and unbind on the real metadata state machine: missing objects, duplicates, permissions, and many bindings of
+ * one queue.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -23,7 +23,7 @@ async function worldWithQueue(): Promise<World> {
   return world;
 }
 
-test('behaviours 60 and 66: a missing end is named, the source first', async () => {
+test('behaviours 60 and 66: a missing source is reported before a missing destination', async () => {
   const session = (await worldWithQueue()).session();
   await assert.rejects(session.bind(binding({ source: 'nope', destination: 'none' })), missing(`exchange 'nope'`));
   await assert.rejects(session.bind(binding({ destination: 'none' })), missing(`queue 'none'`));
@@ -33,7 +33,7 @@ test('behaviours 60 and 66: a missing end is named, the source first', async () 
   );
 });
 
-test('behaviours 60 and 67: unbinding what is not there is no error', async () => {
+test('behaviours 60 and 67: removing a binding that does not exist succeeds', async () => {
   const world = await worldWithQueue();
   const session = world.session();
   await session.unbind(binding());
@@ -101,7 +101,7 @@ test('a queue with thousands of bindings is deleted with all of them', async () 
   assert.deepEqual([vhost.bindings.size, vhost.exchanges.get('t')!.bindingsFrom.size, vhost.queues.size], [0, 0, 0]);
 });
 
-test('a destination deleted while its binding is on the way is named', async () => {
+test('a bind fails with not-found if the destination is deleted before the command is applied', async () => {
   const world = await worldWithQueue();
   world.metadata.beforeApply = () => world.metadata.apply({ type: 'delete-queue', vhost: '/', name: 'q', id: null });
   await assert.rejects(world.session().bind(binding()), missing(`queue 'q'`));

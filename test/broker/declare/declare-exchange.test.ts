@@ -1,6 +1,6 @@
 /**
- * exchange.declare and exchange.delete on the real metadata state machine: RabbitMQ's
- * texts word for word, and what costs no log entry.
+ * exchange.declare and exchange.delete on the real metadata state machine: RabbitMQ's exact error texts, and the
+ * requests that need no log entry.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -34,7 +34,7 @@ test('an exchange of type x-random is created once every node of the cluster sup
   assert.equal(world.metadata.view.get('exchanges', rowKey('/', 'x'))?.type, name);
 });
 
-test('behaviour 47: a new exchange may not be called amq., one that is there may be declared again', async () => {
+test('behaviour 47: the prefix amq. is refused for a new exchange, but an existing one can be redeclared', async () => {
   const world = new World();
   const refusal = denied(`exchange name 'amq.foo' contains reserved prefix 'amq.*'`);
   await assert.rejects(declare(world, 'amq.foo'), refusal);
@@ -91,14 +91,14 @@ test('behaviours 50 and 51: of the arguments only alternate-exchange is compared
   );
 });
 
-test('behaviour 52: an alternate-exchange that is no text is refused', async () => {
+test('behaviour 52: an alternate-exchange that is not a string is refused', async () => {
   await assert.rejects(
     declare(new World(), 'px3', { arguments: [['alternate-exchange', { t: 'b', v: 5 }]] }),
     precondition(`invalid type 'byte' for arg 'alternate-exchange' in exchange 'px3' in vhost '/'`),
   );
 });
 
-test('behaviour 53: a passive declare only looks', async () => {
+test('behaviour 53: a passive declare only checks that the exchange exists', async () => {
   const world = new World();
   await declare(world, 'amq.topic', { isPassive: true, type: 'nonsense', isAutoDelete: true });
   await assert.rejects(declare(world, 'x', { isPassive: true }), {
@@ -107,7 +107,7 @@ test('behaviour 53: a passive declare only looks', async () => {
   });
 });
 
-test('behaviour 54: the nameless exchange is neither declared nor deleted nor bound', async () => {
+test('behaviour 54: the default exchange cannot be declared, deleted or bound', async () => {
   const world = new World();
   const session = world.session();
   await session.declareQueue(queueRequest('q'));
@@ -146,7 +146,7 @@ test('behaviour 57: if-unused spares an exchange with bindings, and deletes it w
   await assert.rejects(declare(world, 'px2', { isPassive: true }), { kind: 'not-found' });
 });
 
-test('behaviour 59: an auto-delete exchange goes with its last binding, not before it ever had one', async () => {
+test('behaviour 59: an auto-delete exchange is deleted only when its last binding is removed', async () => {
   const world = new World();
   const session = world.session();
   await declare(world, 'x', { isAutoDelete: true });
@@ -179,7 +179,7 @@ test('behaviours 142 and 143: declaring needs configure, an alternate-exchange a
   await declare(world, 'amq.direct', { isPassive: true });
 });
 
-test('another client that declares the same name first is compared with, not overwritten', async () => {
+test('a declaration that loses a race is compared with the exchange that won', async () => {
   const world = new World();
   const session = world.session();
   world.metadata.beforeApply = () =>
@@ -193,14 +193,14 @@ test('another client that declares the same name first is compared with, not ove
   );
 });
 
-test('a log that takes no changes now is named, and nothing is made', async () => {
+test('while the metadata log is unavailable, a new exchange is refused with the reason', async () => {
   const world = new World();
   world.metadata.unavailable = 'the disk is full';
   await assert.rejects(declare(world, 'x'), { kind: 'unavailable', message: 'the disk is full' });
   await declare(world, 'amq.fanout', { type: 'fanout', isDurable: true });
 });
 
-test('59: an auto-delete exchange whose deletion is on its way is created anew', async () => {
+test('59: an auto-delete exchange with a pending deletion is created again', async () => {
   const world = new World();
   const session = world.session();
   const request = exchangeRequest('x', { isAutoDelete: true });

@@ -1,6 +1,6 @@
 /**
- * queue.declare and finding queues on the real metadata state machine: RabbitMQ's texts
- * word for word, ownership, limits, and what costs no log entry.
+ * queue.declare and queue lookups on the real metadata state machine: RabbitMQ's exact error texts, ownership, limits,
+ * and the requests that need no log entry.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -27,7 +27,7 @@ test('behaviour 63: an empty name gets one from the server', async () => {
   assert.notEqual(other.definition.name, queue.definition.name);
 });
 
-test('behaviour 65: a queue may not be called amq., not even one the server named; passively it is found or missing', async () => {
+test('behaviour 65: names with the prefix amq., including server-generated ones, can only be declared passively', async () => {
   const session = new World().session();
   const refusal = (name: string) => denied(`queue name '${name}' contains reserved prefix 'amq.*'`);
   await assert.rejects(session.declareQueue(queueRequest('amq.foo')), refusal('amq.foo'));
@@ -38,7 +38,7 @@ test('behaviour 65: a queue may not be called amq., not even one the server name
   assert.equal(await session.declareQueue(queueRequest(name, { isPassive: true })), made);
 });
 
-test('behaviours 66 and 67: a missing queue is an error for reading and none for deleting', async () => {
+test('behaviours 66 and 67: reading a missing queue is an error, but deleting it is not', async () => {
   const session = new World().session();
   await assert.rejects(session.declareQueue(queueRequest('q', { isPassive: true })), missing('q'));
   assert.throws(() => session.queueForReading('q'), missing('q'));
@@ -94,7 +94,7 @@ test('behaviour 69: an exclusive queue is locked for every other connection', as
   await assert.rejects(other.unbind(binding), locked);
 });
 
-test('behaviour 69: a queue that all may use is not declared again as exclusive', async () => {
+test('behaviour 69: a shared queue cannot be redeclared as exclusive', async () => {
   const session = new World().session();
   await session.declareQueue(queueRequest('q'));
   await assert.rejects(session.declareQueue(queueRequest('q', { isExclusive: true })), locked);
@@ -109,7 +109,7 @@ test('behaviour 72: a passive declare ignores flags and arguments, and counts as
   assert.deepEqual(world.queue('q').events, ['start', 'touch']);
 });
 
-test('behaviour 76: exclusive queues go with their connection, also when the log is busy at that moment', async () => {
+test('behaviour 76: exclusive queues are deleted with their connection, with a retry if the log is unavailable', async () => {
   const world = new World();
   const session = world.session();
   await session.declareQueue(queueRequest('q', { isExclusive: true, isDurable: true }));
@@ -126,7 +126,7 @@ test('behaviour 76: exclusive queues go with their connection, also when the log
   assert.deepEqual(world.queue('stays').events, ['start']);
 });
 
-test('behaviour 76: an exclusive queue whose declare was on its way when its connection ended is removed too', async () => {
+test('behaviour 76: an exclusive queue is deleted if its connection closes during the declaration', async () => {
   const world = new World();
   const session = world.session();
   const ownName = queueDefinition('q', { isDurable: false });
@@ -203,13 +203,13 @@ test('behaviour 143: a dead-letter exchange needs read on the queue and write on
 
 test('behaviour 144: a server-named queue is checked under its generated name', async () => {
   const world = new World();
-  const name = `amq.gen-${Buffer.alloc(16, 2).toString('base64url')}`; // second use of chance: the first is the seed
+  const name = `amq.gen-${Buffer.alloc(16, 2).toString('base64url')}`; // the second random value; the first is the seed
   world.rights.denied.add(`configure ${name}`);
   const refusal = denied(`access to queue '${name}' in vhost '/' refused for user 'guest'`);
   await assert.rejects(world.session().declareQueue(queueRequest('')), refusal);
 });
 
-test('behaviour 146: a vhost full of queues takes no more, but lets those there be declared again', async () => {
+test('behaviour 146: a vhost at its queue limit refuses new queues, but allows redeclarations', async () => {
   const world = new World({ before: [{ type: 'put-vhost', vhost: vhost('vlim', { maxQueues: 1 }), mode: 'put' }] });
   const session: Session = world.session({ vhost: 'vlim' });
   await session.declareQueue(queueRequest('a'));
@@ -227,7 +227,7 @@ test('behaviour 127: a dead reply address is a missing queue', async () => {
   await assert.rejects(session.declareQueue(queueRequest(name, { isPassive: true })), missing(name));
 });
 
-test('another client that declares the same name first is compared with', async () => {
+test('a declaration that loses a race is compared with the queue that won', async () => {
   const world = new World();
   const declareOther = () =>
     world.metadata.apply({
@@ -240,7 +240,7 @@ test('another client that declares the same name first is compared with', async 
   await assert.rejects(world.session().declareQueue(queueRequest('q')), precondition(inequivalent));
 });
 
-test('the default queue type of a vhost counts where a declare names none and the type can be it', async () => {
+test('the default queue type of a vhost applies if the declaration names none and its flags allow the type', async () => {
   const world = new World({
     before: [{ type: 'put-vhost', vhost: vhost('v', { defaultQueueType: 'quorum' }), mode: 'put' }],
   });
@@ -254,7 +254,7 @@ test('the default queue type of a vhost counts where a declare names none and th
   assert.equal(await typeOf('exclusive', { isDurable: true, isExclusive: true }), 'classic');
 });
 
-test('a queue is found again by id, then by name, then not at all', async () => {
+test('findAgain looks up a queue by id, then by name, and otherwise returns null', async () => {
   const world = new World();
   const session = world.session();
   const first = await session.declareQueue(queueRequest('q'));
@@ -266,7 +266,7 @@ test('a queue is found again by id, then by name, then not at all', async () => 
   assert.equal(session.findAgain(first), second);
 });
 
-test('who owns what: durable queues nobody, transient ones this process, exclusive ones their connection', async () => {
+test('durable queues have no owner, transient ones belong to the process, exclusive ones to their connection', async () => {
   const world = new World();
   const session = world.session();
   const ownerOf = async (name: string, options: Partial<DeclareQueue>) =>

@@ -8,7 +8,7 @@ import { queueRequest } from '../support/world.ts';
 const MINE = queueRequest('mine', { isExclusive: true });
 const LOCKED = { kind: 'resource-locked' };
 
-/** Turns, frames and promises until `promise` is settled. */
+/** Runs turns, delivers frames and resolves promises until `promise` is settled. */
 async function settled<T>(two: TwoBrokers, promise: Promise<T>): Promise<T> {
   let isSettled = false;
   const settle = (): void => {
@@ -72,7 +72,7 @@ test('69: the exclusive queue of a node without a link is refused after a bounde
   assert.ok(passedMs >= 5000 && passedMs < 6000, `${passedMs} ms`);
 });
 
-test('whether a queue exists is asked of the metadata log where its leader does not know it', async () => {
+test('a declaration goes to the metadata log if the leader has reported the queue as gone', async () => {
   const two = new TwoBrokers();
   const { id } = await two.a.session().declareQueue(queueRequest('q'));
   const session = two.b.session();

@@ -1,6 +1,5 @@
 /**
- * The headers exchange: a table of rules with their reasons, the refused arguments, and
- * a property against counting hits.
+ * The headers exchange: a table of rules, invalid arguments, and a comparison with a naive matcher.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,7 +13,7 @@ const text = (v: string): FieldValue => ({ t: 'S', v });
 const int = (v: number): FieldValue => ({ t: 'I', v });
 const VOID: FieldValue = { t: 'V' };
 
-test('behaviour 95: headers match by value, void asks for presence, x- counts only when asked to', () => {
+test('behaviour 95: headers match by value, void requires presence, and x- headers count only in the with-x modes', () => {
   const cases: readonly (readonly [why: string, binding: FieldTable, headers: FieldTable, isMatch: boolean])[] = [
     [
       'both are there',
@@ -134,7 +133,7 @@ test('behaviour 95: headers match by value, void asks for presence, x- counts on
   }
 });
 
-test('behaviour 95: a message without headers meets only bindings that ask for none', () => {
+test('behaviour 95: a message without headers matches only bindings that require none', () => {
   const table = new RoutingTable();
   table.exchange('h', 'headers');
   table.queue('all');
@@ -144,7 +143,7 @@ test('behaviour 95: a message without headers meets only bindings that ask for n
   assert.deepEqual(table.route('h', '', message('h', '')), ['all']);
 });
 
-test('behaviour 96: an x-match that is none of the four, or no text, is refused in RabbitMQ words', () => {
+test('behaviour 96: an invalid x-match is refused with the error text of RabbitMQ', () => {
   const refused = (table: FieldTable) => () => headersType.checkBinding(table);
   assert.throws(refused([['x-match', text('some')]]), {
     kind: 'precondition-failed',

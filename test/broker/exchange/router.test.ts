@@ -1,4 +1,4 @@
-/** Walks through exchanges, cycles and alternates: every reachable queue, each once. */
+/** Routing through exchanges, cycles and alternate exchanges finds every reachable queue once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -27,7 +27,7 @@ test('behaviour 61: a cycle of exchanges ends and makes one copy', () => {
   for (const first of ['a', 'b', 'c']) assert.deepEqual(table.route(first, 'k'), ['q']);
 });
 
-test('behaviour 97: the nameless exchange routes to the queue of that name', () => {
+test('behaviour 97: the default exchange routes to the queue named by the routing key', () => {
   const table = new RoutingTable();
   table.queue('q1');
   table.queue('q2');
@@ -36,7 +36,7 @@ test('behaviour 97: the nameless exchange routes to the queue of that name', () 
   assert.deepEqual(table.route('', 'q1', null, ['q2', 'q1', 'none']), ['q1', 'q2']);
 });
 
-test('behaviour 106: an alternate exchange takes what met no binding, along a chain, and a circle of them ends', () => {
+test('behaviour 106: an unmatched message follows a chain of alternate exchanges, and a cycle of them ends', () => {
   const table = new RoutingTable();
   table.exchange('first', 'direct', 'second');
   table.exchange('second', 'direct', 'third');
@@ -50,7 +50,7 @@ test('behaviour 106: an alternate exchange takes what met no binding, along a ch
   assert.deepEqual(table.route('first', 'other'), ['q3']);
   assert.deepEqual(table.route('first', 'nobody'), []);
   assert.deepEqual(table.route('lost', 'k'), []);
-  // Met by one of the keys: not unroutable, so the alternate gets nothing.
+  // One of the keys matches, so the alternate exchange is not used.
   assert.deepEqual(table.route('first', 'other', null, ['known']), ['q1']);
 });
 
@@ -65,7 +65,7 @@ test('behaviour 106: the alternate of an exchange in the middle counts too', () 
   assert.deepEqual(table.route('front', 'k'), ['q']);
 });
 
-test('a walk past a headers exchange holds for one message only, others may be kept', () => {
+test('a route is cacheable unless it passes through a headers exchange', () => {
   const table = new RoutingTable();
   table.exchange('d', 'direct');
   table.exchange('h', 'headers');

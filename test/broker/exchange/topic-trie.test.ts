@@ -1,6 +1,5 @@
 /**
- * Topic patterns: a table of rules, a property against a matcher that tries every way,
- * and patterns made to be slow.
+ * Topic patterns: a table of rules, a comparison with a backtracking matcher, and worst-case patterns.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -51,7 +50,7 @@ test('behaviour 94: a star is one word, a hash any number, the empty key has no 
   }
 });
 
-/** The readable version: tries every way. */
+/** The reference implementation, which backtracks. */
 function isMatchNaively(pattern: readonly string[], key: readonly string[]): boolean {
   const [first, ...rest] = pattern;
   if (first === undefined) return key.length === 0;
@@ -63,7 +62,7 @@ const words = (text: string): readonly string[] => (text === '' ? [] : text.spli
 const patternOf = fc.array(fc.constantFrom('a', 'b', 'cc', '', '*', '#'), { maxLength: 6 }).map((w) => w.join('.'));
 const keyOf = fc.array(fc.constantFrom('a', 'b', 'cc', '', 'd'), { maxLength: 7 }).map((w) => w.join('.'));
 
-test('the trie finds what trying every way finds, also after bindings were removed', () => {
+test('the trie agrees with a backtracking matcher, also after bindings were removed', () => {
   const property = fc.property(
     fc.array(fc.tuple(patternOf, fc.boolean()), { maxLength: 20 }),
     fc.array(keyOf, { minLength: 1, maxLength: 8 }),
@@ -88,7 +87,7 @@ test('the trie finds what trying every way finds, also after bindings were remov
 });
 
 // A backtracking matcher needs about 10^18 steps for this and would never come back.
-test('patterns full of hashes cost words times nodes, not their power', () => {
+test('patterns with many hashes do not take exponential time', () => {
   const table = new RoutingTable();
   table.exchange('t', 'topic');
   table.queue('q');
@@ -97,7 +96,7 @@ test('patterns full of hashes cost words times nodes, not their power', () => {
   assert.deepEqual(table.route('t', Array.from({ length: 127 }, () => 'a').join('.')), ['q']);
 });
 
-test('patterns of wildcards only, in whatever order, need two nodes a word, and all go with their bindings', () => {
+test('wildcard-only patterns need at most two nodes per word, which are freed with their bindings', () => {
   const table = new RoutingTable();
   table.exchange('t', 'topic');
   const wordsMax = 60;

@@ -1,10 +1,10 @@
-/** The numbers of words against a map, through any order of use and release. */
+/** Compares the word table with a Map, for any order of acquire and release. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { WordTable } from '../../../node/broker/exchange/word-table.ts';
 
-test('a word keeps its number while anybody uses it, as a map would say', () => {
+test('a word keeps its id while it is in use', () => {
   const word = fc.constantFrom('', 'a', 'b', 'aa', 'ab', 'ä', '☃', 'longer-word', ...'cdefghijklmnopqrstuvwxyz');
   const steps = fc.array(fc.tuple(word, fc.boolean()), { maxLength: 200 });
   const property = fc.property(steps, fc.integer(), (acquisitions, seed) => {

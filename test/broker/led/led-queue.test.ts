@@ -1,4 +1,4 @@
-/** Claims about what clients say that they hold when a queue has a new leader. */
+/** A new leader takes over the unsettled messages that the nodes of clients report. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
@@ -7,7 +7,7 @@ import { LedQueue } from '../../../node/broker/led/led-queue.ts';
 import type { ClassicQueue } from '../../../node/broker/queue/classic-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
-/** A leader whose log has a message of epoch 2 at place 5. */
+/** Returns a leader whose log has a message of epoch 2 at position 5. */
 function led(claimed: string[]): LedQueue {
   const queue = {
     claim: (holder: number, { epoch, position }: QueuedMessage) => claimed.push(`${holder}: ${epoch}/${position}`),
@@ -20,7 +20,7 @@ function led(claimed: string[]): LedQueue {
   return new LedQueue(queue, leader, log, { set: () => {} }, ['a']);
 }
 
-test('of two messages that had one place the one in the log stays with its client, whoever speaks first', () => {
+test('of several claims for one position, the one that matches the log wins, in any order', () => {
   const lost = [1, 3].map((epoch) => ({ epoch, position: 5 }));
   const kept = { epoch: 2, position: 5 };
   for (const order of [

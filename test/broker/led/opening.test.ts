@@ -1,7 +1,6 @@
 /**
- * Claims about a queue whose leader has just begun: who said what its clients
- * hold, and has gone or said it again before the queue was open, leaves nothing
- * behind that nobody can settle.
+ * A new leader collects claims for unsettled messages before it opens the queue. If a node leaves or repeats its claims
+ * meanwhile, no message may stay assigned to a holder that cannot settle it.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -25,7 +24,7 @@ class Opening {
   readonly led: LedQueue;
   readonly peer: ServedPeer;
   onOpen: () => void = () => {};
-  /** What the log was asked for. */
+  /** The pending lookup in the log. */
   private lookUp: { readonly positions: PositionSet; readonly done: (items: readonly QueuedMessage[]) => void } | null =
     null;
 
@@ -69,13 +68,13 @@ class Opening {
     this.peer.attach(session());
   }
 
-  /** To holder 70. */
+  /** Records a delivery to holder 70. */
   deliver(position: number): void {
     const holders = (this.peer as unknown as { holders: Map<number, ServedHolder> }).holders;
     holders.get(70)!.held.set(position, 2);
   }
 
-  /** All nodes have spoken: the log is asked. */
+  /** Completes the claims of all nodes, which starts the lookup in the log. */
   gathered(): void {
     this.led.onResumed('b');
     this.led.onResumed('c');
@@ -88,7 +87,7 @@ class Opening {
   }
 }
 
-test('a node that goes before the queue is open claims nothing', () => {
+test('the claims of a node that leaves before the queue opens are dropped', () => {
   const opening = new Opening();
   opening.peer.onAttach(1, 70, held(5));
   opening.peer.onAttach(1, 71, held(8));
@@ -98,7 +97,7 @@ test('a node that goes before the queue is open claims nothing', () => {
   assert.deepEqual(opening.calls, ['release 1', 'release 2', 'open']);
 });
 
-test('one that goes while its claims are looked up gives them back', () => {
+test('the messages of a node that leaves during the lookup are released', () => {
   const opening = new Opening();
   opening.peer.onAttach(1, 70, held(5));
   opening.gathered();
@@ -107,18 +106,18 @@ test('one that goes while its claims are looked up gives them back', () => {
   assert.deepEqual(opening.calls, ['release 1', 'claim 1 5', 'open', 'release 1']);
 });
 
-test('what a client holds counts as it was said last', () => {
+test('the latest claim of a client replaces its earlier one', () => {
   const opening = new Opening();
   opening.peer.onAttach(1, 70, held(5, 8));
   opening.peer.detach();
   opening.peer.attach(session());
-  opening.peer.onAttach(1, 70, held(8)); // the other one went back meanwhile
+  opening.peer.onAttach(1, 70, held(8)); // message 5 was requeued meanwhile
   opening.gathered();
   opening.found();
   assert.deepEqual(opening.calls, ['claim 1 8', 'open']);
 });
 
-test('what a client has given back while its claims are looked up goes back, what it gets then stays', () => {
+test('a claim withdrawn during the lookup is requeued, and a new delivery stays with the client', () => {
   const opening = new Opening();
   opening.peer.onAttach(1, 70, held(5, 8));
   opening.gathered();
@@ -130,7 +129,7 @@ test('what a client has given back while its claims are looked up goes back, wha
   assert.deepEqual(opening.calls, ['claim 1 5', 'claim 1 8', 'open', 'settle 1 1 5 1']);
 });
 
-test('a question that waits for the queue to open ends with its link: its answer would be held for nobody', () => {
+test('a get that waits for the queue to open is dropped when its link ends', () => {
   const opening = new Opening();
   opening.peer.onGet(1, 1, 70, false);
   opening.peer.detach();
@@ -140,7 +139,7 @@ test('a question that waits for the queue to open ends with its link: its answer
   assert.deepEqual(opening.calls, ['open', 'get 1 2']);
 });
 
-test('that a publisher waits is heard at once: the log takes messages before the queue is open', () => {
+test('a hurry signal reaches the log before the queue is open', () => {
   const opening = new Opening();
   opening.peer.onQuestion(0, 1, QueueQuestion.hurry, 0);
   assert.deepEqual(opening.calls, ['hurry']);

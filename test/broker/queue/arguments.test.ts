@@ -22,7 +22,7 @@ const int = (v: number): FieldValue => ({ t: 'I', v });
 const text = (v: string): FieldValue => ({ t: 'S', v });
 const byte = (v: number): FieldValue => ({ t: 'b', v });
 
-/** The text, or 'ok'. */
+/** Returns the error text, or 'ok'. */
 function check(type: QueueTypeName, table: FieldTable, properties = DURABLE): string {
   try {
     queueTypeOf('Q', 'V', table, type);
@@ -103,7 +103,7 @@ test('behaviour 88: an argument of another queue type is refused by name of the 
   assert.equal(check('quorum', both), wrong('x-expires', '{value_zero,0}'), 'a wrong value comes first');
 });
 
-test('behaviours 82, 84, 85, 89 and 91: what is accepted', () => {
+test('behaviours 82, 84, 85, 89 and 91: valid and unknown arguments are accepted', () => {
   const classic: FieldTable[] = [
     [['x-message-ttl', { t: 'l', v: 2 ** 33 }]],
     tableOf({ 'x-max-priority': 0 }),
@@ -129,7 +129,7 @@ test('behaviours 82, 84, 85, 89 and 91: what is accepted', () => {
   }
 });
 
-test('behaviour 90: a quorum queue is durable, shared and stays', () => {
+test('behaviour 90: a quorum queue must be durable, and neither exclusive nor auto-delete', () => {
   const cases = [
     [{ isDurable: false, isExclusive: false, isAutoDelete: false }, 'non-durable'],
     [{ isDurable: false, isExclusive: true, isAutoDelete: false }, 'exclusive-owner'],
@@ -174,7 +174,7 @@ test('behaviours 68 and 71: a redeclare that differs is refused with both values
   assert.equal(compare([], [], auto), `${prefix('auto_delete')}received 'true' but current is 'false'`);
 });
 
-test('behaviour 151: of two numbers the lower counts, of two words the argument', () => {
+test('behaviour 151: if argument and policy conflict, the lower number wins; for strings, the argument wins', () => {
   const own = { 'x-max-length': 10, 'x-message-ttl': 5, 'x-overflow': 'reject-publish', 'x-dead-letter-exchange': 'a' };
   const policy = { 'max-length': 5, 'message-ttl': 10, overflow: 'drop-head', 'dead-letter-exchange': 'b', expires: 7 };
   const settings = effectiveSettings(definitionOf({}, own), policy);

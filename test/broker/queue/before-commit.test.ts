@@ -1,7 +1,6 @@
 /**
- * A queue with replicas and messages that are not committed yet: who is shown
- * them, and what waits (replication rule 8). The log commits when the test says
- * so.
+ * Uncommitted messages in a replicated queue: when consumers get them, and which operations wait for the commit
+ * (replication rule 8). The test controls when the log commits.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -73,7 +72,7 @@ function replicated(options: BenchOptions = {}): { bench: TestBench; log: Replic
   return { bench, log };
 }
 
-test('a consumer has a message before it is committed; its publisher is told afterwards, also where it was acked', () => {
+test('a message is delivered before its commit, but confirmed only after it, even if it was acked', () => {
   const { bench, log } = replicated();
   const { consumer, holder } = bench.subscribe();
   assert.equal(bench.publish('a', { isPersistent: true }), PublishOutcome.pending);
@@ -89,7 +88,7 @@ test('a consumer has a message before it is committed; its publisher is told aft
   assert.equal(bench.queue.status().unsettled, 1);
 });
 
-test('where commits do not come on, what is published then waits for them, and what follows waits behind it', () => {
+test('a message published while commits stall is delivered after its commit, and later ones do not overtake it', () => {
   const { bench, log } = replicated();
   const { consumer } = bench.subscribe();
   bench.publish('a');
@@ -105,7 +104,7 @@ test('where commits do not come on, what is published then waits for them, and w
   assert.deepEqual(consumer.bodies, ['a', 'b', 'c', 'd']);
 });
 
-test('a message that dies before it is committed becomes a dead letter when it is', () => {
+test('a message rejected before its commit is dead-lettered after the commit', () => {
   const { bench, log } = replicated({ arguments: DLX });
   const { holder } = bench.subscribe({ prefetch: 2 });
   bench.publishAll('a', 'b');
@@ -128,7 +127,7 @@ test('a limit drops the oldest at once, committed or not', () => {
   assert.deepEqual([...bench.publisher.outcomes.values()], [PublishOutcome.accepted, PublishOutcome.accepted]);
 });
 
-test('a quorum queue shows nobody what is not committed', () => {
+test('a quorum queue neither delivers nor counts uncommitted messages', () => {
   const { bench, log } = replicated({ definition: { type: 'quorum' } });
   const { consumer } = bench.subscribe();
   bench.publish('a');
@@ -139,7 +138,7 @@ test('a quorum queue shows nobody what is not committed', () => {
   assert.deepEqual(consumer.bodies, ['a']);
 });
 
-test('who asks a quorum queue what it has is answered when what was published before is committed', () => {
+test('get, counts and purge on a quorum queue wait until earlier publishes are committed', () => {
   const { bench, log } = replicated({ definition: { type: 'quorum' } });
   const { queue, replies } = bench;
   const types = (): string[] => [...replies.replies].map(([token, { type }]) => `${token} ${type}`);
@@ -170,7 +169,7 @@ test('a channel that is closed while its get waits for a commit gets nothing', (
   assert.deepEqual([bench.replies.replies.size, bench.queue.status().ready], [0, 1]);
 });
 
-test('who asks is answered with what is there when commits have stopped', () => {
+test('if commits stall, get and counts are answered from the committed state after five seconds', () => {
   const { bench, log } = replicated({ definition: { type: 'quorum' } });
   const { queue, replies } = bench;
   bench.publish('a');
@@ -187,7 +186,7 @@ test('who asks is answered with what is there when commits have stopped', () => 
   assert.deepEqual([replies.replies.size, queue.status().ready], [2, 1], 'answered once');
 });
 
-test('a purge that waits is not done any more when who asked asks somewhere else', () => {
+test('a waiting purge is dropped if its caller has turned to another leader', () => {
   const { bench, log } = replicated({ definition: { type: 'quorum' } });
   const replies: string[] = [];
   const asker = { isAway: false, onQueueReply: () => replies.push('answered') };

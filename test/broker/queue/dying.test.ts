@@ -1,4 +1,4 @@
-/** Dead-letter storms: how many are under way at a time, and who waits meanwhile. */
+/** Many dead letters at once: the limit on those in flight, and back-pressure on publishers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DYING_COUNT_MAX } from '../../../node/broker/queue/dying.ts';
@@ -8,7 +8,7 @@ import { messageOf, TestBench } from '../../support/queues/test-bench.ts';
 const DLX = { 'x-dead-letter-exchange': 'dlx' };
 const numbers = (from: number, until: number) => Array.from({ length: until - from }, (_, i) => String(from + i));
 
-test('of many that expire at once only so many are under way, the others stay ready until those are answered', () => {
+test('dead letters in flight are limited, and further expired messages stay in the queue meanwhile', () => {
   const bench = new TestBench({ arguments: { ...DLX, 'x-message-ttl': 10 } });
   const { deadLetters } = bench;
   deadLetters.isLate = true;
@@ -33,7 +33,7 @@ test('of many that expire at once only so many are under way, the others stay re
 });
 
 for (const isPersistent of [true, false]) {
-  test(`many rejected at once die in order, so many in a turn, ${isPersistent ? 'read back from disk' : 'from memory'}`, () => {
+  test(`many rejected messages are dead-lettered in order and in batches, ${isPersistent ? 'read back from disk' : 'from memory'}`, () => {
     const bench = new TestBench({ arguments: DLX, limits: { windowBytesMax: 10_000 } });
     const count = DYING_COUNT_MAX * 2 + 10;
     const { consumer, holder } = bench.subscribe();
@@ -60,7 +60,7 @@ for (const isPersistent of [true, false]) {
 }
 
 for (const type of ['classic', 'quorum'] as const) {
-  test(`the dead letter of a message that may have been published before says so, one of a returned message does not: ${type}`, () => {
+  test(`a dead letter is marked as a possible duplicate after a repeated publish, but not after a requeue: ${type}`, () => {
     const bench = new TestBench({ definition: { type }, arguments: DLX });
     const { consumer, holder } = bench.subscribe();
     const repeated = messageOf('a');
@@ -84,7 +84,7 @@ for (const type of ['classic', 'quorum'] as const) {
   });
 }
 
-test('publishers of a full queue wait while its dead letters cannot leave, dead letters of others do not', () => {
+test('publishers of a full queue are paused while its dead letters cannot be sent', () => {
   const bench = new TestBench({ arguments: { ...DLX, 'x-max-length': 10 } });
   bench.publishAll(...numbers(0, 10));
   bench.settle();
@@ -105,7 +105,7 @@ test('publishers of a full queue wait while its dead letters cannot leave, dead 
   assert.equal(bench.queue.status().ready, 10);
 });
 
-test('reject-publish-dlx holds its publishers while the dead-letter exchange takes no more', () => {
+test('reject-publish-dlx pauses publishers while the dead-letter exchange accepts nothing', () => {
   const bench = new TestBench({ arguments: { ...DLX, 'x-max-length': 1, 'x-overflow': 'reject-publish-dlx' } });
   bench.publishAll('0', '1');
   bench.settle();
@@ -121,7 +121,7 @@ test('reject-publish-dlx holds its publishers while the dead-letter exchange tak
   assert.deepEqual(bench.publisher.flow, [false, true]);
 });
 
-test('a quorum queue forgets what it has handed out as well, and reads it back to put it last', () => {
+test('a quorum queue evicts delivered messages from memory, and reads them back when they are requeued', () => {
   const bench = new TestBench({ definition: { type: 'quorum' }, limits: { windowBytesMax: 10_000 } });
   const { consumer, holder } = bench.subscribe();
   for (let i = 0; i < 500; i++) {

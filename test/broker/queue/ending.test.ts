@@ -1,4 +1,4 @@
-/** A queue that is being deleted: who asks something meanwhile is answered when that has ended. */
+/** Requests to a queue that is being deleted are answered when the deletion has succeeded or failed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueReply } from '../../../node/broker/queue/queue.ts';
@@ -15,7 +15,7 @@ function ending() {
   return { bench, sink, replies, end: request!.onEnd };
 }
 
-test('75: the cancel of the last consumer is answered when the queue is gone, or stays', () => {
+test('75: the cancel of the last consumer is answered when the deletion has succeeded or failed', () => {
   for (const failure of [null, 'no majority']) {
     const { bench, replies, end } = ending();
     assert.deepEqual(replies, []);
@@ -26,7 +26,7 @@ test('75: the cancel of the last consumer is answered when the queue is gone, or
   }
 });
 
-test('75: the cancel is answered after five seconds where the metadata takes no changes', () => {
+test('75: the cancel is answered after five seconds if the metadata log does not respond', () => {
   const { bench, replies } = ending();
   bench.advance(4999);
   assert.deepEqual(replies, []);
@@ -34,7 +34,7 @@ test('75: the cancel is answered after five seconds where the metadata takes no 
   assert.deepEqual(replies, [{ type: 'cancelled' }]);
 });
 
-test('75: who asks a queue that is being deleted hears that it is gone, or is served when it stays', () => {
+test('75: a request during a deletion is answered with gone, or served if the deletion fails', () => {
   const counts = { ready: 0, unsettled: 0, consumers: 1 };
   const cases: readonly (readonly [string | null, readonly QueueReply[]])[] = [
     [null, [{ type: 'cancelled' }, { type: 'gone' }, { type: 'gone' }]],

@@ -1,13 +1,12 @@
 /**
- * A node that finds thousands of queues at once does not read them all at once:
- * what nobody asks for waits, and is not forgotten.
+ * A node that loads thousands of queues spreads their first disk reads over time, unless a client needs a queue.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FirstReads } from '../../../node/broker/queue/first-reads.ts';
 import { TestBench } from '../../support/queues/test-bench.ts';
 
-test('the first hundred queues read at once, the others one after the other when they have rested', () => {
+test('the first hundred queues read immediately, and the others one by one after a delay', () => {
   const reads = new FirstReads();
   const waits = Array.from({ length: 103 }, () => reads.plan(1000) - 1000);
   assert.deepEqual(waits.slice(0, 100), new Array(100).fill(0));
@@ -38,13 +37,13 @@ function lookAgain(bench: TestBench): number {
   return bench.queue.readyCount;
 }
 
-test('what has expired is found when the queue has rested', () => {
+test('expired messages are removed at the delayed first read', () => {
   const bench = amongMany();
   bench.advance(5000);
   assert.equal(lookAgain(bench), 1);
 });
 
-test('who counts, gets or consumes does not wait for that', () => {
+test('counts, get and consume trigger the first read immediately', () => {
   const asking: Readonly<Record<string, (bench: TestBench) => unknown>> = {
     counts: (bench) => bench.ask((token) => bench.queue.counts(bench.replies, token)),
     get: (bench) => bench.get(bench.newHolder()),
@@ -57,7 +56,7 @@ test('who counts, gets or consumes does not wait for that', () => {
   }
 });
 
-test('a queue with a limit reads at once: it may have to drop what is first', () => {
+test('a queue with a length limit reads immediately, because it may have to drop its head', () => {
   const bench = new TestBench({ definition: { isDurable: true }, arguments: { 'x-max-length': 2 } });
   bench.publish('1', { isPersistent: true });
   bench.publish('2', { isPersistent: true });

@@ -27,7 +27,7 @@ test('128: length 0 keeps nothing but still delivers to a waiting consumer', () 
   assert.deepEqual(consumer.bodies, ['2', '3']);
 });
 
-test('128: consumers that can take messages come before the limit in one turn', () => {
+test('128: messages go to ready consumers before the length limit is applied', () => {
   for (const overflow of ['drop-head', 'reject-publish']) {
     const bench = new TestBench({ arguments: { 'x-max-length': 1, 'x-overflow': overflow } });
     const { consumer } = bench.subscribe({ isAutoAck: true });
@@ -80,7 +80,7 @@ test('129: the smaller of queue TTL and expiration counts', () => {
   assert.deepEqual(deathsOf(bench), ['50 expired', '500 expired', 'none expired']);
 });
 
-test('129: a deadline only counts at the head', () => {
+test('129: a message expires only at the head of the queue', () => {
   const bench = new TestBench({ arguments: { 'x-dead-letter-exchange': 'dlx' } });
   bench.publish('60s', { expirationMs: 60_000 });
   bench.publish('20ms', { expirationMs: 20 });
@@ -107,7 +107,7 @@ test('129: expiration 0 is delivered only where a consumer is ready', () => {
   assert.equal(withConsumer.queue.readyCount, 0);
 });
 
-test('129: expiration 0 is over before a get, a count or a purge of the same turn', () => {
+test('129: a message with expiration 0 expires before a get, a count or a purge in the same turn', () => {
   const bench = new TestBench();
   bench.publish('1', { expirationMs: 0 });
   assert.equal(bench.get(bench.newHolder(), true)?.type, 'empty');
@@ -128,7 +128,7 @@ test('129: expiration 0 waits for a consumer that has more to take than fits int
   assert.deepEqual([consumer.bodies.length, bench.queue.counters.expired], [5000, 0]);
 });
 
-test('129: what is given back past its deadline expires', () => {
+test('129: a message that is requeued after its deadline expires', () => {
   const bench = new TestBench({ arguments: { 'x-message-ttl': 100 } });
   const { consumer, holder } = bench.subscribe();
   bench.publish('1');
@@ -154,7 +154,7 @@ test('129: deadlines hold for messages that were on disk when the node started',
   assert.equal(bench.queue.readyCount, 0);
 });
 
-test('130: above the maximum is clamped, none is 0, first in first out within a level', () => {
+test('130: priorities are capped at the maximum and default to 0, and each level is first in, first out', () => {
   const bench = new TestBench({ arguments: { 'x-max-priority': 5 } });
   for (const [body, priority] of [
     ['none', -1],
@@ -186,7 +186,7 @@ test('132: a rejected message is dead-lettered, or dropped where there is no dea
   }
 });
 
-test('the source keeps a dying message until every target has it, also over a restart', () => {
+test('the source keeps a dead-lettered message until every target has it, also across a restart', () => {
   const bench = new TestBench({ arguments: { 'x-dead-letter-exchange': 'dlx', 'x-max-length': 1 } });
   bench.deadLetters.isLate = true;
   bench.publish('1', { isPersistent: true });
@@ -203,7 +203,7 @@ test('the source keeps a dying message until every target has it, also over a re
   assert.equal(bench.store.logs.get(7)!.disk.records.size, 1);
 });
 
-test('151: a policy that comes later limits what is there, and lets go when it goes', () => {
+test('151: a new policy limits existing messages, and its removal lifts the limit', () => {
   const bench = new TestBench();
   bench.publishAll('1', '2', '3', '4');
   bench.queue.onDefinition(bench.queue.definition, { 'max-length': 2, 'dead-letter-exchange': 'dlx' });

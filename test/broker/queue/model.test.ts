@@ -1,8 +1,7 @@
 /**
- * A live queue against a naive model: whatever is published, delivered,
- * settled, given back, purged, expired or paged, in whatever order, the queue
- * hands out what the model says, counts the same, loses nothing and doubles
- * nothing. The disk answers late; the window is so small that most is paged.
+ * Compares a live queue with a naive model, for random sequences of publish, deliver, settle, requeue and purge. The
+ * order and the counts must agree, and no message may be lost or duplicated. The disk answers late, and small memory
+ * windows force paging.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -83,7 +82,7 @@ class Model {
     this.items.set(body, { body, order: this.order++, lane, state: 'ready' });
   }
 
-  /** What has to be handed out next: highest lane, then oldest. */
+  /** Checks that `body` is the oldest ready message of the highest priority, and marks it as delivered. */
   takeFirst(body: string): void {
     const item = this.items.get(body);
     assert.ok(item !== undefined, `${body} was never published`);
@@ -231,8 +230,8 @@ class Run {
   }
 
   /**
-   * Compares what was handed out since the last look. Several consumers may have been served in one turn, so what
-   * came is put in the order of positions given out: by lane, then age.
+   * Compares the deliveries since the last call with the model. They are sorted by priority and age first, because one
+   * turn may have served several consumers.
    */
   private look(): void {
     const { model, bench } = this;
@@ -269,7 +268,7 @@ class Run {
     }
   }
 
-  /** Everything left comes out, in order; every publish has been answered; the disk is empty. */
+  /** Drains the queue. Checks the order, that every publish was answered, and that the disk is empty. */
   finish(): void {
     const { bench, model } = this;
     while (this.consumers.length > 0) this.release(0);
@@ -299,7 +298,7 @@ for (const [name, maxPriority, windowBytesMax] of [
   ['a window of three messages', 0, 500],
   ['priorities and a window of ten messages', 3, 1700],
 ] as const) {
-  test(`hands out what a naive model says: ${name}`, () => {
+  test(`a queue delivers in the same order as a naive model: ${name}`, () => {
     const property = fc.property(steps, (sequence) => {
       const run = new Run(maxPriority, windowBytesMax);
       for (const step of sequence) run.do(step);

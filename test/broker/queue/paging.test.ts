@@ -1,4 +1,4 @@
-/** The memory window, what is on disk only, flow control, and chunks that must not be kept alive. */
+/** The memory window, paging to disk, flow control, and the release of socket buffers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
@@ -45,7 +45,7 @@ for (const isPersistent of [true, false]) {
     assert.deepEqual(numbersOf(bench.drain()), upTo(500));
   });
 
-  test(`purge of a ${kind} backlog settles what is on disk as one range and counts it`, () => {
+  test(`purging a ${kind} backlog removes and counts the messages on disk`, () => {
     const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
     fill(bench, 300, isPersistent);
     bench.get(bench.newHolder());
@@ -68,7 +68,7 @@ test('messages published while the head is on disk come after it', () => {
   assert.deepEqual(numbersOf(bench.drain()), upTo(110));
 });
 
-test('a get that needs the disk is answered when it has been read, those after it in order', () => {
+test('gets that need the disk are answered in order after the read', () => {
   const bench = new TestBench();
   fill(bench, 3, true);
   bench.restart();
@@ -95,7 +95,7 @@ test('a purge while the disk is being read answers a waiting get with empty', ()
   assert.equal(bench.queue.readyCount, 0);
 });
 
-test('with nobody to take them messages go to the disk as they come, and do not fill the window again', () => {
+test('without consumers, new messages of a backlog go straight to disk', () => {
   for (const isUsed of [false, true]) {
     const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
     if (isUsed) bench.subscribe({ prefetch: 1 });
@@ -108,7 +108,7 @@ test('with nobody to take them messages go to the disk as they come, and do not 
   }
 });
 
-test('what consumers hold without acknowledging is bounded in memory too, and comes back whole', () => {
+test('the memory of unacknowledged messages is bounded, and they are intact when requeued', () => {
   const bench = new TestBench({ arguments: { 'x-dead-letter-exchange': '' }, limits: { windowBytesMax: WINDOW } });
   fill(bench, 200, true);
   const { consumer, holder } = bench.subscribe();
@@ -133,7 +133,7 @@ test('a length limit over a backlog on disk drops the oldest, read back for thei
   assert.deepEqual(numbersOf(bench.drain()), [90, 91, 92, 93, 94, 95, 96, 97, 98, 99]);
 });
 
-test('publishers are held while too much waits for the disk, each told once, and let go below half', () => {
+test('publishers are paused once while too many bytes are unwritten, and resumed after the write', () => {
   const bench = new TestBench({ limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 100 } });
   const late = new FakePublisher();
   for (let i = 0; i < 3; i++) bench.publish(BODY, { isPersistent: true });
@@ -154,7 +154,7 @@ test('publishers are held while too much waits for the disk, each told once, and
   );
 });
 
-test('quick consumers hold publishers instead of paging; when they stop, the queue pages and opens', () => {
+test('with fast consumers a queue pauses publishers instead of paging; when they stop, it pages and resumes', () => {
   const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
   const { consumer, holder } = bench.subscribe({ isAutoAck: true });
   for (let i = 0; i < 40; i++) bench.publish(BODY);
@@ -201,7 +201,7 @@ function inChunk(chunk: Buffer): ReturnType<typeof messageOf> {
   return message;
 }
 
-test('transient messages that a consumer leaves behind when it dies leave memory again, and keep their order', () => {
+test('transient messages that a closed consumer requeues are paged out, and keep their order', () => {
   for (const isWritten of [true, false]) {
     const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
     const count = 1000;
@@ -212,7 +212,7 @@ test('transient messages that a consumer leaves behind when it dies leave memory
     bench.queue.release(holder);
     if (isWritten) {
       bench.settle();
-      bench.advance(1000); // consumers were quick a moment ago: that would be no reason to page
+      bench.advance(1000); // a queue does not page while its consumers were recently fast
       bench.settle();
       const { ready, memoryBytes } = bench.queue.status();
       assert.equal(ready, count);
@@ -222,7 +222,7 @@ test('transient messages that a consumer leaves behind when it dies leave memory
   }
 });
 
-test('what was given back and paged is handed out, given back again and purged like anything else', () => {
+test('requeued and paged messages can be delivered, requeued again and purged', () => {
   const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
   const first = bench.subscribe({ prefetch: 300 });
   fill(bench, 400, false);
@@ -244,7 +244,7 @@ test('what was given back and paged is handed out, given back again and purged l
   assert.deepEqual(numbersOf(bench.drain()), []);
 });
 
-test('a backlog leaves memory in portions: no commit gets more than so many of a lane, nor moves more', () => {
+test('a backlog is paged out with a limited number of messages per commit', () => {
   const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
   const count = CUT_PER_TURN_MAX + LEAVING_COUNT_MAX;
   for (let i = 0; i < count; i++) bench.publish(String(i));
@@ -266,7 +266,7 @@ test('a backlog leaves memory in portions: no commit gets more than so many of a
   );
 });
 
-test('one message that is larger than all a queue may hold does not keep its publishers waiting', () => {
+test('one message larger than the memory window does not pause publishers', () => {
   const bench = new TestBench({ limits: { windowBytesMax: WINDOW, unwrittenBytesMax: WINDOW } });
   bench.publish('x'.repeat(5 * WINDOW), { isPersistent: true });
   bench.settle();
@@ -276,7 +276,7 @@ test('one message that is larger than all a queue may hold does not keep its pub
   assert.equal(bench.drain().length, 2);
 });
 
-test('large messages that were given back, each next in its run, do not keep publishers waiting either', () => {
+test('large messages requeued in reverse order do not leave publishers paused', () => {
   const bench = new TestBench({ limits: { windowBytesMax: WINDOW, unwrittenBytesMax: WINDOW } });
   for (let i = 0; i < 5; i++) bench.publish('x'.repeat(WINDOW), { isPersistent: true });
   bench.settle();

@@ -1,4 +1,4 @@
-/** Many messages by position, without a Map that is large. Method: a plain Map as oracle. */
+/** The sharded map of messages by position, compared with a plain Map. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -15,7 +15,7 @@ function positionsOf(map: PositionMap): number[] {
   return Array.from(map.values(), ({ position }) => position);
 }
 
-test('no Map in it becomes large, however many it holds', () => {
+test('each shard stays small for any number of messages', () => {
   const map = new PositionMap();
   const count = 50 * SHARD_SPAN;
   for (let position = 0; position < count; position++) map.add(itemAt(position));
@@ -33,7 +33,7 @@ const step = fc.record({
   count: fc.integer({ min: 1, max: 2 * SHARD_SPAN }),
 });
 
-test('holds what a Map holds, knows the oldest delivery, and whether it lies in order', () => {
+test('it agrees with a Map, and tracks the oldest delivery and whether positions are in order', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const map = new PositionMap();

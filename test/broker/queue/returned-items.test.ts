@@ -1,4 +1,4 @@
-/** What was given back comes out lowest position first, whoever gave it back and in whatever order. */
+/** Requeued messages come out in order of position, regardless of the order in which they were requeued. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -9,7 +9,7 @@ function itemAt(position: number): QueuedMessage {
   return new QueuedMessage(1, position, null, 0, false, 0, 0, 0);
 }
 
-test('the lowest is first, as in a sorted list', () => {
+test('the lowest position comes first, as in a sorted list', () => {
   const step = fc.oneof(fc.nat({ max: 60 }), fc.constant('shift' as const));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
@@ -37,7 +37,7 @@ test('the lowest is first, as in a sorted list', () => {
   );
 });
 
-test('what comes in order lies in one run, and each client that gives back its own adds one', () => {
+test('ascending positions share one run, and each interleaved sequence adds one', () => {
   const returned = new ReturnedItems();
   for (let position = 0; position < 1000; position += 2) returned.push(itemAt(position));
   assert.equal(returned.runs.length, 1);

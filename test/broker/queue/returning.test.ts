@@ -1,4 +1,4 @@
-/** What a consumer that has gone had not settled comes back over several turns, and nobody sees a difference in order. */
+/** The unsettled messages of a closed consumer are requeued over several turns, without a change of order. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RETURNS_PER_TURN_MAX } from '../../../node/broker/queue/returning.ts';
@@ -6,7 +6,7 @@ import { bodyOf, TestBench } from '../../support/queues/test-bench.ts';
 
 const COUNT = 2 * RETURNS_PER_TURN_MAX + 500;
 
-/** A consumer has taken COUNT messages, and there is one more that nobody has. */
+/** Returns a queue with COUNT messages delivered to one consumer, and one ready message. */
 function held(): { readonly bench: TestBench; readonly holder: number } {
   const bench = new TestBench({ limits: { windowBytesMax: 100_000_000 } });
   const { holder, consumer } = bench.subscribe({ prefetch: COUNT });
@@ -20,7 +20,7 @@ function held(): { readonly bench: TestBench; readonly holder: number } {
 
 const ALL = [...Array.from({ length: COUNT }, (_, i) => String(i)), 'last'];
 
-test('so many in a turn; what is not back counts as unsettled', () => {
+test('a limited number of messages is requeued per turn, and the rest count as unsettled', () => {
   const { bench, holder } = held();
   bench.queue.release(holder);
   const ready: number[] = [];
@@ -34,7 +34,7 @@ test('so many in a turn; what is not back counts as unsettled', () => {
   assert.deepEqual(bench.drain(), ALL);
 });
 
-test('another consumer gets nothing before everything is back, and then all of it in order', () => {
+test('another consumer waits until all messages are requeued, and gets them in order', () => {
   const { bench, holder } = held();
   bench.queue.release(holder);
   const other = bench.subscribe({ prefetch: COUNT * 2 });
@@ -44,7 +44,7 @@ test('another consumer gets nothing before everything is back, and then all of i
   assert.deepEqual(other.consumer.bodies, ALL);
 });
 
-test('a get waits for what is on its way back', () => {
+test('a get waits until all messages are requeued', () => {
   const { bench, holder } = held();
   bench.queue.release(holder);
   const token = 1_000_000;
@@ -55,7 +55,7 @@ test('a get waits for what is on its way back', () => {
   assert.equal(reply?.type === 'got' ? bodyOf(reply.message) : null, '0');
 });
 
-test('a purge takes what is on its way back, a delete ends it, and a second one that goes waits its turn', () => {
+test('during requeueing, a purge includes the pending messages, a delete drops them, and a second release keeps the order', () => {
   const purged = held();
   purged.bench.queue.release(purged.holder);
   const reply = purged.bench.ask((token) => purged.bench.queue.purge(purged.bench.replies, token));

@@ -1,4 +1,4 @@
-/** Who gets the next message. */
+/** The choice of the consumer for the next message. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
@@ -65,7 +65,7 @@ for (const { name, consumers, messages, expected } of cases) {
   });
 }
 
-test('120: a full consumer keeps its turn until it would have been served, then it stands behind the others', () => {
+test('120: a full consumer keeps its place until it is skipped, and then moves behind the others', () => {
   const cases = [
     {
       why: 'its turn has not come',

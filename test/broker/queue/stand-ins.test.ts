@@ -1,4 +1,4 @@
-/** The queues that stand in for remote ones keep what they promise, so that suites run on them prove something. */
+/** Tests the wrappers that simulate remote queues, on which the conformance suite relies. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../node/broker/queue/queue.ts';
@@ -18,7 +18,7 @@ const SUBSCRIBE = {
   description: { connectionName: 'c', channelNumber: 1, user: 'guest', arguments: {} },
 };
 
-test('a late queue answers nothing inside the call and everything later, in order, for the outer queue', () => {
+test('a late queue answers every call asynchronously, in order, and with itself as the queue', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const bench = new TestBench();
     const late = new LateQueue(bench.queue, bench.context.turn, seed);

@@ -1,4 +1,4 @@
-/** A consumer that is cancelled while the link to its queue's leader breaks: it gets nothing any more, also on the next link. */
+/** A consumer that is cancelled while the link to the leader breaks gets no deliveries on the next link. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';

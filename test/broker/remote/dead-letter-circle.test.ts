@@ -1,6 +1,6 @@
 /**
- * A circle of queues on two nodes is cut as one on a single node: what the
- * broker knows of a message's deaths travels with it, outside of its headers.
+ * Dead-letter cycles are detected across nodes, because the broker sends its own count of deaths with the message,
+ * outside the headers.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -20,7 +20,7 @@ function argumentsOf(target: string): FieldTable {
   ];
 }
 
-test('a message that expires from node to node and back is dropped when it would begin anew', async () => {
+test('a message that expires in a cycle over two nodes is dropped before its second round', async () => {
   const two = new TwoBrokers();
   two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
   two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });

@@ -1,6 +1,5 @@
 /**
- * Claims about places of a log that were given again: a message that nobody but
- * its client has any more, and another one where it was (F2, rule 3).
+ * A new leader can reuse the position of a lost message that a client still holds (F2, rule 3).
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,7 +13,7 @@ import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { type ServedClients, ServedHolder } from '../../../node/broker/remote/served-holder.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
-test('F2: what clients hold is theirs at the next leader only where the same message lives', () => {
+test('F2: the next leader accepts a claim only if both epoch and position match its log', () => {
   const claimed: unknown[] = [];
   const queue = { claim: (holder: number, { position }: QueuedMessage) => claimed.push([holder, position]), open() {} };
   const found = [0, 1].map((position) => new QueuedMessage(2, position, null, 0, true, 0, 0, 0));
@@ -31,7 +30,7 @@ test('F2: what clients hold is theirs at the next leader only where the same mes
   );
   led.begin(0);
   led.claim(7, [
-    { epoch: 1, position: 0 }, // lost with its leader: epoch 2 gave that place again
+    { epoch: 1, position: 0 }, // lost with its leader; epoch 2 reused the position
     { epoch: 2, position: 1 },
   ]);
   led.onResumed('a');

@@ -1,6 +1,5 @@
 /**
- * Claims about a queue with replicas as clients of a node use it while its leader
- * changes: what the next leader is told, and when. The leader is the test's.
+ * The requests that a node sends to the next leader of a replicated queue, and their timing. The leader is a fake.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -13,7 +12,7 @@ import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeConsumer, FakeReplies, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import { message as messageTo } from '../support/messages.ts';
 
-/** Notes the names of what it is told. */
+/** A fake leader that records the names of the requests. */
 class Leader implements RemoteLeader {
   readonly nodeId = 'a';
   readonly name = 'rabbit@a';
@@ -45,7 +44,7 @@ class Leader implements RemoteLeader {
     this.holders.delete(holder);
   }
 
-  /** As the reader of its link does it. */
+  /** Delivers a message as the reader of the link would. */
   deliver(holder: HolderId, epoch: number, position: number): void {
     const message = messageTo('', 'q');
     const item = new QueuedMessage(epoch, position, message, 0, true, message.bodyBytes, 0, 0);
@@ -58,7 +57,7 @@ class Leader implements RemoteLeader {
   endAsks(): void {}
 }
 
-test('a node that has just begun gets publishes when it serves, in order, and not before', () => {
+test('a leader that is starting gets publishes only once it serves', () => {
   const leader = new Leader();
   leader.isServing = false;
   const q = new RemoteQueue(queue({ id: 1, leader: 'a', epoch: 1 }), null, () => leader);
@@ -70,7 +69,7 @@ test('a node that has just begun gets publishes when it serves, in order, and no
   q.onLink();
   q.publish(messageTo('', 'q'), sink, 2);
   assert.deepEqual(leader.said, ['publish', 'publish']);
-  q.onLink(); // nothing is said twice
+  q.onLink(); // nothing is sent twice
   assert.equal(leader.said.length, 2);
 });
 
@@ -83,7 +82,7 @@ function setUp(): { readonly leader: Leader; readonly next: Leader; readonly q: 
   return { leader, next, q };
 }
 
-test('a leader that was asked twice whether it leads is told once what clients hold', () => {
+test('a leader that confirms its leadership twice gets the unsettled messages of clients once', () => {
   const { leader, q } = setUp();
   q.onLink();
   assert.deepEqual(leader.said.splice(0), ['lead', 'lead']);
@@ -91,7 +90,7 @@ test('a leader that was asked twice whether it leads is told once what clients h
   assert.deepEqual(leader.said, ['question'], 'that this was all');
 });
 
-test('who closes its channel while the leader is waited for does not begin to consume', () => {
+test('a pending subscription is dropped if its channel closes before the leader answers', () => {
   const { leader, q } = setUp();
   const replies = new FakeReplies();
   for (const holder of [1, 2]) q.subscribe({ ...SUBSCRIBE_DEFAULTS, holder }, new FakeConsumer(), replies, holder);
@@ -101,7 +100,7 @@ test('who closes its channel while the leader is waited for does not begin to co
   assert.deepEqual(leader.said, ['question', 'subscribe']);
 });
 
-test('F12, rule 34: what a former leader still delivers reaches no client', () => {
+test('F12, rule 34: deliveries from a former leader reach no client', () => {
   const { leader, next, q } = setUp();
   leader.answerAll({ type: 'leading' });
   const consumer = new FakeConsumer();
@@ -115,7 +114,7 @@ test('F12, rule 34: what a former leader still delivers reaches no client', () =
   assert.equal(consumer.deliveries.length, 2);
 });
 
-test('F2, rule 3: an ack of a message that is lost is none of the one that has its place', () => {
+test('F2, rule 3: an ack of a lost message does not settle the message that reuses its position', () => {
   const { leader, q } = setUp();
   leader.answerAll({ type: 'leading' });
   q.subscribe({ ...SUBSCRIBE_DEFAULTS, holder: 1 }, new FakeConsumer(), new FakeReplies(), 1);

@@ -1,4 +1,4 @@
-/** Claims about one link as the queues use it: how much is handed over, and that who was stopped goes on again. */
+/** Back-pressure on the link that queues use: the limit on queued bytes, and the resumption of senders. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES, type PeerNetwork } from '../../../cluster/peer-network.ts';
@@ -10,7 +10,7 @@ import { message } from '../support/messages.ts';
 const BODY_BYTES = 32 * 1024;
 const ROUNDS_MAX = 1000;
 
-/** A network that has taken nothing until it is told to. */
+/** A network that keeps all frames queued until `take` is called. */
 class Line implements PeerNetwork {
   readonly port = 0;
   bytes = 0;
@@ -37,7 +37,7 @@ class Line implements PeerNetwork {
     this.calls.push(call);
   }
 
-  /** @returns how many were told */
+  /** Empties the queue of frames. Returns the number of drain callbacks that it called. */
   take(): number {
     this.bytes = 0;
     const calls = this.calls.splice(0);
@@ -65,7 +65,7 @@ function setUp() {
   return { line, session, opened, endTurns, write };
 }
 
-test('who found the link full is told once when there is room, and then nothing goes on turning', () => {
+test('a sender is notified once when a full link has room again', () => {
   const { line, session, opened, endTurns, write } = setUp();
   write(PEER_QUEUE_HIGH_BYTES);
   assert.equal(session.isOpen, false);
@@ -74,10 +74,10 @@ test('who found the link full is told once when there is room, and then nothing 
   line.take();
   endTurns();
   assert.deepEqual(opened, [true]);
-  assert.equal(line.take(), 0); // nobody waits any more
+  assert.equal(line.take(), 0); // no drain callback is left
 });
 
-test('it is told also when nothing is sent after it was found full, and only when all that waited has gone', () => {
+test('a backlog larger than the link is sent in parts before the sender is notified', () => {
   const { line, session, opened, endTurns, write } = setUp();
   write(3 * PEER_QUEUE_HIGH_BYTES);
   endTurns();

@@ -1,6 +1,6 @@
 /**
- * Claims about a queue that another node leads: clients cannot tell, links may
- * break at any moment, and nothing is lost, doubled without a flag or out of order.
+ * A queue that another node leads behaves like a local one. Links may break at any time, but no message is lost,
+ * reordered, or duplicated without the redelivered flag.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -26,7 +26,7 @@ async function setUp(options: Parameters<typeof queueRequest>[1] = { isDurable: 
 const numbers = (count: number, first = 1): string[] => Array.from({ length: count }, (_, i) => String(first + i));
 
 describe('a queue that another node leads', () => {
-  test('is there for clients of both, and is led by the node that declared it', async () => {
+  test('is available on both nodes, and is led by the node that declared it', async () => {
     const { two, onB } = await setUp();
     assert.ok(onB.queue() instanceof RemoteQueue);
     assert.equal(two.b.metadata.view.get('queues', '["/","q"]')?.leader, NODE_A);
@@ -45,7 +45,7 @@ describe('a queue that another node leads', () => {
     assert.deepEqual(onA.bodies, [...numbers(5), 'from a']);
   });
 
-  test('delivers to consumers of both nodes; acks count, what was not acked comes again', async () => {
+  test('delivers to consumers on both nodes, and redelivers unacknowledged messages', async () => {
     const { two, onA, onB } = await setUp();
     const holder = onB.subscribe({ prefetch: 2 });
     two.settle();
@@ -71,7 +71,7 @@ describe('a queue that another node leads', () => {
     assert.deepEqual(onA.bodies, ['2', '3', '4']);
   });
 
-  test('serves clients of a node that is held for dead and has a link: it lives again', async () => {
+  test('serves the clients of a node that is considered dead but has a link', async () => {
     const { two, onA, onB } = await setUp();
     onB.subscribe();
     two.settle();
@@ -171,7 +171,7 @@ describe('a queue that another node leads', () => {
 });
 
 describe('the link breaks', () => {
-  test('before a publish arrives: it is sent again on the next one, in order', async () => {
+  test('before a publish arrives: it is resent on the next link, in order', async () => {
     const { two, onA, onB } = await setUp();
     onB.publish('1');
     two.turns();
@@ -188,7 +188,7 @@ describe('the link breaks', () => {
     assert.deepEqual(onA.bodies, ['1', '2', '3']);
   });
 
-  test('rule 20: after it arrived and before its confirm did: it is taken once', async () => {
+  test('rule 20: between a publish and its confirm: the message is enqueued once', async () => {
     const { two, onA, onB } = await setUp();
     onB.publish('1');
     two.turns();
@@ -206,7 +206,7 @@ describe('the link breaks', () => {
     );
   });
 
-  test('rule 20: after a full queue refused it and before that was told: it is refused again, not confirmed', async () => {
+  test('rule 20: before the rejection by a full queue arrives: the publish is rejected again', async () => {
     const table = [
       ['x-max-length', { t: 'I', v: 1 }],
       ['x-overflow', { t: 'S', v: 'reject-publish' }],
@@ -229,7 +229,7 @@ describe('the link breaks', () => {
     );
   });
 
-  test('rule 35: what was on its way to a consumer comes again, what it holds does not', async () => {
+  test('rule 35: deliveries in transit are resent, but those that the consumer has received are not', async () => {
     const { two, onA, onB } = await setUp();
     const holder = onB.subscribe({ prefetch: 3 });
     two.settle();
@@ -251,7 +251,7 @@ describe('the link breaks', () => {
     assert.deepEqual(onA.replies.at(-1), { type: 'counts', counts: { ready: 0, unsettled: 2, consumers: 1 } });
   });
 
-  test('rule 35: on the next one nothing comes before it was said what clients hold', async () => {
+  test('rule 35: deliveries resume only after the node has reported its unsettled messages', async () => {
     const { two, onA, onB } = await setUp();
     onB.subscribe();
     two.settle();
@@ -266,7 +266,7 @@ describe('the link breaks', () => {
     );
   });
 
-  test('rule 35: what is published meanwhile waits for the client to say what it holds, and comes once, as new', async () => {
+  test('rule 35: a message published meanwhile is delivered once, without the redelivered flag', async () => {
     const { two, onA, onB } = await setUp();
     onB.subscribe();
     two.settle();
@@ -281,7 +281,7 @@ describe('the link breaks', () => {
     );
   });
 
-  test('rule 33: an ack that was on its way is said again, and its message does not come back', async () => {
+  test('rule 33: an ack in transit is resent, and its message is not redelivered', async () => {
     const { two, onA, onB } = await setUp();
     const holder = onB.subscribe();
     onA.publish('1');
@@ -297,7 +297,7 @@ describe('the link breaks', () => {
     assert.deepEqual(onA.replies.at(-1), { type: 'counts', counts: { ready: 0, unsettled: 0, consumers: 1 } });
   });
 
-  test('a channel that closed meanwhile: what it held is ready again', async () => {
+  test('the messages of a channel that closed meanwhile are requeued', async () => {
     const { two, onA, onB } = await setUp();
     const holder = onB.subscribe();
     onA.publish('1');
@@ -313,7 +313,7 @@ describe('the link breaks', () => {
     );
   });
 
-  test('for longer than the grace: what its clients held is ready again', async () => {
+  test('for longer than the grace period: the unsettled messages of remote clients are requeued', async () => {
     const { two, onA, onB } = await setUp();
     onB.subscribe();
     onA.publish('1');
@@ -329,7 +329,7 @@ describe('the link breaks', () => {
     );
   });
 
-  test('a question under way is answered "moved": its caller asks again', async () => {
+  test('a pending request is answered with "moved", so that its caller retries', async () => {
     const { two, onB } = await setUp();
     onB.queue().counts(onB, 1);
     two.turns();
@@ -339,7 +339,7 @@ describe('the link breaks', () => {
     assert.deepEqual(onB.replies.at(-1), { type: 'moved' });
   });
 
-  test('what B has sent is bounded while A is away: its publishers are asked to stop, and to go on afterwards', async () => {
+  test('buffered publishes are bounded: publishers are paused until the link is back', async () => {
     const { two, onB } = await setUp();
     two.cut();
     const body = 'x'.repeat(1024 * 1024);
@@ -356,7 +356,7 @@ describe('the link breaks', () => {
     assert.equal(onB.confirmed.length, sent);
   });
 
-  test('however the link breaks: everything is confirmed, taken once, in order, and delivered; a repetition is flagged', () => {
+  test('at random times: every message is confirmed, and delivered once and in order', () => {
     const step = fc.oneof(
       { weight: 5, arbitrary: fc.constant('publish' as const) },
       { weight: 3, arbitrary: fc.constant('ack' as const) },
@@ -399,7 +399,7 @@ describe('the link breaks', () => {
           [...onB.confirmed].sort((a, b) => a - b),
           numbers(published).map(Number),
         );
-        // What the client has acked or holds never comes again on a connection that it kept.
+        // A client that keeps its connection gets no duplicates.
         assert.deepEqual(onB.bodies, numbers(published));
         onB.queue().counts(onB, 1);
         two.settle();
@@ -410,8 +410,8 @@ describe('the link breaks', () => {
   });
 });
 
-describe('a node goes', () => {
-  test('the one of the client: what it held is ready again at once, its later life is another one', async () => {
+describe('a node fails', () => {
+  test('the node of a client restarts: its unsettled messages are requeued at once, and it can publish again', async () => {
     const { two, onA, onB } = await setUp();
     onB.subscribe();
     onA.publish('1');
@@ -430,7 +430,7 @@ describe('a node goes', () => {
     assert.deepEqual(onA.bodies, ['1', 'from the new life']);
   });
 
-  test('the leader: publishes are refused, consumers cancelled, questions told which node is missing', async () => {
+  test('the leader is down: publishes are rejected, consumers are cancelled, and errors name the node', async () => {
     const { two, onB } = await setUp();
     onB.subscribe();
     two.settle();
@@ -452,7 +452,7 @@ describe('a node goes', () => {
     assert.equal(onB.queue().status().state, 'down');
   });
 
-  test('rule 22: what a former life of the leader may have taken is redelivered, all of it', async () => {
+  test('rule 22: all messages that the leader may have accepted before its restart are marked as redelivered', async () => {
     const { two, onA } = await setUp();
     await two.b.session().declareQueue(queueRequest('q2', { isDurable: true }));
     two.settle();

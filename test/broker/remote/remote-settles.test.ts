@@ -1,11 +1,11 @@
-/** Claims about settles that wait for the answer of a queue's leader. */
+/** Settles that wait for the answer of a queue's leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import type { QueueRequests } from '../../../node/broker/remote/queue-session.ts';
 import { RemoteSettles } from '../../../node/broker/remote/remote-settles.ts';
 
-test('an answer may end in the middle of a run: what is behind it stays, number by number', () => {
+test('an answer for part of a run leaves the remaining settles pending', () => {
   const settles = new RemoteSettles(1);
   for (let position = 10; position < 20; position++) settles.add(3, 1, position, SettleOutcome.accept, null);
   settles.add(4, 1, 20, SettleOutcome.accept, null);
@@ -23,7 +23,7 @@ test('an answer may end in the middle of a run: what is behind it stays, number 
   assert.equal(settles.count, 0);
 });
 
-test('a channel that has settled and closed since is named to the next leader, or its settles count for nothing', () => {
+test('a closed channel is attached at the next leader while its settles are resent', () => {
   const settles = new RemoteSettles(1);
   settles.add(3, 1, 10, SettleOutcome.accept, null);
   settles.add(4, 1, 11, SettleOutcome.accept, null);
@@ -42,7 +42,7 @@ test('a channel that has settled and closed since is named to the next leader, o
   ]);
 });
 
-test('what a client gave back is not said again: somebody may have it by now, or this client once more', () => {
+test('requeues are not resent, because the messages may have been delivered again', () => {
   const settles = new RemoteSettles(1);
   settles.add(3, 1, 10, SettleOutcome.accept, null);
   settles.add(3, 1, 11, SettleOutcome.requeue, null);

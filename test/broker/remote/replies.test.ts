@@ -1,4 +1,4 @@
-/** Direct reply-to between clients of two nodes: what is published to an address reaches the node that gave it. */
+/** Direct reply-to across two nodes: a reply reaches the node that issued the address. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HELD_REPLY_BYTES_MAX } from '../../../node/broker/reply-to.ts';
@@ -29,14 +29,14 @@ test('replies reach a client of another node, in order, large ones too', () => {
   assert.ok(two.b.session().isReplyAddress(reply.address));
 });
 
-test('a client of the same node is answered without the other', () => {
+test('a reply to a client of the same node needs no link', () => {
   const { two, asker, reply } = conversation();
   two.cut();
   new Client(two.a).publish('here', reply.address);
   assert.deepEqual(asker.bodies, ['here']);
 });
 
-test('who has gone gets nothing, and an address whose node is not there is unroutable', () => {
+test('a closed consumer gets no reply, and an address on an unreachable node is unroutable', () => {
   const { two, asker, server, reply } = conversation();
   reply.close();
   assert.equal(server.publish('late', reply.address), PublishResult.accepted, 'only its node knows');
@@ -49,7 +49,7 @@ test('who has gone gets nothing, and an address whose node is not there is unrou
   }
 });
 
-test('what a link does not take is bounded', () => {
+test('the replies buffered for a full link are bounded', () => {
   const { two, asker, server, reply } = conversation();
   const body = 'x'.repeat(1024 * 1024);
   const count = (3 * HELD_REPLY_BYTES_MAX) / body.length;

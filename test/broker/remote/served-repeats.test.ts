@@ -1,4 +1,4 @@
-/** Claims about publishes that a node sends again to a queue's next leader. */
+/** Publishes that a node resends to the next leader of a queue. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
@@ -8,7 +8,7 @@ import type { QueueSession } from '../../../node/broker/remote/queue-session.ts'
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
 import { message } from '../support/messages.ts';
 
-/** Publisher b's at a queue whose former leader took the first `takenUntil`. */
+/** Returns node b as a publisher to a queue whose former leader accepted the sequences up to `takenUntil`. */
 function setUp(takenUntil: number) {
   const taken: number[] = [];
   const answers: (readonly [sequence: number, outcome: number])[] = [];
@@ -36,7 +36,7 @@ function setUp(takenUntil: number) {
   return { peer, taken, answers, commit };
 }
 
-test('rule 20: a publish that a former leader took is confirmed and not taken again, a later one is', () => {
+test('rule 20: a publish that a former leader accepted is confirmed without being enqueued again', () => {
   const { peer, taken, answers } = setUp(2);
   for (const sequence of [1, 2, 3]) peer.onPublish(1, sequence, true, message('', 'q'));
   assert.deepEqual(taken, [3]);
@@ -46,7 +46,7 @@ test('rule 20: a publish that a former leader took is confirmed and not taken ag
   ]);
 });
 
-test('F7c: a publish that comes again before it is committed is confirmed when it is, and not before', () => {
+test('F7c: a duplicate of an uncommitted publish is confirmed only after the commit', () => {
   const { peer, taken, answers, commit } = setUp(0);
   peer.onPublish(1, 1, false, message('', 'q'));
   peer.onPublish(1, 1, true, message('', 'q'));

@@ -1,4 +1,4 @@
-/** Claims about what a node's clients lose when it has named, on a new link, what they hold. */
+/** After a reconnect, the leader releases the holders that a node does not report again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
@@ -7,7 +7,7 @@ import type { QueueSession } from '../../../node/broker/remote/queue-session.ts'
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 
-/** One client of node b holds something of each queue; those above 10 have no replicas. */
+/** Gives node b one holder for each queue. Queues with ids above 10 have no replicas. */
 function setUp(queueIds: readonly number[]) {
   const released: number[] = [];
   const queues = new Map(
@@ -32,13 +32,13 @@ function setUp(queueIds: readonly number[]) {
   return { peer, released };
 }
 
-test('what is not named again of one queue goes back to that queue, and nothing of others', () => {
+test('resuming one queue releases only the unreported holders of that queue', () => {
   const { peer, released } = setUp([1, 2, 11]);
   peer.onQuestion(0, 1, QueueQuestion.resumed, 0);
   assert.deepEqual([released, peer.holderCount], [[1], 2]);
 });
 
-test('queues without replicas are named together', () => {
+test('all queues without replicas are resumed together', () => {
   const { peer, released } = setUp([1, 11, 12]);
   peer.onQuestion(0, 0, QueueQuestion.resumed, 0);
   assert.deepEqual([released, peer.holderCount], [[11, 12], 1]);

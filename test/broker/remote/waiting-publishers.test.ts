@@ -1,6 +1,6 @@
 /**
- * Claims about publishers that stop until they are answered: the leader of a queue
- * with replicas hears of it, so that their messages do not rest there (decision 0025).
+ * When a publisher waits for its confirms, the leader of a replicated queue gets a hurry signal and does not delay the
+ * batch (decision 0025).
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -47,7 +47,7 @@ function setUp(isReplicated = true) {
   };
 }
 
-test('a publisher that sends one after each answer has its leader hurry each time', () => {
+test('a publisher that waits for each confirm causes a hurry signal for each message', () => {
   const { publish, answer } = setUp();
   for (let sequence = 1; sequence <= 3; sequence++) {
     assert.deepEqual(publish(), [`publish ${sequence}`, 'hurry']);
@@ -55,13 +55,13 @@ test('a publisher that sends one after each answer has its leader hurry each tim
   }
 });
 
-test('one that goes on without answers does not', () => {
+test('a publisher that does not wait for confirms causes no hurry signal', () => {
   const { publish, answer } = setUp();
   for (let i = 1; i <= 5; i++) publish();
   answer(1, 4);
   assert.deepEqual([publish(), publish()], [['publish 6'], ['publish 7']]);
 });
 
-test('nor does one whose queue has no replicas: nothing rests there', () => {
+test('a queue without replicas gets no hurry signal', () => {
   assert.deepEqual(setUp(false).publish(), ['publish 1']);
 });
