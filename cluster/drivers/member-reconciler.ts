@@ -12,7 +12,7 @@ import type { MemberOutcome, MemberRequestFrame } from '../../proto/peer/member-
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import type { PeerNetwork } from '../peer-network.ts';
-import type { RaftStatus } from '../raft/raft-group.ts';
+import type { RaftStatus } from '../raft/raft-group-api.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 
 /** Ticks (50 ms each) after which a request expires. A node that still wants something repeats it earlier. */

@@ -16,7 +16,7 @@ import { installRows, type MetadataRow, rowsToSave } from '../metadata/snapshot.
 import { stagedMark, stagedMarkGone, stagedSlice, stagedSliceGone } from '../metadata/staged-rows.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataListener } from '../metadata-client.ts';
-import type { CommittedEntry } from '../raft/raft-group.ts';
+import type { CommittedEntry } from '../raft/raft-group-api.ts';
 import type { Membership } from '../raft/raft-log.ts';
 import { NotifiedView } from './notified-view.ts';
 

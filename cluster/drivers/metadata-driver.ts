@@ -1,24 +1,7 @@
-/**
- * Runs the metadata of a node. It loads the store, replays the log, takes part in raft, applies committed
- * entries, compacts the log, and answers proposals.
- *
- *   propose -> raft group -> synced -> committed -> applier -> listeners -> reply
- *
- * This class connects `cluster/metadata` (the effect of commands) and `cluster/raft` (agreement) with timers,
- * disk and network. With a network, raft's messages go to other nodes (`RaftTransport`), proposals go to the
- * leader (`Proposals`, `ProposalIntake`), and answers wait until every live node has applied the change
- * (`AppliedWatch`). A node without a network needs none of this. The internal interfaces use callbacks;
- * `start` and `propose` wrap them in promises.
- *
- * A fault of the store stops the node (`onFatal`). A full disk only refuses changes until there is space
- * again.
- */
-import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeProposalRefused, encodeProposalFrame } from '../../proto/peer/member-frames.ts';
-import type { RaftStore, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
+import type { RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
-import type { NodeDefinition } from '../metadata/definitions.ts';
 import type { DiskStart } from '../metadata/disk-starts.ts';
 import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
 import { unfinishedRows, withRows } from '../metadata/staged-rows.ts';
@@ -37,18 +20,14 @@ import {
   type PeerNetwork,
 } from '../peer-network.ts';
 import type { MembershipChange } from '../raft/membership.ts';
-import type { RaftLogLine } from '../raft/port-logger.ts';
-import {
-  foundingEntry,
-  RaftGroup,
-  type RaftMessage,
-  type RaftStatus,
-  type ReceivedSnapshot,
-} from '../raft/raft-group.ts';
+import { foundingEntry } from '../raft/port-conversion.ts';
+import { RaftGroup } from '../raft/raft-group.ts';
+import type { RaftMessage, RaftStatus, ReceivedSnapshot } from '../raft/raft-group-api.ts';
 import { RaftLog } from '../raft/raft-log.ts';
 import { AppliedWatch } from './applied-watch.ts';
 import { indexToCompact } from './log-compaction.ts';
 import { MetadataApplier } from './metadata-applier.ts';
+import type { MetadataDriverOptions } from './metadata-driver-options.ts';
 import { whyNoMajority } from './missing-voters.ts';
 import { ProposalIntake } from './proposal-intake.ts';
 import { COMMAND_CHARS_MAX, type ProposalRoute, type ProposalSink, Proposals } from './proposals.ts';
@@ -61,36 +40,6 @@ export type { Founding } from './registration.ts';
 
 /** Interval of raft's ticks. */
 export const TICK_MS = 50;
-
-export interface Timers {
-  /** Calls `run` every `intervalMs` until the returned function is called. */
-  every(intervalMs: number, run: () => void): () => void;
-}
-
-export interface MetadataDriverEvents {
-  /** Called when the node must stop, at most once. */
-  onFatal(error: Error): void;
-  onLeader(leader: string | null, term: number): void;
-  /** Called with a message for a peer if there is no network. */
-  onMessage(message: RaftMessage): void;
-  log(line: RaftLogLine): void;
-}
-
-export interface MetadataDriverOptions {
-  /** This node. Its `incarnation` is higher than at any earlier start. */
-  readonly node: NodeDefinition;
-  /** The initial contents of the cluster if the store is new. Null: this node waits to be admitted to a cluster. */
-  readonly founding: Founding | null;
-  /** Owned by the caller, which closes it after `stop`. */
-  readonly store: RaftStore;
-  readonly turn: TurnQueue;
-  readonly timers: Timers;
-  /** 0 <= x < 1. */
-  readonly random: () => number;
-  readonly events: MetadataDriverEvents;
-  /** The network of the other nodes. Absent: there are none, and never will be. */
-  readonly network?: PeerNetwork;
-}
 
 type DriverState = 'new' | 'starting' | 'running' | 'stopped';
 

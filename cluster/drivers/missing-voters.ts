@@ -5,7 +5,7 @@
  */
 import type { MetadataView } from '../metadata-client.ts';
 import type { PeerNetwork } from '../peer-network.ts';
-import type { RaftStatus } from '../raft/raft-group.ts';
+import type { RaftStatus } from '../raft/raft-group-api.ts';
 
 /** Ticks (50 ms each) between two checks. */
 const LOOK_TICKS = 10;

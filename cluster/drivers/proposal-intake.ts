@@ -10,7 +10,7 @@
 import { decodeProposalFrame, encodeProposalRefused, type ProposalOutcome } from '../../proto/peer/member-frames.ts';
 import { decodeProposal } from '../metadata/command-codec.ts';
 import { PeerChannel, type PeerNetwork } from '../peer-network.ts';
-import type { RaftStatus } from '../raft/raft-group.ts';
+import type { RaftStatus } from '../raft/raft-group-api.ts';
 
 /**
  * Refused numbers that are remembered for each node and term. If there are more, some repetitions get no

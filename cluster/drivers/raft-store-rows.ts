@@ -13,7 +13,7 @@
 import type { RaftEntry, RaftLoaded, RaftRow, RaftSave, RaftStore } from '../../storage/raft/raft-store-api.ts';
 import type { DiskStart } from '../metadata/disk-starts.ts';
 import { decodeSnapshot, type MetadataRow } from '../metadata/snapshot.ts';
-import type { RaftPersistence, ReceivedSnapshot } from '../raft/raft-group.ts';
+import type { RaftPersistence, ReceivedSnapshot } from '../raft/raft-group-api.ts';
 import type { HardStateText, Membership } from '../raft/raft-log.ts';
 
 const RAFT_TABLE = 'raft';

@@ -35,7 +35,7 @@ import {
 } from '../peer-network.ts';
 import { MessageType } from '../raft/port.ts';
 import type { RaftLogLine } from '../raft/port-logger.ts';
-import type { RaftMessage, RaftStatus } from '../raft/raft-group.ts';
+import type { RaftMessage, RaftStatus } from '../raft/raft-group-api.ts';
 import { fromShape, toShape } from '../raft/raft-wire.ts';
 
 /**

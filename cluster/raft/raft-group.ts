@@ -28,8 +28,7 @@ import type { RaftEntry } from '../../storage/raft/raft-store-api.ts';
 import { changedMembership, type MembershipChange } from './membership.ts';
 import {
   ConfChange,
-  ConfChangeType,
-  Entry,
+  type Entry,
   EntryType,
   type Logger,
   Message,
@@ -40,11 +39,18 @@ import {
   SnapshotStatus,
   StateType,
 } from './port.ts';
-import { portLogger, type RaftLogLine } from './port-logger.ts';
+import { fromPortChange, hardStateOf, receivedSnapshot, toPortChange } from './port-conversion.ts';
+import { portLogger } from './port-logger.ts';
+import type {
+  CommittedEntry,
+  RaftGroupEvents,
+  RaftGroupOptions,
+  RaftPersistence,
+  RaftStatus,
+  ReceivedSnapshot,
+} from './raft-group-api.ts';
 import { RaftInputs, type RefusedProposal } from './raft-inputs.ts';
 import { type HardStateText, type Membership, type RaftLog, toStoredEntry } from './raft-log.ts';
-
-export type { Message as RaftMessage } from './port.ts';
 
 /** In ticks of 50 ms: a heartbeat every 100 ms, an election after 0.5 to 1 s of silence. */
 const HEARTBEAT_TICKS = 2;
@@ -61,71 +67,6 @@ const UNWRITTEN_ENTRIES_MAX = 4096;
 /** Limits of accepted proposals that are not committed yet. Each channel of each client may wait for one. */
 export const PROPOSALS_MAX = 20_000;
 export const PROPOSAL_CHARS_MAX = 64 * 1024 * 1024;
-
-export type CommittedEntry =
-  | { readonly type: 'command'; readonly index: number; readonly term: number; readonly data: string }
-  /**
-   * Raft's own entry, the first of every term. A leader that sees the one of its own term has all entries of
-   * former terms.
-   */
-  | { readonly type: 'empty'; readonly index: number; readonly term: number }
-  | { readonly type: 'membership'; readonly index: number; readonly term: number; readonly membership: Membership };
-
-export interface RaftPersistence {
-  /**
-   * Saves hard state and entries in one commit. Entries from the first index on are replaced. `done` is
-   * called from the event loop when the data is on disk.
-   */
-  save(hardState: HardStateText | null, entries: readonly RaftEntry[], sync: boolean, done: (() => void) | null): void;
-  /** Replaces state, log and members by a snapshot, in one synced commit. */
-  replace(snapshot: ReceivedSnapshot, hardState: HardStateText | null, done: () => void): void;
-}
-
-export interface ReceivedSnapshot {
-  readonly index: number;
-  readonly term: number;
-  readonly text: string;
-  readonly membership: Membership;
-}
-
-export interface RaftGroupEvents {
-  /**
-   * Called for entries that are on disk, in log order, and once for each entry since the group was created.
-   * The listener may propose.
-   */
-  onCommitted(entries: readonly CommittedEntry[]): void;
-  /** Called when the state was replaced by a snapshot that is on disk. Later entries continue from it. */
-  onSnapshot(snapshot: ReceivedSnapshot): void;
-  /** `leader` is null if none is known. */
-  onLeader(leader: string | null, term: number): void;
-  /** Called with a message for `message.to`. It may be lost. */
-  onMessage(message: Message): void;
-  /** Called after a bug or damage. The group has stopped, and the node must stop too. */
-  onFault(error: Error): void;
-  log(line: RaftLogLine): void;
-}
-
-export interface RaftGroupOptions {
-  readonly nodeId: string;
-  readonly log: RaftLog;
-  /** Index up to which the state on disk is applied. `onCommitted` gets the entries above it. */
-  readonly appliedIndex: number;
-  readonly turn: TurnQueue;
-  /** 0 <= x < 1: spreads election time-outs. */
-  readonly random: () => number;
-  readonly persistence: RaftPersistence;
-  readonly events: RaftGroupEvents;
-}
-
-export interface RaftStatus {
-  readonly nodeId: string;
-  readonly leader: string | null;
-  readonly isLeader: boolean;
-  readonly term: number;
-  readonly committedIndex: number;
-  readonly lastIndex: number;
-  readonly membership: Membership;
-}
 
 export class RaftGroup implements Flushable {
   readonly turnStage = TurnStage.queues; // before the stores, so that one turn's proposals are in its commit
@@ -317,7 +258,7 @@ export class RaftGroup implements Flushable {
     const ready = this.node.ready();
     this.inFlight = ready;
     const isHardStateNew = !ready.hardState.isEmptyHardState();
-    const hardState = isHardStateNew ? { ...pick(ready.hardState) } : null;
+    const hardState = isHardStateNew ? hardStateOf(ready.hardState) : null;
     const snapshot = receivedSnapshot(ready);
     if (snapshot !== null) {
       this.persistence.replace(snapshot, hardState, () => this.finishReady(ready, snapshot));
@@ -444,54 +385,4 @@ function createNode(options: RaftGroupOptions, logger: Logger): RawNode {
   };
   raft.resetRandomizedElectionTimeout();
   return node;
-}
-
-function pick(hardState: HardStateText): HardStateText {
-  return { term: hardState.term, vote: hardState.vote, commit: hardState.commit };
-}
-
-function receivedSnapshot(ready: Ready): ReceivedSnapshot | null {
-  if (ready.snapshot.isEmptySnap()) return null;
-  const { index, term, confState } = ready.snapshot.metadata;
-  return {
-    index,
-    term,
-    text: String(ready.snapshot.data),
-    membership: { voters: confState.voters, learners: confState.learners },
-  };
-}
-
-function toPortChange(change: MembershipChange): ConfChange {
-  return new ConfChange({ type: PORT_CHANGES[change.type], nodeId: change.nodeId });
-}
-
-const PORT_CHANGES: { readonly [T in MembershipChange['type']]: ConfChangeType } = {
-  'add-learner': ConfChangeType.ConfChangeAddLearnerNode,
-  'add-voter': ConfChangeType.ConfChangeAddNode,
-  remove: ConfChangeType.ConfChangeRemoveNode,
-};
-
-function fromPortChange(change: ConfChange): MembershipChange | null {
-  const { nodeId } = change;
-  switch (change.type) {
-    case ConfChangeType.ConfChangeAddLearnerNode:
-      return { type: 'add-learner', nodeId };
-    case ConfChangeType.ConfChangeAddNode:
-      return { type: 'add-voter', nodeId };
-    case ConfChangeType.ConfChangeRemoveNode:
-      return { type: 'remove', nodeId };
-    default:
-      return null;
-  }
-}
-
-/**
- * Returns the first entry of a new cluster, which makes its founder the only voter. It is committed when it
- * is written, because there are no other members. A node that joins later learns the founder from the log,
- * like every other member.
- */
-export function foundingEntry(nodeId: string): { readonly hardState: HardStateText; readonly entry: RaftEntry } {
-  const change = new ConfChange({ type: ConfChangeType.ConfChangeAddNode, nodeId });
-  const entry = new Entry({ index: 1, term: 1, type: EntryType.EntryConfChange, data: change });
-  return { hardState: { term: 1, vote: '', commit: 1 }, entry: toStoredEntry(entry) };
 }

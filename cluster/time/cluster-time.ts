@@ -27,7 +27,7 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
-import type { RaftStatus } from '../raft/raft-group.ts';
+import type { RaftStatus } from '../raft/raft-group-api.ts';
 import { agreedTime, type ClockDifference, clockDifferences, resumedTime } from './agreement.ts';
 import { ClockReading } from './clock-reading.ts';
 import type { RunningTime } from './running-time.ts';

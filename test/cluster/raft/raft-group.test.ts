@@ -12,14 +12,9 @@ import { RaftStoreRows } from '../../../cluster/drivers/raft-store-rows.ts';
 import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { changedMembership } from '../../../cluster/raft/membership.ts';
 import { Message, MessageType } from '../../../cluster/raft/port.ts';
-import {
-  type CommittedEntry,
-  foundingEntry,
-  PROPOSAL_CHARS_MAX,
-  PROPOSALS_MAX,
-  RaftGroup,
-  type RaftMessage,
-} from '../../../cluster/raft/raft-group.ts';
+import { foundingEntry } from '../../../cluster/raft/port-conversion.ts';
+import { PROPOSAL_CHARS_MAX, PROPOSALS_MAX, RaftGroup } from '../../../cluster/raft/raft-group.ts';
+import type { CommittedEntry, RaftMessage } from '../../../cluster/raft/raft-group-api.ts';
 import { type Membership, RaftLog } from '../../../cluster/raft/raft-log.ts';
 import { toShape } from '../../../cluster/raft/raft-wire.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';

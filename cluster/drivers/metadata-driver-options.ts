@@ -1,0 +1,38 @@
+/** The dependencies that the owner of a `MetadataDriver` provides, and the events that it receives. */
+import type { TurnQueue } from '../../proto/base/turn-queue.ts';
+import type { RaftStore } from '../../storage/raft/raft-store-api.ts';
+import type { NodeDefinition } from '../metadata/definitions.ts';
+import type { PeerNetwork } from '../peer-network.ts';
+import type { RaftLogLine } from '../raft/port-logger.ts';
+import type { RaftMessage } from '../raft/raft-group-api.ts';
+import type { Founding } from './registration.ts';
+
+export interface Timers {
+  /** Calls `run` every `intervalMs` until the returned function is called. */
+  every(intervalMs: number, run: () => void): () => void;
+}
+
+export interface MetadataDriverEvents {
+  /** Called when the node must stop, at most once. */
+  onFatal(error: Error): void;
+  onLeader(leader: string | null, term: number): void;
+  /** Called with a message for a peer if there is no network. */
+  onMessage(message: RaftMessage): void;
+  log(line: RaftLogLine): void;
+}
+
+export interface MetadataDriverOptions {
+  /** This node. Its `incarnation` is higher than at any earlier start. */
+  readonly node: NodeDefinition;
+  /** The initial contents of the cluster if the store is new. Null: this node waits to be admitted to a cluster. */
+  readonly founding: Founding | null;
+  /** Owned by the caller, which closes it after `stop`. */
+  readonly store: RaftStore;
+  readonly turn: TurnQueue;
+  readonly timers: Timers;
+  /** 0 <= x < 1. */
+  readonly random: () => number;
+  readonly events: MetadataDriverEvents;
+  /** The network of the other nodes. Absent: there are none, and never will be. */
+  readonly network?: PeerNetwork;
+}
