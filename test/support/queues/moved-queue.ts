@@ -16,9 +16,10 @@ import {
   type SubscribeRequest,
 } from '../../../node/broker/queue/queue.ts';
 import { createQueue, type QueueFactory } from '../../../node/broker/queue/registry.ts';
+import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { Outbox, SeededRandom } from './outbox.ts';
+import { Outbox } from './outbox.ts';
 import { type Emit, WrappedQueue } from './wrapped-queue.ts';
 
 /** One in this many publishes and questions is answered with `moved`. */
@@ -56,7 +57,7 @@ export class MovedQueue extends WrappedQueue implements LiveQueue {
       if (!isFirst) return this.moveLater(sink, token);
       owed.delete(token);
       if (owed.size === 0) this.owed.delete(sink);
-    } else if (this.random.upTo(ONE_IN - 1) === 0) {
+    } else if (this.random.below(ONE_IN) === 0) {
       return this.random.next() < 0.5 ? this.moveNow(sink, token) : this.moveLater(sink, token);
     }
     return this.inner.publish(message, this.outerPublishSink(this, sink, this.emit), token);
@@ -132,7 +133,7 @@ export class MovedQueue extends WrappedQueue implements LiveQueue {
     if (this.inVain > PATIENCE) this.owed.clear();
     const isRepetition = this.isNextTaken;
     this.isNextTaken = false;
-    if (this.owed.size === 0 && (isRepetition || this.random.upTo(ONE_IN - 1) !== 0)) return false;
+    if (this.owed.size === 0 && (isRepetition || this.random.below(ONE_IN) !== 0)) return false;
     this.isNextTaken = true;
     this.outbox.add(() => sink.onQueueReply(this, token, { type: 'moved' }));
     return true;
