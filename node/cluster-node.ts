@@ -21,7 +21,7 @@ import type { TurnQueue } from '../proto/base/turn-queue.ts';
 import type { ClusterPeers } from './admin/peers/cluster-operations.ts';
 import { PeerReports } from './admin/peers/peer-reports.ts';
 import type { Warnings } from './alarms/warnings.ts';
-import { type ClusterSettings, joined } from './cluster-settings.ts';
+import { type ClusterSettings, mergeAddresses } from './cluster-settings.ts';
 import { searchNodes } from './discovery/dns-search.ts';
 import { readLinkFiles } from './link-files.ts';
 import { addressesOf, memberText } from './membership-note.ts';
@@ -60,7 +60,7 @@ export class ClusterNode {
     this.replication = new NodeReplication({ ...parts, member, network });
     member.metadata.subscribe({
       onChanges: (changes) => {
-        if (changes.some(({ table }) => table === 'nodes')) this.meetMembers();
+        if (changes.some(({ table }) => table === 'nodes')) this.updatePeers();
       },
     });
   }
@@ -143,7 +143,7 @@ export class ClusterNode {
   async begin(): Promise<void> {
     const { settings, options } = this.parts;
     const { door, giveUp } = options;
-    this.links.setPeers(joined(settings.known, settings.configured));
+    this.links.setPeers(mergeAddresses(settings.known, settings.configured));
     if (settings.listen !== null) await door?.makeWay(settings.listen.port);
     try {
       await this.links.start();
@@ -171,18 +171,18 @@ export class ClusterNode {
     const onFound = (found: readonly PeerAddress[]): void => {
       if (this.member.clusterId !== null) return;
       const others = found.filter(({ name }) => name !== node.name);
-      this.links.setPeers(joined(settings.known, others));
+      this.links.setPeers(mergeAddresses(settings.known, others));
       this.member.setPeerNames(found.flatMap(({ name }) => (name === null ? [] : [name])));
     };
     void searchNodes(host, node.name, this.searchOver.signal, onFound, (text) => options.log.info(text));
   }
 
   /** Updates the addresses to dial: the members in the metadata, plus the configured peers. */
-  private meetMembers(): void {
+  private updatePeers(): void {
     const { settings, stores, node } = this.parts;
     const rows = [...this.member.metadata.view.rows('nodes')].filter(({ name }) => name !== node.name);
     const members = addressesOf(rows);
-    this.links.setPeers(joined(members, settings.configured));
+    this.links.setPeers(mergeAddresses(members, settings.configured));
     stores.keepMembers(members.map(memberText));
   }
 

@@ -58,7 +58,7 @@ export function clusterSettingsOf(values: NodeConfig, name: string, known: Known
 }
 
 /** Merges lists of addresses and removes duplicates. */
-export function joined(...lists: readonly (readonly PeerAddress[])[]): readonly PeerAddress[] {
+export function mergeAddresses(...lists: readonly (readonly PeerAddress[])[]): readonly PeerAddress[] {
   return [...new Map(lists.flat().map((address) => [addressText(address), address])).values()];
 }
 

@@ -38,7 +38,7 @@ export class NodeHost implements ProcessOperations {
   private node: WarrenNode | null = null;
   private starting: Start | null = null;
   private stopping: Promise<void> | null = null;
-  private isOnErrand = false;
+  private isCommandRunning = false;
 
   constructor(options: HostOptions) {
     this.options = options;
@@ -107,27 +107,27 @@ export class NodeHost implements ProcessOperations {
   }
 
   reset(): Promise<void> {
-    return this.errand((errands) => errands.reset());
+    return this.runOffline((commands) => commands.reset());
   }
 
   forceReset(): Promise<void> {
-    return this.errand((errands) => errands.forceReset());
+    return this.runOffline((commands) => commands.forceReset());
   }
 
   joinCluster(member: string, kind: 'disc' | 'ram'): Promise<boolean> {
-    return this.errand((errands) => errands.join(member, kind));
+    return this.runOffline((commands) => commands.join(member, kind));
   }
 
   changeType(kind: 'disc' | 'ram'): Promise<boolean> {
-    return this.errand((errands) => errands.changeType(kind));
+    return this.runOffline((commands) => commands.changeType(kind));
   }
 
   forceBoot(): Promise<void> {
-    return this.errand((errands) => errands.forceBoot());
+    return this.runOffline((commands) => commands.forceBoot());
   }
 
   forgetOffline(name: string): Promise<void> {
-    return this.errand((errands) => errands.forgetOffline(name));
+    return this.runOffline((commands) => commands.forgetOffline(name));
   }
 
   private begin(): Start {
@@ -161,19 +161,22 @@ export class NodeHost implements ProcessOperations {
   }
 
   /** Runs a command that needs a stopped broker. @throws AdminRefusal app-running, or the refusal of the command */
-  private async errand<T>(run: (errands: import('./errands.ts').Errands) => Promise<T>): Promise<T> {
+  private async runOffline<T>(
+    run: (commands: import('./offline-commands.ts').OfflineCommands) => Promise<T>,
+  ): Promise<T> {
     if (this.appState !== 'stopped') throw new AdminRefusal('app-running', APP_MUST_BE_STOPPED);
     this.checkFree();
-    this.isOnErrand = true;
+    this.isCommandRunning = true;
     try {
-      const { Errands } = await import('./errands.ts');
-      return await run(new Errands({ ...this.options, door: null, giveUp: null }));
+      const { OfflineCommands } = await import('./offline-commands.ts');
+      return await run(new OfflineCommands({ ...this.options, door: null, giveUp: null }));
     } finally {
-      this.isOnErrand = false;
+      this.isCommandRunning = false;
     }
   }
 
   private checkFree(): void {
-    if (this.isOnErrand) throw new AdminRefusal('unavailable', 'another command is at work on this node: try again');
+    if (this.isCommandRunning)
+      throw new AdminRefusal('unavailable', 'another command is at work on this node: try again');
   }
 }

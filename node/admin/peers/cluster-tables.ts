@@ -142,9 +142,9 @@ export class Listing {
       const answer = await this.ask(nodeId, { about: this.about, columns: this.columns, ids: rest });
       if (answer === null) return;
       const done = numberOf(answer['done']);
-      const isAbout = this.about === 'queues';
+      const hasRowPerQueue = this.about === 'queues';
       // A queue without consumers has no rows, but counts as answered.
-      if (!isAbout) for (const id of rest.slice(0, done)) rows.set(id, []);
+      if (!hasRowPerQueue) for (const id of rest.slice(0, done)) rows.set(id, []);
       for (const [id, cells] of answer['rows'] as (readonly [number, Cells])[]) {
         const known = rows.get(id);
         if (known === undefined) rows.set(id, [cells]);

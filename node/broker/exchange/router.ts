@@ -28,12 +28,12 @@ export class Router {
     const matches = this.matches;
     matches.begin(exchange, message);
     for (let i = 0; i < matches.exchanges.length; i++) {
-      const walked = matches.exchanges[i]!;
+      const current = matches.exchanges[i]!;
       matches.found = 0;
-      walked.table.match(routingKey, matches);
-      for (let k = 0; k < extraRoutingKeys.length; k++) walked.table.match(extraRoutingKeys[k]!, matches);
-      if (matches.found === 0 && walked.alternateExchange !== null) {
-        const alternate = vhost.exchanges.get(walked.alternateExchange);
+      current.table.match(routingKey, matches);
+      for (let k = 0; k < extraRoutingKeys.length; k++) current.table.match(extraRoutingKeys[k]!, matches);
+      if (matches.found === 0 && current.alternateExchange !== null) {
+        const alternate = vhost.exchanges.get(current.alternateExchange);
         if (alternate !== undefined) matches.walkLater(alternate);
       }
     }

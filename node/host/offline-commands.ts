@@ -27,7 +27,7 @@ const NOT_A_MEMBER = "{:not_a_cluster_node, 'The node selected is not in the clu
 const ONLY_DISC_NODE =
   "{:clustering_only_disc_node, 'You cannot cluster a node if it is the only disc node in its existing cluster.'}";
 
-export class Errands {
+export class OfflineCommands {
   private readonly options: NodeOptions;
 
   constructor(options: NodeOptions) {
