@@ -1,6 +1,5 @@
 /**
- * Password hashes are RabbitMQ's, so that its definitions can be imported: its
- * documented example, each algorithm against the others, and damaged hashes.
+ * Password hashes are compatible with RabbitMQ's, so that its definitions can be imported.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,7 +1,6 @@
 /**
- * Lists of a cluster as one node puts them together: the other node is asked
- * about many queues at once, in the metadata's order, and a list goes on
- * without a node that does not answer. Two nodes with a network in memory.
+ * Lists for the whole cluster: batched questions, the order of rows, and nodes that do not answer. The tests use two
+ * nodes with an in-memory network.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -61,7 +60,7 @@ class TwoNodes {
   readonly tables: ClusterTables;
   private readonly otherNetwork = new PairedNetwork(OTHER);
 
-  /** @param answer the other node's, as JSON */
+  /** @param answer returns the answer of the other node, as JSON */
   constructor(queues: readonly QueueDefinition[], answer: (question: Report) => string | null) {
     this.network.other = this.otherNetwork;
     this.otherNetwork.other = this.network;
@@ -100,13 +99,13 @@ function queue(id: number, leader: string): QueueDefinition {
   return { id, name: `q${id}`, vhost: '/', leader } as QueueDefinition; // what the lists read of it
 }
 
-/** The rows of at most `max` queues, as a node gives them that closes its answer there. */
+/** Returns an answer that is truncated after `max` queues. */
 function rowsOf(question: Report, max: number): string {
   const ids = (question['ids'] as number[]).slice(0, max);
   return JSON.stringify({ done: ids.length, rows: ids.map((id) => [id, [`other ${id}`]]), isCut: false });
 }
 
-test('a thousand queues of another node are four questions, and keep their order among the own ones', async () => {
+test('a thousand queues need four questions, and local and remote rows keep their order', async () => {
   const queues = Array.from({ length: 1024 }, (_, id) => queue(id, id % 10 === 0 ? OWN : OTHER));
   const nodes = new TwoNodes(queues, (question) => rowsOf(question, 1000));
   const { rows, notes } = await nodes.list('queues');
@@ -118,7 +117,7 @@ test('a thousand queues of another node are four questions, and keep their order
   assert.equal(nodes.questions.length, 4);
 });
 
-test('an answer that stops early is asked for its rest', async () => {
+test('the remaining rows of a truncated answer are requested again', async () => {
   const queues = Array.from({ length: 25 }, (_, id) => queue(id, OTHER));
   const nodes = new TwoNodes(queues, (question) => rowsOf(question, 10));
   const { rows } = await nodes.list('queues');
@@ -169,7 +168,7 @@ test('the scope of a list: online, offline and local queues', async () => {
   assert.deepEqual((await nodes.list('queues', 'local')).rows, ['own q1']);
 });
 
-test('connections of other nodes follow the own ones, page by page', async () => {
+test('remote connections are listed after local ones, page by page', async () => {
   const nodes = new TwoNodes([], ({ after }) => {
     const isFirst = after === -1;
     return JSON.stringify({ rows: [[isFirst ? 'first' : 'second']], after: isFirst ? 7 : null, isCut: false });

@@ -1,7 +1,6 @@
 /**
- * What RabbitMQ 3.10 writes into definitions.json goes in and comes out again:
- * lists of pairs for objects, limits and operator policies among the
- * parameters, bindings of internal exchanges that are not in the file.
+ * Imports and re-exports a file of RabbitMQ 3.10, with its peculiarities: lists of pairs instead of objects, limits and
+ * operator policies as parameters, and bindings of internal exchanges that are not in the file.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -42,7 +41,7 @@ function binding(source: string, destination: string, kind: string) {
   return { source, vhost: 'team', destination, destination_type: kind, routing_key: 'k', arguments: {} };
 }
 
-test("RabbitMQ 3.10's export goes in; a binding of an exchange that is not in it is left out and named", async (t) => {
+test('an export of RabbitMQ 3.10 is imported, and bindings of missing exchanges are skipped and reported', async (t) => {
   const operables: Operable[] = [];
   const node = await startNode({ testing: { onOperable: (operable) => operables.push(operable) } });
   t.after(() => node.stop());

@@ -1,6 +1,5 @@
 /**
- * definitions.json: what is read from it, what is written to it, and that an
- * import is all or nothing.
+ * Parsing definitions.json into commands, and the errors for invalid files.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -44,7 +43,7 @@ const exported = {
   bindings: [{ source: 'e', vhost: '/', destination: 'q', destination_type: 'queue', routing_key: 'k', arguments: {} }],
 };
 
-test("RabbitMQ's export is read in an order in which everything finds what it needs", () => {
+test('an export of RabbitMQ is read in dependency order', () => {
   const { items, mistakes } = readDefinitions(JSON.stringify(exported), NODE);
   assert.deepEqual(mistakes, []);
   assert.deepEqual(
@@ -117,7 +116,7 @@ test('a byte order mark and comments are passed over', () => {
   assert.equal(unfinished.mistakes.length, 1);
 });
 
-test('what is no JSON object is refused', () => {
+test('a file that is not a JSON object is refused', () => {
   for (const text of ['', '{', '[]', '5', 'null']) {
     const { items, mistakes } = readDefinitions(text, NODE);
     assert.deepEqual(items, []);
@@ -125,7 +124,7 @@ test('what is no JSON object is refused', () => {
   }
 });
 
-test('values that trip up a program are mistakes of the file', () => {
+test('objects that override built-in methods and deeply nested values are reported as mistakes', () => {
   for (const odd of ['{"toString":1,"valueOf":1}', '{"__proto__":null}', '[[]]', '[{"toString":1}]']) {
     for (const text of [
       `{"users":[{"name":${odd}}]}`,

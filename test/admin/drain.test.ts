@@ -1,4 +1,4 @@
-/** Claims about a node that is drained: what it waits for before it may leave, and how it ends when it can't. */
+/** Draining a node: the conditions that it waits for, and the result if they are not met. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Command } from '../../cluster/metadata/commands.ts';
@@ -36,7 +36,7 @@ class World {
   }
 }
 
-/** Who of the queue's replicas has everything. */
+/** Sets the in-sync set of a queue. */
 function alterInSync(world: World, name: string, inSync: readonly string[]): void {
   const { vhost, id, epoch, replication } = world.metadata.queue(name);
   const { version, inSync: before, replicas } = replication!;
@@ -50,7 +50,7 @@ function alterInSync(world: World, name: string, inSync: readonly string[]): voi
 
 const leaving = { isLeaving: true, patienceMs: 1000, reason: '' };
 
-test('of two that leave at once the second waits until the first is no member any more', async () => {
+test('if two nodes leave at once, the second waits until the first is removed', async () => {
   const world = new World();
   const first = world.drainOf('C').drain(leaving);
   let hasSecond = false;
@@ -73,7 +73,7 @@ test('of two that leave at once the second waits until the first is no member an
   assert.deepEqual(world.handedOver, []);
 });
 
-test('one that began to leave and has failed is not waited for longer than half a minute', async () => {
+test('a leaving node that has failed delays the next one by at most 30 seconds', async () => {
   const world = new World();
   assert.equal(await world.drainOf('C').drain(leaving), null);
   world.metadata.apply({ type: 'node-down', nodeId: 'C', incarnation: 1 });
@@ -83,7 +83,7 @@ test('one that began to leave and has failed is not waited for longer than half 
   assert.equal(await second, null);
 });
 
-test('a node that can not be emptied in time stays a member, and others lead what they can', async () => {
+test('a node whose queues cannot be moved in time stays a member and hands over its leaderships', async () => {
   const world = new World();
   world.metadata.declare('q', ['B']);
   const why = await world.drainOf('B').drain({ ...leaving, patienceMs: 0 });
@@ -92,7 +92,7 @@ test('a node that can not be emptied in time stays a member, and others lead wha
   assert.deepEqual(world.handedOver, ['B']);
 });
 
-test('without a majority nobody leaves; one that stops is handed over all the same', async () => {
+test('without a majority a node cannot leave, but it still attempts the hand-over', async () => {
   const world = new World();
   world.hasMajority = false;
   assert.equal(await world.drainOf('B').drain(leaving), 'no majority');
@@ -102,7 +102,7 @@ test('without a majority nobody leaves; one that stops is handed over all the sa
 
 const stopping = { isLeaving: false, patienceMs: 100_000, reason: '' };
 
-test('a node that stops waits for a replica that has just come back, and no longer than that one gets further', async () => {
+test('a stopping node waits for a replica to catch up, unless it makes no progress', async () => {
   const world = new World();
   world.metadata.declare('q', ['A', 'B', 'C'], 2);
   alterInSync(world, 'q', ['A', 'B']); // C was restarted, and fetches
@@ -122,7 +122,7 @@ test('a node that stops waits for a replica that has just come back, and no long
   assert.deepEqual(world.handedOver, ['B', 'A']);
 });
 
-test('a node that stops does not wait for replicas whose nodes are not there, nor where others suffice', async () => {
+test('a stopping node does not wait if enough replicas are in sync or the lagging ones are down', async () => {
   const world = new World();
   world.metadata.declare('pair', ['A', 'B']);
   world.metadata.declare('alone', ['B']);

@@ -1,4 +1,4 @@
-/** What list_queues says of a queue's replicas: a table of records and of nodes that are there. */
+/** The replica columns of list_queues, for combinations of running and synchronised replicas. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
@@ -9,7 +9,7 @@ import type { QueueStatus } from '../../node/broker/queue/queue.ts';
 interface Described {
   readonly type?: 'classic' | 'quorum';
   readonly policy?: Readonly<Record<string, unknown>>;
-  /** `a b- c!`: a leads; - is not there, ! lacks messages, ? has half of them. */
+  /** For example `a b- c!`. The first one leads. `-` means down, `!` not synchronised, `?` half synchronised. */
   readonly replicas: string;
   readonly isSyncStopped?: boolean;
 }
@@ -35,7 +35,7 @@ function rowOf({ type = 'classic', policy = {}, replicas, isSyncStopped = false 
 
 const shown = (row: QueueRow, ...names: readonly string[]) => names.map((name) => queueColumns.columns[name]!(row));
 
-test('mirrors are listed with their nodes as long as these are there, and those that have everything', () => {
+test('the mirror columns list the running mirrors and the synchronised ones', () => {
   const ha = { 'ha-mode': 'all' };
   const cases: readonly (readonly [row: Described, mirrors: unknown, synchronised: unknown])[] = [
     [{ replicas: 'a' }, null, null],
@@ -51,12 +51,12 @@ test('mirrors are listed with their nodes as long as these are there, and those 
   }
 });
 
-test('a quorum queue names its members, and those that are there', () => {
+test('a quorum queue lists all its members and those that are online', () => {
   const row = rowOf({ replicas: 'a b c-', type: 'quorum' });
   assert.deepEqual(shown(row, 'leader', 'members', 'online'), ['a', ['a', 'b', 'c'], ['a', 'b']]);
 });
 
-test('the state says what replicas lack', () => {
+test('the state shows missing and unsynchronised replicas', () => {
   const cases: readonly (readonly [row: Described, state: string])[] = [
     [{ replicas: 'a' }, 'running'],
     [{ replicas: 'a b c' }, 'running'],

@@ -1,5 +1,5 @@
 /**
- * When the alarms come and go, with readers and timers of the test's own.
+ * Raising and clearing the memory and disk alarms, with fake readings and timers.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -39,7 +39,7 @@ function recorder() {
   };
 }
 
-/** In use of 10,000 allowed, garbage included until it is collected; heap of 1000. */
+/** Returns a monitor with a watermark of 10,000 bytes and a heap limit of 1000. Garbage counts until collected. */
 function memoryWorld() {
   const readings = { residentBytes: 0, inUseBytes: 0, heapUsedBytes: 0, garbageBytes: 0, collections: 0, collectMs: 1 };
   const readers = {
@@ -104,7 +104,7 @@ test('garbage above the watermark is collected instead of an alarm', async () =>
   assert.deepEqual(alarms.events, []);
 });
 
-test('an alarm that only garbage keeps up is over at the next collection', async () => {
+test('an alarm caused only by garbage is cleared by the next collection', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();
   monitor.start();
   readings.inUseBytes = 11_000;
@@ -116,7 +116,7 @@ test('an alarm that only garbage keeps up is over at the next collection', async
   assert.deepEqual(alarms.events, ['memory true', 'memory false']);
 });
 
-test('nothing new is made from nine tenths of the heap on, or with memory in use half-way to all there is', async () => {
+test('memory is critical above 90% of the heap limit, or when the memory in use exceeds the ceiling', async () => {
   for (const [name, atLimit, above, below] of [
     ['heapUsedBytes', 900, 901, 720],
     ['inUseBytes', 20_000, 20_001, 16_000],
@@ -140,7 +140,7 @@ test('collecting takes a twentieth of the time at most', async () => {
   assert.equal(readings.collections, 10, 'each 500 ms in 10 s, of 100 s');
 });
 
-test('what this process uses is a part of what it occupies, and a collection is told by its duration', () => {
+test('real readings are consistent with each other, and a collection returns its duration', () => {
   const readers = new SystemMemoryReaders(0);
   const before = readers.read();
   assert.ok(before.inUseBytes <= before.residentBytes && before.inUseBytes > before.heapUsedBytes);
@@ -199,7 +199,7 @@ test('a disk that cannot be read leaves the alarm as it is, and is asked again',
   assert.deepEqual(alarms.events, ['disk true', 'disk false']);
 });
 
-test('a disk that does not answer is not asked twice', async () => {
+test('free space is not read again while a reading is pending', async () => {
   let asked = 0;
   const repeater = new ManualRepeater();
   const reader = { freeBytes: () => new Promise<number>(() => void asked++) };
@@ -211,7 +211,7 @@ test('a disk that does not answer is not asked twice', async () => {
   monitor.stop();
 });
 
-test('the default disk limit is raised to what the database needs; a lower one that was set is obeyed with a warning', () => {
+test('the default disk limit is raised to the minimum for the database; a lower configured one applies with a warning', () => {
   const mebi = 1024 * 1024;
   const small = { type: 'absolute', bytes: 50_000_000 } as const;
   assert.deepEqual(diskLimit(small, false, 8 * mebi, 1e9), { bytes: 272 * mebi, warning: null });
@@ -224,7 +224,7 @@ test('the default disk limit is raised to what the database needs; a lower one t
   });
 });
 
-test("a container's limit counts as the machine's memory: control groups 2 and 1, the smallest of all above", () => {
+test('total memory is the lowest limit of the machine, the cgroup (v1 or v2) and its parents', () => {
   const cases: readonly (readonly [name: string, files: Readonly<Record<string, string>>, bytes: number])[] = [
     ['none', {}, 1000],
     ['v2', { '/proc/self/cgroup': '0::/a/b\n', '/sys/fs/cgroup/a/b/memory.max': '500\n' }, 500],

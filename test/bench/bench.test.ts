@@ -1,6 +1,5 @@
 /**
- * The benchmarks run: a second of each, on Warren alone, with the load
- * generator that is always there. What they find is not judged here.
+ * Smoke tests of the benchmarks, on Warren with the built-in load generator. The figures are not judged.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -10,7 +9,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 
-/** Output of a benchmark that has ended well and left nothing in its temporary folder, and what it wrote to `--json`. */
+/** Runs a benchmark and checks that it leaves no temporary files. Returns its output and its `--json` file. */
 async function measure(
   context: TestContext,
   script: string,
@@ -38,7 +37,7 @@ test('the speed table measures rates, a restart after kill -9 and a cold start, 
   }
 });
 
-test('the sweeps measure a step of what grows with the work', async (context) => {
+test('the scaling benchmark measures one step', async (context) => {
   const { out, json } = await measure(
     context,
     'bench/scale.mjs',

@@ -1,8 +1,6 @@
 /**
- * Goal: what a soak says about growth is right: a leak of 1 MB a minute is
- * found in half an hour, whatever else memory does, and memory that climbs to
- * what the work needs and stays there is none. Method: series as soaks have
- * shown them, with noise of fixed seeds, with and without a leak.
+ * The leak detection of the soak test: it must find a leak of 1 MB per minute in half an hour, and accept memory that
+ * levels off. The tests use typical series with seeded noise, with and without a leak.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -44,7 +42,7 @@ function series(shape: Shape, seed: number, minutes = MINUTES): Sample[] {
   });
 }
 
-/** What memory does without a leak. */
+/** Memory curves without a leak. */
 const HEALTHY: Readonly<Record<string, Shape>> = {
   'what does not change': () => 300,
   'noise of 15 MB': (_minute, random) => 300 + 15 * random(),
@@ -73,7 +71,7 @@ for (const [name, shape] of Object.entries(HEALTHY)) {
   });
 }
 
-test('a soak finds no growth in what becomes less', () => {
+test('a soak finds no growth in shrinking memory', () => {
   assert.ok(
     growth.growthPerMinute(
       series((minute, random) => 400 - 2 * minute + 10 * random(), 1),

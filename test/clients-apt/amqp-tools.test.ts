@@ -36,7 +36,7 @@ describe('amqp-tools', { concurrency: 2 }, () => {
     void answered.then(() => {
       isDone = true;
     });
-    // The tool says nothing when its binding is there: publish until it has heard.
+    // The tool does not report when its binding exists, so publish until it receives a message.
     while (!isDone) await tool(t, 'amqp-publish', ['-e', 'amq.topic', '-r', `${key}.a`, '-b', 'heard\n']);
     assert.deepEqual(await answered, ['heard']);
   });

@@ -1,6 +1,5 @@
 /**
- * A client program run by a test: its printed lines come one by one, its end is
- * awaited with a deadline, and what it said is in the error when it failed.
+ * Runs a client program for a test and collects its output by line. A failure includes its standard error.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -48,7 +47,7 @@ export class Program {
     return lines;
   }
 
-  /** Everything it printed that was not taken, once it has ended well. */
+  /** Waits for the program to exit and returns its unread lines. @throws Error if the exit code is not 0 */
   async finish(): Promise<string[]> {
     const [code] = await this.ended;
     if (code !== 0) throw new Error(`the program ended with ${String(code)}: ${this.errors.join('\n')}`);

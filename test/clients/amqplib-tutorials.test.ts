@@ -1,6 +1,5 @@
 /**
- * RabbitMQ's seven tutorials, run with amqplib as somebody who comes from RabbitMQ
- * would: what they print is what the tutorial says they print.
+ * Runs RabbitMQ's seven tutorials with amqplib, and checks their documented output.
  */
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';

@@ -92,12 +92,12 @@ describe('amqplib', { concurrency: true }, () => {
     await (await connection.createChannel()).close();
   });
 
-  test('a wrong password is refused in words', async () => {
+  test('a wrong password is refused with ACCESS_REFUSED', async () => {
     const options = { hostname: broker.address.host, port: broker.address.port, username: 'guest', password: 'no' };
     await assert.rejects(connect(options), /403.*ACCESS.REFUSED/);
   });
 
-  test('a consumer hears that its queue was deleted', async (t) => {
+  test('a consumer is cancelled when its queue is deleted', async (t) => {
     const connection = await open(t);
     const channel = await connection.createChannel();
     const { queue } = await channel.assertQueue('', {});
@@ -111,11 +111,11 @@ describe('amqplib', { concurrency: true }, () => {
     assert.equal(await cancelled, null);
   });
 
-  test('a connection with a heartbeat lives on while nothing is said', async (t) => {
+  test('heartbeats keep an idle connection open', async (t) => {
     const connection = await open(t, 1);
     const channel = await connection.createChannel();
     const { queue } = await channel.assertQueue('', { exclusive: true, expires: 60_000 });
-    // Three of the server's time-outs, told by the expiry of messages.
+    // Wait for three heartbeat time-outs, using the expiry of a message as the timer.
     const clock = uniqueName('clock');
     await channel.assertQueue(clock, { exclusive: true, deadLetterExchange: '', deadLetterRoutingKey: queue });
     channel.sendToQueue(clock, Buffer.from('time is up'), { expiration: 6000 });

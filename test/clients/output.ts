@@ -1,6 +1,5 @@
 /**
- * What a program of a tutorial prints: lines are collected as they come, and a
- * test waits for as many as it expects.
+ * Collects the lines that a tutorial prints, so that a test can wait for them.
  */
 import { Inbox } from '../support/raw-client/inbox.ts';
 
@@ -19,7 +18,7 @@ export class Output {
     return taken;
   }
 
-  /** Printed and not taken. */
+  /** Number of unread lines. */
   get waiting(): number {
     return this.lines.size;
   }

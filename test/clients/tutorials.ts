@@ -1,7 +1,6 @@
 /**
- * RabbitMQ's tutorials 1 to 7 as its documentation writes them for amqplib, made
- * functions: each prints through `print` what the tutorial's program prints, and
- * queue and exchange names get a suffix so that runs do not meet.
+ * RabbitMQ's tutorials 1 to 7 for amqplib, as functions. Output goes to `print`. The caller chooses the names of queues
+ * and exchanges, so that tests can run concurrently.
  *
  * Source: rabbitmq-tutorials, javascript-nodejs/src.
  */

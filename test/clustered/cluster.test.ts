@@ -30,7 +30,7 @@ test('a queue declared on one node is used from the two others, in order, and su
     bodies(200).map((body) => [body, false]),
   );
 
-  // The consumer's node dies with what its client had not acknowledged: it is ready again, and says so.
+  // When the consumer's node dies, its unacknowledged messages are requeued and marked as redelivered.
   process.kill(third!.pid, 'SIGKILL');
   const again = await take(onSecond.channel, 'orders', 200);
   assert.deepEqual(
@@ -50,7 +50,7 @@ test('a queue declared on one node is used from the two others, in order, and su
   assert.equal((await after.channel.checkQueue('later')).messageCount, 10);
 });
 
-test('the node of a queue dies: its clients elsewhere are told, and can go on when it is back', async (context) => {
+test('when the node of a queue dies, clients on other nodes get errors, and its messages are there after a restart', async (context) => {
   const cluster = new LocalCluster(context);
   const [first, second] = await cluster.start();
   const onFirst = await clientOf(context, first!);
@@ -69,12 +69,12 @@ test('the node of a queue dies: its clients elsewhere are told, and can go on wh
   await cancelled;
   onSecond.channel.sendToQueue('q', Buffer.from('refused'), { persistent: true });
   await assert.rejects(onSecond.channel.waitForConfirms(), /nacked/);
-  onSecond.channel.on('error', () => {}); // it ends with the reason, which the consume says too
+  onSecond.channel.on('error', () => {}); // the consume below is rejected with the same error
   await assert.rejects(
     onSecond.channel.consume('q', () => {}),
     /NOT_FOUND - home node 'warren1@localhost' of durable queue 'q' in vhost '\/' is down or inaccessible/,
   );
-  // What ended with the process is gone, and its name is free.
+  // The exclusive queue of the dead node is deleted, and its name is free.
   await eventually('q\tdown\n', () => control(second!, 'list_queues', '-s', 'name', 'state'));
   const next = await clientOf(context, second!);
   await next.channel.assertQueue('mine', { exclusive: true });
@@ -84,7 +84,7 @@ test('the node of a queue dies: its clients elsewhere are told, and can go on wh
   assert.deepEqual(await take(after.channel, 'q', 1), [['kept', true]]);
 });
 
-test('operators see the whole cluster from each node, and take out one that does not come back', async (context) => {
+test('operators see the whole cluster from each node, and can remove a dead one', async (context) => {
   const cluster = new LocalCluster(context);
   const [first, second, third] = await cluster.start();
   const onSecond = await clientOf(context, second!);
@@ -125,7 +125,7 @@ test('operators see the whole cluster from each node, and take out one that does
   );
 
   process.kill(third!.pid, 'SIGKILL');
-  await cancelled; // it is held for dead
+  await cancelled; // the node is now considered dead
   const names = async (key: string): Promise<string> => {
     const status = JSON.parse(await control(second!, 'cluster_status', '--formatter', 'json'));
     return [...status[key]].sort().join();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bodies, clientOf, control, eventually, LocalCluster, publish, take } from './support/local-cluster.ts';
 
-test('members come and go by command, and take the messages along', async (context) => {
+test('commands add and remove members of a quorum queue without losing messages', async (context) => {
   const cluster = new LocalCluster(context);
   const [first, second, third] = await cluster.start();
   const names = [first!, second!, third!].map(({ nodeName }) => nodeName);
@@ -25,7 +25,7 @@ test('members come and go by command, and take the messages along', async (conte
   );
   await eventually(rows.join(''), positions);
 
-  // The leader's: another one leads first.
+  // Removing the leader transfers the leadership first.
   await control(third!, 'delete_member', 'orders', names[0]!);
   const left = (await members()).split('\t');
   assert.equal(left[1], `[${names[1]}, ${names[2]}]`);

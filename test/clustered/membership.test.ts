@@ -1,7 +1,6 @@
 /**
- * Two real processes that were started alone, and warrenctl: the broker in one is
- * stopped, joins the other's cluster, comes back from its data directory, leaves
- * it, and goes on by force when the other is lost.
+ * Membership commands of warrenctl on two real processes that start as single nodes: joining, restarting, leaving, and
+ * a forced boot after the other node is lost.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -39,7 +38,7 @@ class Machine {
     });
   }
 
-  /** Resolves when operators reach it. */
+  /** Starts the process and waits until its admin service answers. */
   async start(...settings: readonly string[]): Promise<void> {
     this.said = '';
     const words = ['--data-dir', this.folder, '--port', '127.0.0.1:0', '--ready-file', join(this.folder, 'ready.json')];
@@ -73,13 +72,13 @@ class Machine {
       const { stdout, stderr } = await promisify(execFile)(process.execPath, all, options);
       return { out: stdout, err: stderr, code: 0 };
     } catch (error) {
-      // It ends with another code than 0.
+      // The exit code is not 0.
       const { stdout, stderr, code } = error as { stdout: string; stderr: string; code: number };
       return { out: stdout, err: stderr, code };
     }
   }
 
-  /** Each of these has to succeed. */
+  /** Runs warrenctl commands and asserts that each one succeeds. */
   async does(...lines: readonly string[]): Promise<void> {
     for (const line of lines) {
       const { out, err, code } = await this.control(...line.split(' '));
@@ -87,7 +86,7 @@ class Machine {
     }
   }
 
-  /** Names of the disc nodes it knows, and those of them that run, or why not. */
+  /** Returns the names of the disc nodes and of the running nodes, or the error text. */
   async status(): Promise<string> {
     const { out, err } = await this.control('cluster_status', '--formatter', 'json');
     if (out === '') return err;
@@ -112,7 +111,7 @@ class Machine {
     try {
       await use(await model.createConfirmChannel());
     } finally {
-      await model.close().catch(() => {}); // it may have been closed by what was asked
+      await model.close().catch(() => {}); // `use` may have closed it
     }
   }
 }
@@ -134,7 +133,7 @@ async function twoMachines(context: TestContext): Promise<readonly [Machine, Mac
 
 const BOTH = 'a@localhost,b@localhost running a@localhost,b@localhost';
 
-test('a node that was alone joins a cluster, comes back to it from its data directory, and leaves it', async (context) => {
+test('a single node joins a cluster, rejoins it after a restart, and leaves it', async (context) => {
   const [a, b] = await twoMachines(context);
   await a.withChannel(async (channel) => {
     await channel.assertQueue('of-a', { durable: true });
@@ -169,7 +168,7 @@ test('a node that was alone joins a cluster, comes back to it from its data dire
   await a.withChannel(async (channel) => assert.equal((await channel.checkQueue('of-a')).messageCount, 0));
 });
 
-test('of two nodes one is lost: the other waits, takes commands, and goes on by force; the lost disk is refused', async (context) => {
+test('if one of two nodes is lost, the other waits until it is forced to boot, and then refuses the lost disk', async (context) => {
   const [a, b] = await twoMachines(context);
   await b.does('stop_app', `join_cluster ${await a.peerAddress()}`, 'start_app');
   await statusIs(a, BOTH);

@@ -1,6 +1,6 @@
 /**
- * Queues with replicas on three real nodes: what a policy gives them survives
- * the death of their leader's node, and clients of the other nodes see a pause.
+ * Replicated queues on three real nodes survive the failure of their leader. Clients of the other nodes see only a
+ * pause.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ import {
 } from './support/local-cluster.ts';
 
 const MESSAGES = 2000;
-/** Confirmed and taken before the leader's node dies: it does in the middle of the stream. */
+/** Number of messages that are confirmed and consumed before the leader is killed. */
 const BEFORE = 500;
 const WINDOW = 100;
 const WITHIN_MS = 60_000;
@@ -31,7 +31,7 @@ const nodesIn = (text: string): string =>
     .sort()
     .join();
 
-/** Where the queue is led, and which of its mirrors have everything. */
+/** Returns the leader, the synchronised mirrors and the state of a queue. */
 async function placesOf(node: LocalNode, queue: string, ...options: readonly string[]): Promise<string> {
   const columns = ['name', 'pid', 'synchronised_slave_pids', 'state'];
   const rows = (await control(node, 'list_queues', '-s', ...options, ...columns)).split('\n');
@@ -39,7 +39,7 @@ async function placesOf(node: LocalNode, queue: string, ...options: readonly str
   return `${nodesIn(pid)}>${nodesIn(mirrors)} ${state}`;
 }
 
-/** Fails the test when the connection or the channel ends, or a consumer is cancelled. */
+/** Returns a signal that is aborted when the connection or the channel closes. */
 function unbroken({ model, channel }: { model: ChannelModel; channel: ConfirmChannel }): AbortSignal {
   const broken = new AbortController();
   model.once('close', () => broken.abort(new Error('the connection has ended')));
@@ -47,7 +47,7 @@ function unbroken({ model, channel }: { model: ChannelModel; channel: ConfirmCha
   return broken.signal;
 }
 
-/** Publishes so many, at most WINDOW of them unconfirmed; every one has to be confirmed. */
+/** Publishes MESSAGES messages with at most WINDOW unconfirmed. Fails if one is nacked. */
 async function stream(channel: ConfirmChannel, queue: string, onConfirmed: (count: number) => void): Promise<void> {
   let confirmed = 0;
   const one = (text: string): Promise<void> =>
@@ -106,19 +106,19 @@ test('the leader is killed in the middle of a stream: nothing is lost, and clien
   assert.match(places, /^(warren2>warren3|warren3>warren2) unsynchronised$/, 'the third replica is not there');
 });
 
-/** Messages of a vhost, and a policy that comes later. */
+/** Creates the vhost host1 and returns a channel in it. */
 async function vhostOf(context: TestContext, node: LocalNode): Promise<ConfirmChannel> {
   await control(node, 'add_vhost', 'host1');
   await control(node, 'set_permissions', '-p', 'host1', 'guest', '.*', '.*', '.*');
   return (await clientOf(context, node, 'host1')).channel;
 }
 
-test('policies give queues that have messages their replicas; sync_queue fills them, and they survive the leader', async (context) => {
+test('a policy adds replicas to a queue with messages, sync_queue fills them, and they survive the leader', async (context) => {
   const cluster = new LocalCluster(context);
   const [first, second] = await cluster.start();
   const channel = await vhostOf(context, first!);
   for (const queue of ['ha.q', 'two.q', 'nodes.q', 'here.q']) await channel.assertQueue(queue, { durable: true });
-  // More than the leader keeps in memory for replicas that come.
+  // More than the leader keeps in memory for new replicas.
   const texts = bodies(300).map((text) => text.padEnd(8192, '.'));
   await publish(channel, 'ha.q', texts);
   const places = (queue: string) => () => placesOf(second!, queue, '-p', 'host1');
@@ -149,7 +149,7 @@ test('policies give queues that have messages their replicas; sync_queue fills t
   );
 });
 
-test('a node whose disk stands still leads no longer: publishers elsewhere see a pause, and it follows when the disk is back', async (context) => {
+test('a node with a stalled disk loses its leadership, and becomes a follower when the disk recovers', async (context) => {
   const program = join(repositoryRoot, 'dist/test/support/broker/stalling-warren.js');
   const cluster = new LocalCluster(context, program);
   const [first, second, third] = await cluster.start();

@@ -1,6 +1,5 @@
 /**
- * A StatefulSet goes from three pods to two and back: three real nodes, the real
- * hook, and a Kubernetes API that says what is wanted.
+ * Scales a StatefulSet from three pods to two and back, with real nodes, the real hook and a fake Kubernetes API.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -20,7 +19,7 @@ import {
   take,
 } from './support/local-cluster.ts';
 
-/** As the manifest's preStop hook, in the pod `name`. @returns what it says */
+/** Runs the preStop hook of the manifest for the pod `name`, and returns its output. */
 async function preStop(api: KubernetesApi, node: LocalNode, name: string): Promise<string> {
   const address = ['--cookie-file', node.cookieFile, '--address', `127.0.0.1:${node.ports.admin}`];
   const words = [join(repositoryRoot, 'bin/warrenctl'), ...address, 'pre_stop', '--service-account', api.accountDir];
@@ -33,7 +32,7 @@ async function membersOf(node: LocalNode): Promise<string> {
   return `${[...status.disk_nodes].sort().join()} running ${status.running_nodes.length}, ${status.alarms.join()}`;
 }
 
-test('3 -> 2: the last pod takes nothing along, not even the only copy of a queue; 2 -> 3: it joins anew', async (context) => {
+test('scaling down loses no message, even of a queue with one replica, and the pod rejoins when scaled up', async (context) => {
   const api = await startKubernetesApi(context);
   const cluster = new LocalCluster(context);
   const [first, second, third] = await cluster.start();
@@ -45,7 +44,7 @@ test('3 -> 2: the last pod takes nothing along, not even the only copy of a queu
     ['two.copies', {}],
     ['three.copies', quorum],
   ] as const;
-  // More than the leader keeps in memory for replicas that come.
+  // More than the leader keeps in memory for new replicas.
   const texts = bodies(300).map((text) => text.padEnd(8192, '.'));
   for (const [name, args] of queues) {
     await onThird.assertQueue(name, { durable: true, arguments: args });

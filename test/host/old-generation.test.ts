@@ -1,7 +1,6 @@
 /**
- * How much the old generation may grow between two full collections, and that V8
- * still listens: its setting is read while it runs, which no documentation
- * promises.
+ * The growth of the old generation between full collections. Also checks that V8 still reads the flag at run time,
+ * which is undocumented.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -10,12 +9,12 @@ import { growthPercentage } from '../../node/host/old-generation.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
-test('a small heap may grow by 24 MiB, a large one as V8 sees fit', () => {
+test('a small heap may grow by 24 MiB, and a large one uses the default of V8', () => {
   const percentages = [0, 4, 16, 24, 48, 49].map((mebibytes) => growthPercentage(mebibytes * MEBIBYTE));
   assert.deepEqual(percentages, [600, 600, 150, 100, 50, 0]);
 });
 
-test('V8 goes through the whole heap later when it may grow by more', () => {
+test('a higher growth percentage delays the next full collection', () => {
   const module = new URL('../../node/host/old-generation.js', import.meta.url).href;
   const script = `
     import { constants, PerformanceObserver } from 'node:perf_hooks';

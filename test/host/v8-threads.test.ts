@@ -1,6 +1,6 @@
 /**
- * V8's own threads come after the event loop, and no other thread does. Which
- * ones they are no documentation promises: those that compile must be among them.
+ * Only V8's background threads get a lower priority. Their order is undocumented, so the test checks that the compiling
+ * threads are among them.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -9,7 +9,7 @@ import { test } from 'node:test';
 const isLinux = process.platform === 'linux';
 const module = new URL('../../node/host/v8-threads.js', import.meta.url).href;
 
-/** Runs the lines in a process of its own: what it printed as JSON. */
+/** Runs `lines` in a new process and parses its output as JSON. */
 function inProcess(flags: readonly string[], lines: string): unknown {
   const script = `
     import { readFileSync, readdirSync } from 'node:fs';
@@ -24,7 +24,7 @@ function inProcess(flags: readonly string[], lines: string): unknown {
   return JSON.parse(stdout);
 }
 
-test('who compiles gets less, the event loop and who reads files do not', { skip: !isLinux }, () => {
+test('compiler threads get a lower priority, but the event loop and file threads do not', { skip: !isLinux }, () => {
   const result = inProcess(
     [],
     `
@@ -48,7 +48,7 @@ test('who compiles gets less, the event loop and who reads files do not', { skip
   assert.deepEqual(result, { count: 5, areLower: true, othersAsBefore: true, compiled: true });
 });
 
-test('whoever chose the number of V8’s threads keeps them as they are', { skip: !isLinux }, () => {
+test('priorities stay unchanged if --v8-pool-size is set', { skip: !isLinux }, () => {
   const lines = `
     const own = getPriority();
     console.log(JSON.stringify([lowerV8Threads(), threads().every((id) => getPriority(id) === own)]));`;

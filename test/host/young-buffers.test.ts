@@ -1,6 +1,5 @@
 /**
- * When the young generation is collected for the buffers that hang on it, and that
- * V8 frees them then: its collector is no documented function.
+ * The rule that triggers collections for external buffers. Also checks that V8's undocumented `gc` function frees them.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -9,29 +8,29 @@ import { BufferRule } from '../../node/host/young-buffers.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
-/** Looks at so many MiB, one after the other. @returns those at which the rule collects */
+/** Passes the sizes in MiB to the rule, and returns those that trigger a collection. */
 function collectedAt(rule: BufferRule, mebibytes: readonly number[]): number[] {
   return mebibytes.filter((bytes) => rule.look(bytes * MEBIBYTE, 0));
 }
 
-test('buffers are collected each time there are 6 MiB more than there were at least', () => {
+test('a collection is triggered when buffers have grown by 6 MiB from their minimum', () => {
   assert.deepEqual(collectedAt(new BufferRule(), [10, 15, 16, 21, 3, 8, 9, 4, 10]), [16, 9, 10]);
 });
 
-test('where they stay it is tried less and less often, and as before once they go', () => {
+test('the threshold doubles while collections free nothing, and is reset when they do', () => {
   const rule = new BufferRule();
   const growing = Array.from({ length: 100 }, (_, i) => i);
   assert.deepEqual(collectedAt(rule, growing), [6, 12, 24, 48, 80]);
   assert.deepEqual(collectedAt(rule, [10, 41, 42, 12, 18]), [42, 18]);
 });
 
-test('while messages wait for the disk it is left to V8: they would be copied, and stay', () => {
+test('no collection is triggered while many messages wait for the disk', () => {
   const rule = new BufferRule();
   rule.look(0, 0);
   assert.deepEqual([rule.look(20 * MEBIBYTE, 2 * MEBIBYTE), rule.look(20 * MEBIBYTE, 1000)], [false, true]);
 });
 
-test('it looks every 5 ms while buffers come and go, and seldom when nothing happens', () => {
+test('the check runs every 5 ms while buffers change, and less often when idle', () => {
   const rule = new BufferRule();
   const waits = [1, 2, 2, 2, 2, 2, 2, 3].map((mebibytes) => {
     rule.look(mebibytes * MEBIBYTE, 0);
@@ -40,7 +39,7 @@ test('it looks every 5 ms while buffers come and go, and seldom when nothing hap
   assert.deepEqual(waits, [5, 5, 10, 20, 40, 50, 50, 5]);
 });
 
-test('V8 frees new buffers when it is told to collect the young generation, old ones when it is to collect all', () => {
+test('a young collection frees new buffers, and a full collection frees old ones', () => {
   const module = new URL('../../node/host/garbage-collector.js', import.meta.url).href;
   const script = `
     import { setTimeout } from 'node:timers/promises';

@@ -1,6 +1,5 @@
 /**
- * When V8's young generation may double, and that V8 still listens: its setting
- * is read while it runs, which no documentation promises.
+ * The growth of the young generation. Also checks that V8 still reads the flag at run time, which is undocumented.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -9,7 +8,7 @@ import { GrowthRule } from '../../node/host/young-generation.ts';
 
 const MIB = 2 ** 20;
 
-test('the young generation doubles while collections are short, and after a long one only when others were short for a while', () => {
+test('the young generation doubles only while recent collections were short', () => {
   const rule = new GrowthRule();
   const factorAfter = (pauseMs: number): number => {
     rule.onCollection(pauseMs);
@@ -22,7 +21,7 @@ test('the young generation doubles while collections are short, and after a long
   assert.equal(count, 69); // 16 ms count for 4 after two halvings
 });
 
-test('with messages that wait for the disk it becomes roomy at once, however long collections take', () => {
+test('a small young generation grows eightfold while messages wait for the disk, regardless of pauses', () => {
   const rule = new GrowthRule();
   rule.onCollection(16);
   assert.equal(rule.factor(4 * MIB, MIB), 8);
@@ -30,7 +29,7 @@ test('with messages that wait for the disk it becomes roomy at once, however lon
   assert.equal(rule.factor(4 * MIB, 1000), 1);
 });
 
-test('V8 stops doubling its young generation when it is told to, and goes on when it is told so', () => {
+test('V8 follows changes of the growth factor at run time', () => {
   const module = new URL('../../node/host/young-generation.js', import.meta.url).href;
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8';

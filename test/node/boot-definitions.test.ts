@@ -1,6 +1,5 @@
 /**
- * Definitions that a node loads at its start: who can log in afterwards, and
- * what the operator is told about the default user.
+ * Definitions that are loaded at the start: the resulting users, and the warnings about the default user.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -75,7 +74,7 @@ test('a new node whose definitions have no users has the default user', async (t
   await booted.node.stop();
 });
 
-test('a default user that is left beside those of the definitions is a warning until it is deleted or changed', async (t) => {
+test('a default user beside imported users causes a warning until it is deleted or its password is changed', async (t) => {
   const place = await placeOf(t);
   await (await place.boot(null)).node.stop();
   const booted = await place.boot(OWN_ADMIN);

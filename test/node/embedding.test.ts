@@ -1,8 +1,6 @@
 /**
- * A broker inside another program, from the built package: messages pass
- * through two brokers of one process, and what is not asked for (gRPC, LevelDB,
- * the log) is not even loaded. Method: a process of its own for each case, that
- * imports `dist/lib` as an installed package would be and says what it found.
+ * An embedded broker works, and loads gRPC, LevelDB and the logger only if needed. Each case runs in its own process,
+ * which imports `dist/lib` like an installed package.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -16,7 +14,7 @@ import { repositoryRoot } from '../support/repository-root.ts';
 const entry = join(repositoryRoot, 'dist/lib/index.js');
 const stepTimeoutMs = 60_000;
 
-/** `loaded()` names the parts that only some brokers need and that this process has. */
+/** Code for the child process. `loaded()` reports which optional modules it has loaded. */
 const prelude = `
 import { existsSync } from 'node:fs';
 import { connect } from 'amqplib';
@@ -76,7 +74,7 @@ test('two brokers of one process pass messages, loading neither gRPC nor LevelDB
   });
 });
 
-test('a broker with a data directory keeps what it confirmed for the next one', (context) => {
+test('confirmed messages survive the restart of a broker with a data directory', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'warren-embedding-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const found = run(`

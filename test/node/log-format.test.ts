@@ -41,7 +41,7 @@ test('log lines are JSON for machines and plain for a terminal', async () => {
   assert.equal(lines.length, 2);
 });
 
-test('plain lines quote what has spaces', () => {
+test('plain lines quote values that contain spaces', () => {
   const line = plainLine('{"level":"error","time":0,"msg":"m","a":"b c","d":{"e":1}}', false);
   assert.equal(line, '1970-01-01 00:00:00.000 error m  a="b c"  d={"e":1}\n');
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createLog } from '../../node/log.ts';
 
-/** Tells of each write at once. */
+/** A stream that completes each write immediately. */
 class Disk {
   readonly lines: string[] = [];
   writableLength = 0;

@@ -30,7 +30,7 @@ test('flags become entries of the highest layer', () => {
   );
 });
 
-test('wrong words on the command line are named', () => {
+test('an invalid argument is named in the error', () => {
   const cases: readonly (readonly [words: readonly string[], text: RegExp])[] = [
     [['--nope'], /--nope/],
     [['word'], /word/],
@@ -47,7 +47,7 @@ test('wrong words on the command line are named', () => {
   assert.equal(parseWarrenLine(['--version']).type, 'version');
 });
 
-test('a wrong --set does not repeat what may be a password', () => {
+test('the error for an invalid --set omits the value, which may be a password', () => {
   const line = parseWarrenLine(['--set', '=hunter2']);
   assert.ok(line.type === 'mistake' && !line.text.includes('hunter2'));
 });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { resolveNodeName, shortHostName } from '../../node/node-name.ts';
 
-test('a node is rabbit@ and the short host name, keeps its name, and warns when the host changes its', (context) => {
+test('the default name is rabbit@ and the short host name, and it is kept with a warning if the host is renamed', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'warren-name-'));
   context.after(() => rmSync(folder, { recursive: true }));
   assert.deepEqual(resolveNodeName(null, folder, 'web1.example.com'), { name: 'rabbit@web1', warning: null });
@@ -20,7 +20,7 @@ test('a node is rabbit@ and the short host name, keeps its name, and warns when 
   assert.deepEqual(resolveNodeName(null, folder, 'web2'), { name: 'other@web2', warning: null });
 });
 
-test('a name without a host gets this one; a node that keeps nothing keeps no name', () => {
+test('the host is added to a name without one, and an ephemeral node stores no name', () => {
   assert.equal(resolveNodeName('hare', null, 'web1.example.com').name, 'hare@web1');
   assert.equal(resolveNodeName(null, null, 'web1').name, 'rabbit@web1');
   assert.equal(shortHostName('odd name!.x'), 'odd-name-');

@@ -113,7 +113,7 @@ test('warrenctl finds the node by its data directory, changes it, and stops it',
   assert.equal((await node.ended).code, 0);
 });
 
-test('a node whose log nobody reads any more, or whose log file has a full disk, goes on serving', async (context) => {
+test('a node keeps serving when its log pipe is closed or the disk of its log is full', async (context) => {
   const folder = temporaryFolder('process');
   const cases = [{}, { outputFile: '/dev/full' }];
   for (const [number, options] of cases.entries()) {
@@ -134,7 +134,7 @@ test('a node whose log nobody reads any more, or whose log file has a full disk,
   }
 });
 
-test('warrenctl ends as usual when its reader wants no more, and with 74 when its output has a full disk', async (context) => {
+test('warrenctl exits with 0 if its output pipe is closed, and with 74 if the disk of its output is full', async (context) => {
   const script = `const { main } = await import(${JSON.stringify(warrenctl)}); await main(['help']);`;
   const full = openSync('/dev/full', 'w');
   context.after(() => closeSync(full));
@@ -151,7 +151,7 @@ test('warrenctl ends as usual when its reader wants no more, and with 74 when it
   }
 });
 
-test('a listener that was set and is taken ends the start with 1 and one line that names the port', async (context) => {
+test('a configured port in use fails the start with exit code 1 and names the port', async (context) => {
   const taken = createServer();
   await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve));
   context.after(() => taken.close());

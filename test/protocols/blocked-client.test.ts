@@ -1,14 +1,13 @@
 /**
- * Goal: a client that an alarm holds and that goes away is noticed, since what it
- * holds may be what the alarm is about. Its socket is not read, so it is written
- * to: that fails when nobody is there.
+ * Connections that an alarm blocks. The broker must notice when such a client disconnects, because its messages may be
+ * the cause of the alarm. The socket is not read, so the broker detects this by writing heartbeats.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BLOCKED_PROBE_MS } from '../../node/protocols/amqp091/alarm-hold.ts';
 import { openClient, TestClient } from './support/client.ts';
 
-test('what is published during an alarm is taken when it is over, the first small message, too', async () => {
+test('messages published during an alarm, including the first small one, are accepted when it ends', async () => {
   const client = await openClient();
   client.publish(1, 'before');
   client.broker.alarms.raise('low on memory');
@@ -32,7 +31,7 @@ test('a blocked client that closes its connection is answered', async () => {
   assert.deepEqual(bodiesOf(client), ['a', 'b'], 'what came before is taken');
 });
 
-test('of a blocked client 64 KiB are read, and no more', async () => {
+test('at most 64 KiB are read from a blocked client', async () => {
   const client = await openClient();
   client.broker.alarms.raise('low on memory');
   client.publish(1, 'a');

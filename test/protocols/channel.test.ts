@@ -1,6 +1,6 @@
 /**
- * Goal: a channel takes its frames in order, waits where it must, and closes as RabbitMQ's does. Method: frames
- * in, methods out, against queues that answer when told.
+ * A channel processes its frames in order, waits for the answers of queues, and closes as in RabbitMQ. The tests send
+ * frames and check the replies, with fake queues.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -40,7 +40,7 @@ const consume: Method = {
   arguments: EMPTY_TABLE,
 };
 
-test('errors in the order of frames and methods end the connection, with the method that is to blame', async () => {
+test('an unexpected frame or method closes the connection and names the failing method', async () => {
   const cases = [
     [methodFrame(1, { name: 'channel.open' }), "504 CHANNEL_ERROR - second 'channel.open' seen 20/10"],
     [methodFrame(2, declare('q')), "504 CHANNEL_ERROR - expected 'channel.open' 50/10"],
@@ -81,7 +81,7 @@ test('errors in the order of frames and methods end the connection, with the met
   }
 });
 
-test('an unknown method drops the socket without a word', async () => {
+test('an unknown method closes the socket without a reply', async () => {
   const unknown = Buffer.from('010001000000' + '04003c03e7ce', 'hex');
   for (const channel of [1, 2]) {
     const client = await openClient();
@@ -100,7 +100,7 @@ test('channel_max limits how many channels are open, not their numbers', async (
   const [connection] = client.broker.open;
   assert.equal(connection!.status().channels, 1);
   for (let number = 1; number <= 2046; number++) client.send(number, { name: 'channel.open' });
-  client.pass(500); // so many at once take a while
+  client.pass(500); // opening channels is rate-limited
   await client.look();
   client.send(5000, { name: 'channel.open' });
   const { replyCode, replyText } = await client.one('connection.close');
@@ -110,7 +110,7 @@ test('channel_max limits how many channels are open, not their numbers', async (
   );
 });
 
-test('a refused declaration closes the channel; it stays deaf until close-ok and can then be opened again', async () => {
+test('a refused declaration closes the channel, which ignores frames until close-ok and can then be reopened', async () => {
   const client = await openClient();
   client.send(1, declare('locked'), declare('a'), ack);
   const close = await client.one('channel.close');
@@ -148,7 +148,7 @@ test('a channel that waits keeps its frames in order while others go on', async 
   assert.equal(client.session.publishers[0]!.published[0]!.message.body().toString(), 'after the declare');
 });
 
-test('too much for a waiting channel stops the reading, and nothing is lost', async () => {
+test('too much input for a waiting channel pauses the socket, and nothing is lost', async () => {
   const client = await openClient();
   let open: () => void = () => {};
   client.session.gate = new Promise((resolve) => {
@@ -222,7 +222,7 @@ test('a queue that never stops moving is reported as unavailable after a bounded
   assert.equal(queue.calls.length, 101);
 });
 
-test('channel.close gives everything back before close-ok', async () => {
+test('channel.close releases its consumers before close-ok', async () => {
   const client = await openClient();
   const queue = client.session.queue('q');
   client.send(1, consume);
@@ -232,7 +232,7 @@ test('channel.close gives everything back before close-ok', async () => {
   assert.equal(client.session.openChannels, 0);
 });
 
-test('a channel that ends before a get or consume is answered gives back what the answer would hand over', async () => {
+test('a channel that ends before a get or consume is answered releases that holder', async () => {
   for (const method of [consume, get]) {
     const client = await openClient();
     const queue = client.session.queue('q');
@@ -243,12 +243,12 @@ test('a channel that ends before a get or consume is answered gives back what th
     const [asked] = queue.calls;
     assert.deepEqual(queue.calls, [asked, 'release']);
     assert.deepEqual(queue.released, [queue.askedBy]);
-    queue.answer(); // too late, and heard by nobody
+    queue.answer(); // the late answer is ignored
     assert.deepEqual(queue.calls, [asked, 'release']);
   }
 });
 
-test('a channel that ends lets go of consumers without acks first: they must not get what the others give back', async () => {
+test('a closing channel releases no-ack consumers first, so that they get no requeued messages', async () => {
   const client = await openClient();
   const queue = client.session.queue('q');
   const holders: number[] = [];
@@ -264,7 +264,7 @@ test('a channel that ends lets go of consumers without acks first: they must not
   assert.deepEqual(queue.released, holders.reverse());
 });
 
-test('a connection.close behind work that waits lets that work be done first', async () => {
+test('connection.close waits for the requests that preceded it', async () => {
   const client = await openClient();
   client.send(1, declare('q', true));
   client.publish(1, 'last words');

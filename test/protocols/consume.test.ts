@@ -143,7 +143,7 @@ test('settles name queue positions; multiple takes all up to the tag, 0 takes ev
   }
 });
 
-test('an unknown delivery tag closes the channel, blamed on the method that named it', async () => {
+test('an unknown delivery tag closes the channel and names the failing method', async () => {
   const ack = (deliveryTag: number, multiple = false): Method => ({ name: 'basic.ack', deliveryTag, multiple });
   const cases: [Method[], string][] = [
     [[ack(99)], '99 60/80'],
@@ -200,7 +200,7 @@ test('a client that does not read gets no more deliveries, and gets them when it
   assert.ok(queue.calls.includes('get'));
 });
 
-test('a client that does not read its answers is not read above one megabyte of them, and goes on where it was', async () => {
+test('a client is paused above one megabyte of unread answers, and resumes without loss', async () => {
   const { client } = await consuming();
   client.socket.isRead = false;
   let sent = 0;
@@ -217,7 +217,7 @@ test('a client that does not read its answers is not read above one megabyte of 
   assert.equal(answers.filter((name) => name === '1 basic.qos-ok').length, sent);
 });
 
-test('consumers end by cancel, by the queue, and keep what they hold', async () => {
+test('the client or the queue can cancel a consumer, and its deliveries can still be settled', async () => {
   const { client, queue } = await consuming();
   queue.deliver(1, message('x'));
   await client.look();
@@ -259,7 +259,7 @@ test('when the leader fails over a consumer subscribes again by itself, unless i
   }
 });
 
-test('refused consumes: a tag in use, a priority that is no number, replies that want acks', async () => {
+test('consume refuses a tag in use, a non-numeric priority, a missing queue and invalid reply consumers', async () => {
   const cases: [Method[], string][] = [
     [[consume('q')], "530 NOT_ALLOWED - attempt to reuse consumer tag 't'"],
     [
@@ -357,7 +357,7 @@ test('a delivery that is held too long closes the channel', async () => {
   );
 });
 
-test('with hardly any memory left a channel gets no more than 2000 unsettled deliveries, and goes on with acks or memory', async () => {
+test('critically low memory limits a channel to 2000 unsettled deliveries until it acks or memory is freed', async () => {
   const { client, queue } = await consuming();
   let position = 0;
   const deliver = (count: number) => {

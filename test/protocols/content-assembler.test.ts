@@ -1,4 +1,4 @@
-/** Bodies in any frames and pieces come out whole, in parts of bounded size, and what need not be copied is not. */
+/** Assembling a body from frames: it stays intact, its parts have a bounded size, and needless copies are avoided. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -15,7 +15,7 @@ function header(bodyBytes: number): Buffer {
   return payload;
 }
 
-/** Begun, with its header: the next is body. */
+/** Returns an assembler that has received the method and the header. */
 function assembling(bodyBytes: number, pool = new BufferPool(new FakeTimers())): ContentAssembler {
   const content = new ContentAssembler(128 * KIB * KIB, pool);
   content.begin(Buffer.alloc(0));
@@ -56,7 +56,7 @@ test('a body cut into any pieces comes out whole, in parts of at most 256 KiB', 
   );
 });
 
-test('a piece that is most of its chunk stays where it is; one that would keep a chunk alive is copied', () => {
+test('a piece that fills most of its chunk is not copied, but a small piece of a large chunk is', () => {
   const body = patterned(640 * KIB);
   const content = assembling(body.length);
   content.onBody(body, 0, 256 * KIB);

@@ -1,6 +1,6 @@
 /**
- * Goal: whatever a connection holds when it ends, the others have their turn in
- * between, and nothing that is given back goes to one that ends.
+ * The cleanup of a closed connection is spread over turns, so that other clients are served meanwhile. Requeued
+ * messages must not go to a consumer that is also closing.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -50,7 +50,7 @@ class FakeEnding implements Ending {
   }
 }
 
-test('little is given back at once, much in turns; all are stopped before anything of them is given back', () => {
+test('a small cleanup runs at once, a large one over several turns, and all stops precede the releases', () => {
   const turns = new FakeTurns();
   const endings = new Endings(turns.turn);
   const log: string[] = [];
@@ -88,7 +88,7 @@ test('little is given back at once, much in turns; all are stopped before anythi
   assert.deepEqual(log.splice(0), [`release again ${ENDED_PER_TURN_MAX}`, 'again done'], 'each turn has its own share');
 });
 
-/** A client with so many channels, each with a consumer on queue q1, q2 and so on. */
+/** Returns a client with `channels` channels, which consume from q1, q2 and so on. */
 async function withConsumers(channels: number, noAck = false): Promise<TestClient> {
   const client = await new TestClient().open();
   const numbers = Array.from({ length: channels }, (_, index) => index + 1);
@@ -98,7 +98,7 @@ async function withConsumers(channels: number, noAck = false): Promise<TestClien
       Buffer.concat([methodFrame(number, { name: 'channel.open' }), methodFrame(number, consume(`q${number}`, noAck))]),
     );
   }
-  client.pass(50); // so many channels take a while
+  client.pass(50); // opening channels is rate-limited
   const names = await client.names();
   assert.equal(names.filter((name) => name.endsWith('basic.consume-ok')).length, channels);
   return client;
@@ -108,7 +108,7 @@ function queuesOf(client: TestClient, channels: number) {
   return Array.from({ length: channels }, (_, index) => client.session.queue(`q${index + 1}`));
 }
 
-test('very many channels of a lost connection are stopped, then released, so many in a turn', async () => {
+test('the channels of a lost connection are stopped and then released, a limited number per turn', async () => {
   const channels = 300;
   const client = await withConsumers(channels);
   const queues = queuesOf(client, channels);
@@ -163,7 +163,7 @@ test('while a connection ends its channels take and send nothing', async () => {
   assert.ok(first!.released.length >= 1, 'what the answer would have handed over is given back');
 });
 
-test('a connection with few channels gives back everything at once', async () => {
+test('a connection with few channels is released immediately', async () => {
   const client = await openClient();
   client.session.queue('q');
   client.send(1, consume('q', false));

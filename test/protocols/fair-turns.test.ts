@@ -1,6 +1,6 @@
 /**
- * Goal: whatever one client asks for, the others have their turn in between.
- * Method: time passes only inside what the client asked for; turns end when told.
+ * Expensive requests of one client do not starve the others. The fake clock advances only inside the requests, and the
+ * test ends each turn.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -63,7 +63,7 @@ test('requests that take no time are all handled at once, however long ago the l
   }
 });
 
-test('one ack of very many deliveries is settled over several turns, in order and before what comes after it', async () => {
+test('a large multiple ack is settled over several turns, in order and before the next request', async () => {
   const deliveries = SETTLES_PER_TURN * 2 + 5;
   const { client, queue } = await holding(deliveries);
   client.send(1, ackAll, get);
@@ -87,7 +87,7 @@ test('recover of very many deliveries is answered when the last of them is back'
   assert.equal(queue.settled.length, SETTLES_PER_TURN + 1);
 });
 
-test('a client that is gone while its ack is under way gives back what was not settled yet', async () => {
+test('if a client disconnects during a large ack, the remaining deliveries are released', async () => {
   const { client, queue } = await holding(SETTLES_PER_TURN + 5);
   client.send(1, ackAll);
   client.socket.destroy();
@@ -96,7 +96,7 @@ test('a client that is gone while its ack is under way gives back what was not s
   assert.deepEqual(queue.released, [queue.request?.holder]);
 });
 
-/** A client with so many unacknowledged deliveries at the positions 1, 2, ... */
+/** Returns a client with `count` unacknowledged deliveries at the positions 1, 2, ... */
 async function holding(count: number): Promise<{ client: TestClient; queue: FakeQueue }> {
   const client = await openClient();
   const queue = client.session.queue('q');

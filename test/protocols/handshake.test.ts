@@ -1,6 +1,6 @@
 /**
- * Goal: a client gets in only by the right steps, and learns nothing by the wrong ones. Method: one connection
- * per case over a socket in memory, with a clock that the test moves.
+ * Only a correct handshake opens a connection, and a failed one reveals nothing. Each case uses an in-memory socket and
+ * a fake clock.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,7 +17,7 @@ async function atTune(clientProperties = allCapabilities): Promise<TestClient> {
   return client;
 }
 
-test('a connection says who it is, proposes limits and opens', async () => {
+test('the server identifies itself, proposes limits and opens the connection', async () => {
   const client = new TestClient();
   client.raw(PROTOCOL_HEADER);
   const start = await client.one('connection.start');
@@ -49,7 +49,7 @@ test('a connection says who it is, proposes limits and opens', async () => {
   assert.equal(client.context.handshakes.count, 0);
 });
 
-test('protocol headers: what is taken, what is answered with ours', async () => {
+test('supported protocol headers are accepted, and others are answered with the header of AMQP 0-9-1', async () => {
   const taken = ['AMQP\x00\x00\x09\x01', 'AMQP\x01\x01\x00\x09', 'AMQP\x01\x01\x08\x00'];
   for (const header of taken) {
     const client = new TestClient();
@@ -75,7 +75,7 @@ test('the header may come byte by byte, with the next frame right behind it', as
   await client.one('connection.start');
 });
 
-test('who says nothing, or too little, is dropped after the handshake time-out', async () => {
+test('a silent or slow client is dropped after the handshake time-out', async () => {
   const silent = new TestClient();
   silent.timers.advance(9999);
   assert.equal(silent.socket.isDestroyed, false);
@@ -106,7 +106,7 @@ test('a refused login is explained to clients that asked for it, at once', async
   assert.ok(!client.log.join().includes('wrong,'), 'no password in a log');
 });
 
-test('wrong steps before the connection is open end in three seconds of silence', async () => {
+test('after an invalid handshake step, the socket is closed three seconds later without a reply', async () => {
   const tuneOk = (channelMax: number, frameMax: number): Method => ({
     name: 'connection.tune-ok',
     channelMax,
@@ -182,7 +182,7 @@ test('a heartbeat goes out every half interval of silence; a silent client is dr
   assert.equal(client.socket.isDestroyed, true);
 });
 
-test('a client that sends heartbeats stays; without heartbeats nobody is dropped', async () => {
+test('a client stays connected if it sends heartbeats or has disabled them', async () => {
   const alive = await new TestClient().open(1);
   const heartbeat = Buffer.from('08000000000000ce', 'hex');
   for (let i = 0; i < 10; i++) {

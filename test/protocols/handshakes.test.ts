@@ -1,4 +1,4 @@
-/** Goal: those who dawdle before their login make room for those who do not. */
+/** The limit on pending handshakes: slow clients are evicted to make room for new ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Handshakes } from '../../node/protocols/handshakes.ts';
@@ -11,7 +11,7 @@ class Dawdler {
   }
 }
 
-test('at the limit the oldest goes for the newest, and a crowd is told once', () => {
+test('at the limit, a new handshake evicts the oldest, and the overload is reported once', () => {
   const crowds: number[] = [];
   const handshakes = new Handshakes(4, (max) => void crowds.push(max));
   const all = Array.from({ length: 10 }, () => new Dawdler());
@@ -24,7 +24,7 @@ test('at the limit the oldest goes for the newest, and a crowd is told once', ()
   assert.deepEqual(crowds, [4]);
 });
 
-test('who is through takes no place, and after a crowd has gone the next one is told again', () => {
+test('finished handshakes do not count, and a later overload is reported again', () => {
   const crowds: number[] = [];
   const handshakes = new Handshakes(2, (max) => void crowds.push(max));
   const [first, second, third] = [new Dawdler(), new Dawdler(), new Dawdler()];

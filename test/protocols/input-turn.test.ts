@@ -1,7 +1,6 @@
 /**
- * Goal: a client gains nothing by having many connections, and who sends little
- * does not wait for those who send much. Method: gates of connections that always
- * have more, a clock that the work moves, turns that end when told.
+ * All connections share one time budget for input per turn, and light senders do not wait for heavy ones. The tests use
+ * connections with endless input and a fake clock.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -25,7 +24,7 @@ class Clock {
   }
 }
 
-/** Has frames without end, of a millisecond each. */
+/** A connection with endless frames that take one millisecond each. */
 class Greedy {
   frames = 0;
   readonly gate: ReadingGate;
@@ -79,7 +78,7 @@ test('all connections together have a bounded time in each turn, and each has it
   assert.ok(spread <= 2 * (INPUT_MS_PER_TURN + 1), `frames handled of each: ${counts.join(', ')}`);
 });
 
-test('who sends little is handled at once, whatever the others have sent', () => {
+test('a connection that sends little is never paused because of other connections', () => {
   const turns = new FakeTurns();
   const clock = new Clock();
   const inputTurn = new InputTurn(turns.turn, clock);
@@ -116,7 +115,7 @@ test('one connection alone has its whole share in every turn', () => {
   }
 });
 
-test('opening channels counts as much input: so many in a turn', async () => {
+test('a limited number of channels is opened per turn', async () => {
   const client = await new TestClient().open();
   const numbers = Array.from({ length: CHANNELS_AT_ONCE }, (_, index) => index + 1);
   client.raw(Buffer.concat(numbers.map((number) => methodFrame(number, { name: 'channel.open' }))));
@@ -131,7 +130,7 @@ test('opening channels counts as much input: so many in a turn', async () => {
   assert.equal((await client.names()).length, CHANNELS_AT_ONCE);
 });
 
-test('who opens channels by the thousand gets so many in a second', async () => {
+test('opening thousands of channels is rate-limited', async () => {
   const client = await new TestClient().open();
   const numbers = Array.from({ length: 2000 }, (_, index) => index + 1);
   client.raw(Buffer.concat(numbers.map((number) => methodFrame(number, { name: 'channel.open' }))));

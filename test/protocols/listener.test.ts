@@ -1,5 +1,5 @@
 /**
- * Goal: a port opens, names itself, and says plainly why it does not. The one test here with real sockets.
+ * Opening a listener on real sockets, and the error for a port in use.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import { TestClient } from './support/client.ts';
 
 const options = { backlog: 16, tls: null, proxy: null };
 
-test('port 0 picks a free port, which speaks AMQP; a taken one is named', async () => {
+test('port 0 picks a free port that speaks AMQP, and a port in use is named in the error', async () => {
   const { context } = new TestClient();
   const listener = await Listener.open(
     { host: '127.0.0.1', port: 0 },

@@ -1,5 +1,5 @@
 /**
- * Goal: what is written in a turn leaves in order in one write, buffers come back, limits are told.
+ * The output of a connection: one ordered write per turn, reuse of buffers, and back-pressure.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -59,7 +59,7 @@ test('a buffer is used again only after its bytes were written', () => {
   assert.equal(pool.take(1), buffer);
 });
 
-test('what was lent is given back only when all of its turn was written', () => {
+test('a borrowed buffer returns to the pool only after the output of its turn is written', () => {
   const { turns, socket, pool, outbox } = outboxWith();
   socket.isRead = false;
   const part = pool.take(PART_BUFFER_BYTES);
@@ -71,7 +71,7 @@ test('what was lent is given back only when all of its turn was written', () => 
   assert.equal(pool.take(PART_BUFFER_BYTES), part);
 });
 
-test('parts that nobody wanted for a while are not kept', () => {
+test('the pool drops parts that were unused for a while', () => {
   const timers = new FakeTimers();
   const pool = new BufferPool(timers);
   const parts = [1, 2, 3].map(() => pool.take(PART_BUFFER_BYTES));
@@ -120,7 +120,7 @@ test('flow closes once above the high-water mark and opens at half of it', () =>
   );
 });
 
-test('content is bounded by flow control, answers by a limit that is told once', () => {
+test('large content causes no overflow, but too many answers do, and it is reported once', () => {
   const { turns, socket, outbox, said } = outboxWith();
   socket.isRead = false;
   const content = Buffer.alloc(CONTROL_BYTES_MAX * 2);
@@ -135,7 +135,7 @@ test('content is bounded by flow control, answers by a limit that is told once',
   assert.equal(outbox.controlBytes, 0);
 });
 
-test('answers that are not read stop further requests once, and let them go on at half', () => {
+test('unread answers pause requests once, and requests resume when the socket drains', () => {
   const { turns, socket, outbox, said } = outboxWith();
   socket.isRead = false;
   const answer = Buffer.alloc(100_000);

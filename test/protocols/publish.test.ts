@@ -1,5 +1,5 @@
 /**
- * Goal: what is published arrives whole, once routed costs no second look, and is answered in few frames.
+ * Publishing on a channel: intact messages, cached routes, batched confirms, transactions and back-pressure.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -71,7 +71,7 @@ test('a route is looked up once per exchange and key, and again when the topolog
   );
 });
 
-test('what may not be published closes the channel, blamed on basic.publish', async () => {
+test('an invalid publish closes the channel and names basic.publish', async () => {
   const cases = [
     [publishFrames(1, 'x', { exchange: 'missing' }), "404 NOT_FOUND - no exchange 'missing' in vhost '/'"],
     [
@@ -109,7 +109,7 @@ test('what may not be published closes the channel, blamed on basic.publish', as
   }
 });
 
-test('confirms of one turn become one ack; refused ones a nack; late ones and those without a queue come alone', async () => {
+test('confirms of one turn are batched, except for out-of-order and unroutable messages', async () => {
   const cases = [
     { results: [], settle: [], expected: ['ack 5 multiple'] },
     { results: [rejected], settle: [], expected: ['nack 1', 'ack 5 multiple'] },
@@ -231,7 +231,7 @@ test('tx: nothing is published before commit, all of it then, and commit-ok wait
   assert.equal(publisher.published.length, 2);
 });
 
-test('tx: what nobody stores is committed so many in a turn, in order, all of it even when the client goes meanwhile', async () => {
+test('tx: transient messages are committed in order over several turns, even if the client disconnects', async () => {
   for (const isCut of [false, true]) {
     const { client, publisher } = await uncommitted(COMMITTED_PER_TURN_MAX * 2 + 5);
     publisher.isStoring = false;
@@ -250,7 +250,7 @@ test('tx: what nobody stores is committed so many in a turn, in order, all of it
   }
 });
 
-test('tx: what may be stored is committed in one turn, so that it is on disk whole or not at all', async () => {
+test('tx: messages that may be stored are committed in one turn, so that they reach the disk atomically', async () => {
   const { client, publisher } = await uncommitted(COMMITTED_PER_TURN_MAX * 2);
   client.send(1, { name: 'tx.commit' });
   assert.equal(publisher.published.length, COMMITTED_PER_TURN_MAX * 2);
@@ -308,7 +308,7 @@ test('during an alarm a publisher is blocked from its next publish on, is told, 
   assert.equal(publisher.published.length, 2);
 });
 
-test('without the capability a publisher is held silently', async () => {
+test('without the capability, a publisher is blocked without a notification', async () => {
   const client = await (await new TestClient().open(0, [])).openChannel();
   client.broker.alarms.raise('low on disk');
   client.publish(1, 'one');
@@ -316,7 +316,7 @@ test('without the capability a publisher is held silently', async () => {
   assert.equal(client.session.publishers[0]!.published.length, 0);
 });
 
-test('a full queue stops the reading of its publishers until it has room', async () => {
+test('a full queue pauses its publishers until it has room', async () => {
   const client = await openClient();
   const publisher = client.session.publishers[0]!;
   publisher.sink.onPublisherFlow(false);

@@ -1,4 +1,4 @@
-/** Keys that go round in any number keep most of what fits, within the limits of channel and connection. */
+/** The route cache stays effective when more keys are used than fit, within the limits of channel and connection. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Route } from '../../node/broker/session.ts';
@@ -13,7 +13,7 @@ import { Address } from '../../proto/entry/address.ts';
 
 const ROUTE: Route = { generation: 1, address: new Address('', '') };
 
-/** Looks a key up as a publish does. @returns whether it was there */
+/** Looks up a key as a publish does. Returns true for a cache hit. */
 function use(cache: RouteCache, name: string): boolean {
   const key = Buffer.from(name);
   const found = cache.find(key, 0, key.length);
@@ -28,7 +28,7 @@ function hitsOfRound(cache: RouteCache, keys: number, prefix = 'key'): number {
   return hits;
 }
 
-test('more keys than are kept, in turn: those kept are still found', () => {
+test('cycling through more keys than fit does not evict the cached ones', () => {
   const budget: RouteBudget = { routes: 0 };
   const cache = new RouteCache(budget);
   hitsOfRound(cache, 20_000);
@@ -36,7 +36,7 @@ test('more keys than are kept, in turn: those kept are still found', () => {
   assert.equal(budget.routes, ROUTES_PER_CONNECTION_MAX);
 });
 
-test('keys that are used no more make room for those that are', () => {
+test('unused keys are evicted for new ones', () => {
   const budget: RouteBudget = { routes: 0 };
   const cache = new RouteCache(budget);
   hitsOfRound(cache, ROUTES_PER_CONNECTION_MAX, 'old');
@@ -45,7 +45,7 @@ test('keys that are used no more make room for those that are', () => {
   assert.ok(budget.routes <= ROUTES_PER_CONNECTION_MAX);
 });
 
-test('a channel keeps some routes even when others of its connection hold all that may be kept', () => {
+test('a channel caches some routes even if other channels have used up the budget of the connection', () => {
   const budget: RouteBudget = { routes: 0 };
   const greedy = new RouteCache(budget);
   hitsOfRound(greedy, 20_000);
@@ -59,7 +59,7 @@ test('a channel keeps some routes even when others of its connection hold all th
   assert.equal(budget.routes, 0);
 });
 
-test('a template bears the address asked for, among any number of others', () => {
+test('a delivery template contains the requested address, however many addresses are used', () => {
   const addresses = Array.from(
     { length: 700 },
     (_, i) => new Address(i % 2 === 0 ? 'x' : 'exchange', `key.${'k'.repeat(i % 90)}${i}`),

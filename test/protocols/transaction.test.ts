@@ -1,4 +1,4 @@
-/** What a transaction holds is copied out of the chunks it came in, many to a buffer. */
+/** A transaction copies its messages out of the socket's chunks, into shared buffers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Transaction } from '../../node/protocols/amqp091/transaction.ts';
@@ -9,7 +9,7 @@ const address = new Address('', 'q');
 const route = { generation: 1, address };
 const PROPERTIES = Buffer.from([0, 0]);
 
-/** Somewhere in a chunk. */
+/** Returns a message in the middle of a large chunk. */
 function messageOf(body: Buffer): { readonly message: Message; readonly chunk: Buffer } {
   const chunk = Buffer.concat([Buffer.alloc(1000, 1), PROPERTIES, body, Buffer.alloc(60_000, 2)]);
   const [start, end] = [1000 + PROPERTIES.length, 1000 + PROPERTIES.length + body.length];
@@ -31,7 +31,7 @@ function messageOf(body: Buffer): { readonly message: Message; readonly chunk: B
   return { message, chunk };
 }
 
-test('messages stay what they are when their chunks are used again, and small ones share few buffers', () => {
+test('messages stay intact when their chunks are reused, and small ones share few buffers', () => {
   const transaction = new Transaction();
   const bodies: Buffer[] = [];
   for (let i = 0; i < 2000; i++) {
@@ -50,7 +50,7 @@ test('messages stay what they are when their chunks are used again, and small on
   assert.ok(buffers.size < 20 + 10, `${buffers.size} buffers for 20 large and 1980 small ones`);
 });
 
-test('small transactions go on in the buffer of the last one; what stays long is copied out of it', () => {
+test('consecutive small transactions share a buffer, and a long-lived message is copied out of it', () => {
   const transaction = new Transaction();
   const kept = Array.from({ length: 10 }, (_, i) => {
     transaction.addPublish(route, messageOf(Buffer.from(String(i))).message, false);

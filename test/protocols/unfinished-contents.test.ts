@@ -1,6 +1,5 @@
 /**
- * Goal: messages that never end take bounded memory, and cost the one who sends
- * them its connection, nobody else theirs.
+ * The memory of incomplete messages is limited. Only the connection that uses the most is closed.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -32,14 +31,14 @@ async function withChannels(): Promise<TestClient> {
   return client;
 }
 
-test('the limit: what is set, else a share of the memory watermark, never less than one message', () => {
+test('the limit is the configured value or a share of the memory watermark, and at least one message', () => {
   assert.equal(unfinishedBytesMax(0, 1000, 10), 400);
   assert.equal(unfinishedBytesMax(0, 1000, 500), 500);
   assert.equal(unfinishedBytesMax(70, 1000, 10), 70);
   assert.equal(unfinishedBytesMax(70, 1000, 500), 500);
 });
 
-test('of several connections the one that holds most ends, and what it held counts no more', () => {
+test('at the limit, the connection with the most bytes is closed and its bytes stop counting', () => {
   const contents = new UnfinishedContents(100);
   const told: string[] = [];
   const share = (name: string) =>
@@ -80,7 +79,7 @@ test('messages that never end: the connection ends with 506, which names bytes a
   assert.equal(unfinished.bytes, 0);
 });
 
-test('one message of the largest size after the other, and some in turns, are never too much', async () => {
+test('a few interleaved messages of the maximum size do not reach the limit', async () => {
   const client = await withChannels();
   const { unfinished } = client.context;
   const pieces = messageBytesMax / piece.length;
@@ -99,7 +98,7 @@ test('one message of the largest size after the other, and some in turns, are ne
   );
 });
 
-test('what is not kept is not counted: too large, longer than announced, whole in one chunk; what ends is let go', async () => {
+test('complete messages, discarded messages and those of a closed connection are not counted', async () => {
   const client = await openClient();
   const { unfinished } = client.context;
   client.publish(1, piece);

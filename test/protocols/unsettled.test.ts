@@ -1,6 +1,6 @@
 /**
- * Goal: delivery tags find their deliveries whatever the order of settles, in memory that follows what is
- * unsettled. Method: random operations against a plain map as oracle.
+ * Looking up deliveries by tag, for any order of settles, with memory proportional to the unsettled ones. Random
+ * operations are compared with a plain Map.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -23,7 +23,7 @@ type Operation =
   | { readonly type: 'take'; readonly back: number }
   | { readonly type: 'through'; readonly back: number };
 
-/** @param scale so many times as many deliveries in a step: beyond a thousand they take several pages */
+/** @param scale multiplies the deliveries per step. More than about a thousand need several pages. */
 function operations(scale: number): fc.Arbitrary<readonly Operation[]> {
   const count = fc.integer({ min: 1, max: 400 * scale });
   const back = fc.integer({ min: 0, max: 3000 * scale });
@@ -86,7 +86,7 @@ test('one delivery held for ever does not make the ring grow with every later on
   assert.equal(unsettled.take(1)?.position, 10);
 });
 
-test('a million deliveries are held without ever copying more than a page, and leave only one', () => {
+test('a million deliveries are stored page by page, and one page remains when they are settled', () => {
   const unsettled = new Unsettled();
   const count = 1_000_000;
   for (let i = 1; i <= count; i++) unsettled.add(holding, 1, i);
@@ -96,7 +96,7 @@ test('a million deliveries are held without ever copying more than a page, and l
   assert.equal(unsettled.slots, PAGE_SLOTS);
 });
 
-test('what was much and is little takes little: the few that are kept leave the pages', () => {
+test('a few old deliveries do not make the pages grow with later ones', () => {
   const unsettled = new Unsettled();
   const count = 100_000;
   for (let i = 1; i <= count; i++) unsettled.add(holding, 1, i);

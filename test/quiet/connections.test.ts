@@ -1,6 +1,6 @@
 /**
- * Goal: connections and channels are bounded in what they may cost: thousands
- * that never log in, thousands of channels of which each keeps a little.
+ * Resource use stays bounded with thousands of connections that never log in, and with thousands of channels that each
+ * buffer some input.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -1,6 +1,5 @@
 /**
- * Goal: many deaths at once stay a bounded piece of work. The source queue keeps
- * what the target does not have yet, others are served, counts and order are
+ * Dead-lettering many messages at once needs bounded memory and does not starve other clients. Counts and order stay
  * exact.
  */
 import assert from 'node:assert/strict';
@@ -32,7 +31,7 @@ for (const isPersistent of [true, false]) {
     });
     const publishes = { channel: 1, routingKey: source, bodyBytes: 1024, isPersistent };
     await beside(t, warren, GROWTH_BYTES_MAX, async () => {
-      // Only the head of a queue expires: the first one, which does not, keeps all others.
+      // Messages expire only at the head of a queue, so the first one, without a TTL, holds back all others.
       await publishAll(connection, { ...publishes, count: 1 });
       await publishAll(connection, { ...publishes, from: 1, count: EXPIRING, properties: { expiration: '1' } });
       assert.equal((await channel.inspect(source)).messages, EXPIRING + 1, 'all wait behind the first');

@@ -1,11 +1,9 @@
 /**
- * Runs the conformance suite and the random client once more where queues are
- * not led by the node of the client: what it sees must not depend on that. On
- * queues that stand in for remote ones (test/support/queues), or a real cluster
- * (test/clustered).
+ * Repeats the conformance suite and the random client on remote queues, which must behave like local ones. The queues
+ * are simulated (test/support/queues) or in a real cluster (test/clustered).
  *
- * Each file runs in a process of its own, told by its environment which broker
- * or queues to use; WARREN_QUEUE_SEED repeats a run of stand-ins.
+ * Each file runs in its own process, whose environment selects the broker and the queues. WARREN_QUEUE_SEED repeats a
+ * run with simulated queues.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -16,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 
 const FILES_AT_A_TIME = 2;
 const SEED = 7;
-/** What it compares turn by turn holds for a queue of the same node only: pipelined work overtakes what comes from afar. */
+/** This file needs local queues: it checks the exact order of frames, and pipelined work overtakes remote answers. */
 const LOCAL_ONLY = 'found-by-comparison.test.js';
 
 export function runSuiteOn(standIn: 'late' | 'moved'): void {
@@ -26,7 +24,7 @@ export function runSuiteOn(standIn: 'late' | 'moved'): void {
   }));
 }
 
-/** @param environmentOf asked when the tests run: which broker they use */
+/** Defines one test per file. `environmentOf` is called when a test runs, and selects the broker. */
 export function runSuite(name: string, environmentOf: () => NodeJS.ProcessEnv): void {
   const isForeign = ['WARREN_ORACLE', 'WARREN_TEST_TARGET'].some((name) => (process.env[name] ?? '') !== '');
   const files = ['amqp091', 'random'].flatMap(testFiles);
