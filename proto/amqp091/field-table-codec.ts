@@ -145,9 +145,9 @@ function readRareValue(reader: ByteReader, tag: string): FieldValue {
       return { t: 'i', v: reader.u32() };
     case 'l':
     case 'L': // the tag of the specification; RabbitMQ reads it but never writes it
-      return { t: 'l', v: exact(reader.bytes.readBigInt64BE(reader.take(8))) };
+      return { t: 'l', v: numberOrDigits(reader.bytes.readBigInt64BE(reader.take(8))) };
     case 'T':
-      return { t: 'T', v: exact(reader.bytes.readBigUInt64BE(reader.take(8))) };
+      return { t: 'T', v: numberOrDigits(reader.bytes.readBigUInt64BE(reader.take(8))) };
     case 'f':
       return { t: 'f', v: finite(reader.f32()) };
     case 'd':
@@ -165,7 +165,7 @@ function readRareValue(reader: ByteReader, tag: string): FieldValue {
 }
 
 /** Returns 64 bits as a number if that is exact, else as decimal digits. */
-function exact(value: bigint): number | string {
+export function numberOrDigits(value: bigint): number | string {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value.toString();
 }

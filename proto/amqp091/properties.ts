@@ -8,7 +8,7 @@
  */
 import { ByteWriter } from '../base/byte-writer.ts';
 import type { FieldTable } from './field-table.ts';
-import { decodeTable, MalformedTable, writeTable } from './field-table-codec.ts';
+import { decodeTable, MalformedTable, numberOrDigits, writeTable } from './field-table-codec.ts';
 import {
   endOfValue,
   flagOf,
@@ -95,7 +95,7 @@ export function decodeProperties(bytes: Buffer, start: number, end: number): Pro
     replyTo: text(PropertyPlace.replyTo),
     expiration: text(PropertyPlace.expiration),
     messageId: text(PropertyPlace.messageId),
-    timestamp: timestampAt < 0 ? null : exact(bytes.readBigUInt64BE(timestampAt)),
+    timestamp: timestampAt < 0 ? null : numberOrDigits(bytes.readBigUInt64BE(timestampAt)),
     type: text(PropertyPlace.type),
     userId: text(PropertyPlace.userId),
     appId: text(PropertyPlace.appId),
@@ -121,11 +121,6 @@ export function headersOf(bytes: Buffer, start: number, end: number): FieldTable
   const { starts, ends } = layoutOf(bytes, start, end);
   const headersAt = starts[PropertyPlace.headers]!;
   return headersAt < 0 ? null : decodeHeaders(bytes, headersAt, ends[PropertyPlace.headers]!);
-}
-
-function exact(value: bigint): number | string {
-  const number = Number(value);
-  return Number.isSafeInteger(number) ? number : value.toString();
 }
 
 const names: readonly PropertyName[] = [
@@ -202,10 +197,4 @@ export function rewriteProperties(bytes: Buffer, start: number, end: number, cha
   }
   writer.bytes.writeUInt16BE(flags, flagsAt);
   return writer.finish();
-}
-
-/** Returns raw properties without any header called `name`. Used to remove BCC before routing (behaviour 104). */
-export function removeHeader(bytes: Buffer, start: number, end: number, name: string): Buffer {
-  const headers = headersOf(bytes, start, end) ?? [];
-  return rewriteProperties(bytes, start, end, { headers: headers.filter(([field]) => field !== name) });
 }

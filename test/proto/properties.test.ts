@@ -12,7 +12,6 @@ import {
   headersOf,
   NO_PROPERTIES,
   type Properties,
-  removeHeader,
   rewriteProperties,
 } from '../../proto/amqp091/properties.ts';
 import { PropertyScan, scanProperties } from '../../proto/amqp091/property-scan.ts';
@@ -205,7 +204,7 @@ test('BCC is removed and CC is kept', () => {
   const bytes = encodeProperties({ headers, deliveryMode: 2 });
   const scan = scanOf(bytes);
   assert.deepEqual([scan.hasCc, scan.hasBcc], [true, true]);
-  const without = removeHeader(bytes, 0, bytes.length, 'BCC');
+  const without = rewriteProperties(bytes, 0, bytes.length, { headers: headers.filter(([name]) => name !== 'BCC') });
   assert.deepEqual(
     headersOf(without, 0, without.length)?.map(([name]) => name),
     ['CC', 'x'],

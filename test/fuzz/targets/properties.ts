@@ -9,7 +9,6 @@ import {
   decodeProperties,
   encodeProperties,
   type Properties,
-  removeHeader,
   rewriteProperties,
 } from '../../../proto/amqp091/properties.ts';
 import { EXPIRATION_MS_MAX, PropertyScan, scanProperties } from '../../../proto/amqp091/property-scan.ts';
@@ -83,7 +82,8 @@ function checkRewriting(bytes: Buffer, properties: Properties): void {
   const changed = rewriteProperties(bytes, 0, bytes.length, { expiration: null, replyTo: 'there', priority: 3 });
   const expected = { ...properties, expiration: null, replyTo: 'there', priority: 3 };
   assert.deepEqual(decodeProperties(changed, 0, changed.length), expected, 'only what is named changes');
-  const removed = removeHeader(bytes, 0, bytes.length, 'BCC');
+  const withoutBcc = (properties.headers ?? []).filter(([name]) => name !== 'BCC');
+  const removed = rewriteProperties(bytes, 0, bytes.length, { headers: withoutBcc });
   const left = decodeProperties(removed, 0, removed.length).headers ?? [];
   assert.ok(!left.some(([name]) => name === 'BCC'), 'a header that is removed is gone');
   // Texts that are not UTF-8 grow when they are written again: those of 85 bytes always fit.
