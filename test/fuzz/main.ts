@@ -1,11 +1,10 @@
 /**
- * Fuzzing by hand:
+ * Runs fuzz targets from the command line:
  *
  *   node dist/test/fuzz/main.js [--target NAME] [--cases N] [--seed S] [--first N] [--hex HEX]
  *
- * Without a target all parsers, `--cases` each; the target `sessions` starts a
- * node. `--hex` plays one input. Under `node --expose-gc` it tells what memory
- * is left after each target.
+ * Without `--target`, it runs all parsers. The target `sessions` starts a node. `--hex` replays one input. With `node
+ * --expose-gc`, it prints the memory in use after each target.
  */
 import { parseArgs } from 'node:util';
 import { FuzzFailure, playInput, runTarget } from './core/run.ts';

@@ -1,9 +1,8 @@
 /**
- * Goal: no input makes a parser throw anything but its own refusal, answer two
- * ways, take without bound or never end.
- * Method: valid inputs of our own writers, changed at random, against the claim
- * of each target; readable versions as oracles where there are two ways.
- * WARREN_FUZZ_SEED adds a seed, WARREN_FUZZ_CASES multiplies the cases.
+ * No input makes a parser throw an unexpected error, disagree with its reference implementation, produce unbounded
+ * output or hang. The inputs are random mutations of valid ones.
+ *
+ * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES multiplies the number of cases.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

@@ -15,7 +15,7 @@ const GROWTH_BYTES_MAX = 24 * 2 ** 20;
 const ownSeed = process.env['WARREN_FUZZ_SEED'];
 const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? '1');
 
-test('sessions of wrong frames end in a code or a closed socket, others are served, and nothing of them stays', async () => {
+test('malformed sessions end with an error code or a closed socket, disturb no other client and leak no memory', async () => {
   const node = await FuzzedNode.start();
   const target = sessionsOf(node);
   let accepted = 0;

@@ -1,18 +1,19 @@
 /**
- * What a random client knows about its messages, and what must hold whatever
- * the broker does: everything published and confirmed is accounted for, nothing
- * comes twice without the redelivered flag, first deliveries keep the order of
- * their publisher.
+ * Tracks the messages of the random client and checks the broker's guarantees: no confirmed message is lost, no message
+ * is delivered twice without the redelivered flag, and first deliveries keep the order of their publisher.
  *
- * One Copy per message and queue. Knows no socket. Where nobody can know (a
- * confirm that never came, an ack sent before the connection was cut) a copy is
- * `unsure`, and only then.
+ * There is one `Copy` per message and queue. It is `unsure` only if the client cannot know its state, for example after
+ * a missing confirm, or an ack sent just before the connection was cut.
  */
 import assert from 'node:assert/strict';
 
 /**
- * unconfirmed: published, no answer yet. there: in the queue, by all we know. held: delivered to one of us, not
- * settled. done: settled, and the broker knows. unsure: may be there or not. gone: went with its queue.
+ * - unconfirmed: published, without an answer yet
+ * - there: ready in the queue
+ * - held: delivered and not settled
+ * - done: settled
+ * - unsure: may or may not be in the queue
+ * - gone: deleted with its queue, or transient and lost in a restart
  */
 export type CopyState = 'unconfirmed' | 'there' | 'held' | 'done' | 'unsure' | 'gone';
 
@@ -21,11 +22,13 @@ export class Copy {
   readonly body: string;
   readonly publisher: string;
   readonly sequence: number;
-  /** Outlives a restart of the broker, in a queue that does. */
+  /** True if it survives a restart in a durable queue. */
   readonly isPersistent: boolean;
   state: CopyState;
   wasSeen = false;
-  /** It may have been handed to somebody who ended before it reached him: its first delivery here may be marked. */
+  /**
+   * True if its first observed delivery may be marked as redelivered, because it may have gone to a closed consumer.
+   */
   mayBeMarked = false;
 
   constructor(queue: QueueLedger, publisher: string, sequence: number, isPersistent: boolean, state: CopyState) {
@@ -45,7 +48,7 @@ export class QueueLedger {
   readonly name: string;
   readonly kind: QueueKind;
   readonly copies = new Map<string, Copy>();
-  /** What purges said since the last check. */
+  /** Number of messages purged since the last check. */
   private purgedCount = 0;
 
   private readonly findLetters: () => QueueLedger | null;
@@ -67,12 +70,12 @@ export class QueueLedger {
     return copy;
   }
 
-  /** The same message, in this queue. */
+  /** Adds a copy of the same message to this queue. */
   addLike(copy: Copy, state: CopyState): void {
     this.add(copy.publisher, copy.sequence, copy.isPersistent, state);
   }
 
-  /** Ready messages that are certainly there, as long as nothing was purged. */
+  /** Lower bound of the number of ready messages. */
   get readyMin(): number {
     return Math.max(0, this.inState('there').length - this.purgedCount);
   }
@@ -81,7 +84,7 @@ export class QueueLedger {
     return [...this.copies.values()].filter((copy) => states.includes(copy.state));
   }
 
-  /** A consumer of it ended: what was on its way to him comes back marked, or is lost if he took without acks. */
+  /** Records the end of a consumer. Deliveries in transit are redelivered, or lost if it used auto-ack. */
   onConsumerEnded(isAutoAck: boolean): void {
     for (const copy of this.inState('there', 'unconfirmed', 'unsure')) {
       copy.mayBeMarked = true;
@@ -93,7 +96,7 @@ export class QueueLedger {
     this.purgedCount += count;
   }
 
-  /** Deleted; what may be still on its way to it may end up in its successor. */
+  /** Records the deletion. Messages in transit may end up in `successor`, the next queue with this name. */
   end(successor: QueueLedger): void {
     const onTheWay: CopyState[] =
       this.kind === 'letters' ? ['unconfirmed', 'unsure', 'there'] : ['unconfirmed', 'unsure'];
@@ -101,15 +104,15 @@ export class QueueLedger {
       if (!copy.wasSeen && onTheWay.includes(copy.state)) successor.addLike(copy, 'unsure');
       copy.state = 'gone';
     }
-    // A rejection that was on its way found no queue, and nothing to hand on.
+    // A rejection in transit finds no queue, so its dead letter may never arrive.
     for (const copy of this.deadLetters?.inState('there') ?? []) if (!copy.wasSeen) copy.state = 'unsure';
   }
 
-  /** The broker has stopped in good order and started again. */
+  /** Records a clean restart of the broker. */
   onRestart(): void {
     for (const copy of this.copies.values()) {
       const dead = this.deadLetters?.copies.get(copy.body);
-      // Its rejection may not have got there: then it is where it was, and nobody knows.
+      // The rejection may not have been processed, so the message can be in either queue.
       if (copy.state === 'done' && dead?.state === 'there' && !dead.wasSeen) {
         copy.state = 'unsure';
         dead.state = 'unsure';
@@ -120,10 +123,10 @@ export class QueueLedger {
     this.purgedCount = 0;
   }
 
-  /** Nobody consumes, nothing is held, and these were just taken out, in this order. */
+  /** Checks the messages, in order, that were taken from a queue without consumers or unsettled deliveries. */
   checkDrained(taken: readonly Copy[]): void {
     const bodies = taken.map((copy) => copy.body);
-    if (this.kind === 'durable' || this.kind === 'transient') this.checkOrder(taken); // given back to where it was
+    if (this.kind === 'durable' || this.kind === 'transient') this.checkOrder(taken); // requeues keep the order
     assert.equal(new Set(bodies).size, bodies.length, `${this.name}: a message is there twice`);
     const missing = this.inState('there');
     const unsure = this.inState('unsure', 'unconfirmed');
@@ -142,7 +145,7 @@ export class QueueLedger {
   }
 }
 
-/** What was taken from queues keeps the order of each publisher. */
+/** Checks that messages arrive in the order of their publisher. */
 export class OrderCheck {
   private readonly lastByLane = new Map<string, number>();
 
@@ -154,7 +157,7 @@ export class OrderCheck {
   }
 }
 
-/** @returns the copy, its state as it was */
+/** Checks that a delivery is allowed. Returns its copy, unchanged. */
 export function checkDelivery(queue: QueueLedger, body: string, isRedelivered: boolean): Copy {
   const copy = queue.copies.get(body);
   const what = `${queue.name}: ${body}`;

@@ -1,7 +1,6 @@
 /**
- * What a random client does, one step at a time, as data: so that fast-check can
- * make sequences of it and show the shortest one that fails. Numbers are
- * choices; whoever carries them out takes them modulo what there is.
+ * The steps of the random client as data, so that fast-check can generate and shrink sequences of them. Numbers select
+ * a channel, queue or delivery, modulo the number available.
  */
 import fc from 'fast-check';
 import type { Settle } from './party.ts';
@@ -12,7 +11,7 @@ export type Operation =
   | { type: 'confirm'; by: number }
   | { type: 'consume'; on: number; queue: number; isAutoAck: boolean; prefetch: number }
   | { type: 'cancel'; on: number; which: number }
-  /** Of the channel as a whole. */
+  /** Sets the global prefetch of the channel. */
   | { type: 'limit'; on: number; prefetch: number }
   | { type: 'get'; on: number; queue: number; isAutoAck: boolean }
   | { type: 'settle'; on: number; which: number; isMultiple: boolean; how: Settle }
@@ -23,9 +22,9 @@ export type Operation =
   | { type: 'redeclare'; queue: number }
   | { type: 'closeChannel'; on: number }
   | { type: 'closeConnection'; which: number }
-  /** The socket is destroyed, perhaps with a question on its way. */
+  /** Destroys the socket, optionally with a request in flight. */
   | { type: 'cut'; which: number; asks: 'nothing' | 'get' | 'consume'; queue: number }
-  /** Of the broker, in good order. */
+  /** Restarts the broker cleanly. */
   | { type: 'restart' }
   | { type: 'check'; queue: number };
 

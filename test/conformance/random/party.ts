@@ -1,9 +1,6 @@
 /**
- * One channel of the random client: sends what it is told, books what arrives
- * in the ledger, and answers those who wait for an `-ok`.
- *
- * Deliveries, confirms and cancels come whenever they come; what is wrong with
- * one is kept and thrown by the next `sync`.
+ * One channel of the random client. It sends methods, waits for their replies, and records deliveries and confirms in
+ * the ledger. A violation in an asynchronous method is thrown by the next `sync`.
  */
 import assert from 'node:assert/strict';
 import type { RawConnection } from '../../support/raw-client/connection.ts';
@@ -39,7 +36,7 @@ export class Party {
   /** Acked or rejected since the broker last answered something sent after it. */
   private unsynced: Copy[] = [];
   private readonly channel: number;
-  /** Of deliveries and of gets: the original lets a get-ok overtake deliveries. */
+  /** Separate checks, because RabbitMQ lets a get-ok overtake deliveries. */
   private readonly orders = { deliver: new OrderCheck(), get: new OrderCheck() };
   private readonly waiting: { resolve: (method: Method) => void; reject: (error: unknown) => void }[] = [];
   private readonly confirmWaiters: (() => void)[] = [];
@@ -49,7 +46,7 @@ export class Party {
   private published = 0;
   private nextTag = 1;
   private failure: unknown = null;
-  /** closing: what still comes in is nobody's. recovering: so are deliveries that must be acked. */
+  /** While closing, all deliveries are ignored. While recovering, those that need an ack are ignored. */
   private state: 'open' | 'recovering' | 'closing' | 'ended' = 'open';
 
   constructor(name: string, connection: RawConnection, channel: number) {
@@ -80,7 +77,7 @@ export class Party {
     return within(answer, `${this.name}: an answer to ${name}`);
   }
 
-  /** What the broker had to say before is here, and what was sent before is done. @throws what was wrong with it */
+  /** Makes a round trip, so that all earlier frames in both directions are processed. @throws a recorded violation */
   async sync(): Promise<void> {
     if (this.state === 'open') {
       const before = this.unsynced.length;
@@ -161,7 +158,7 @@ export class Party {
     if (how === 'reject' && deadLetters !== null) deadLetters.addLike(copy, 'there');
   }
 
-  /** Everything held goes back, and with it what is still on its way here. */
+  /** Requeues all unsettled deliveries, including those in transit. */
   async recover(): Promise<void> {
     this.state = 'recovering';
     for (const { queue, isAutoAck } of this.subscriptions.values()) if (!isAutoAck) queue.onConsumerEnded(false);
@@ -175,14 +172,14 @@ export class Party {
     this.end();
   }
 
-  /** A close is about to be sent: everything before it is done, everything held goes back, in what order whoever reads. */
+  /** Call it before sending a close. Earlier settles then count as processed, and unsettled deliveries as requeued. */
   beginClose(): void {
     this.state = 'closing';
     this.unsynced = [];
     this.letGo();
   }
 
-  /** Channel or connection is no more. What was not synced or confirmed may have happened or not. */
+  /** Records the end of the channel. Unconfirmed publishes and settles since the last sync become `unsure`. */
   end(): void {
     this.state = 'ended';
     this.letGo();
@@ -233,7 +230,7 @@ export class Party {
     }
   }
 
-  /** Expected when we have ended it ourselves. */
+  /** Handles the end of the input, which is a failure unless the test ended the channel. */
   private onSilence(error: unknown): void {
     if (this.state !== 'ended') this.failure ??= error;
     this.endWaiting(error);
@@ -276,7 +273,7 @@ export class Party {
   private onCancelled(consumerTag: string): void {
     const subscription = this.subscriptions.get(consumerTag);
     this.subscriptions.delete(consumerTag);
-    // What the channel's limit has kept from us goes back.
+    // Deliveries that the global prefetch held back are requeued.
     if (this.hasLimit && subscription !== undefined) subscription.queue.onConsumerEnded(false);
   }
 

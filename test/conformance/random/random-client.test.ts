@@ -1,10 +1,9 @@
 /**
- * Random sequences of what clients do, over real sockets, against a ledger of
- * what must hold. A failure shows the seed, the shortest sequence found, and is
- * repeated by `WARREN_RANDOM_SEED`.
+ * Runs random sequences of client operations over real sockets, and checks them with a ledger. A failure prints the
+ * shortest sequence found and the seed for `WARREN_RANDOM_SEED`.
  *
- * The ledger asks more than the original keeps: its quorum queues mark what
- * nobody has had when a consumer without acks is cancelled.
+ * The test is skipped on RabbitMQ, whose quorum queues mark undelivered messages as redelivered when a no-ack consumer
+ * is cancelled.
  */
 import { after, test } from 'node:test';
 import fc from 'fast-check';
@@ -14,7 +13,7 @@ import { RandomClient } from './random-client.ts';
 
 const RUNS = Number(process.env['WARREN_RANDOM_RUNS'] ?? 25);
 const SEED = Number(process.env['WARREN_RANDOM_SEED'] ?? 20_261_120);
-/** How long it looks for a shorter sequence that fails. */
+/** Time limit for shrinking a failing sequence. */
 const SHRINK_WITHIN_MS = 30_000;
 
 const broker = await startBroker({ isDurable: true });
@@ -22,12 +21,12 @@ after(() => broker.stop());
 
 const skip = broker.kind === 'rabbit';
 
-test('whatever clients do, nothing is lost, doubled in silence, or out of order, and counts are true', {
+test('random operations cause no loss, unmarked duplicates, reordering or wrong counts', {
   skip,
 }, async () => {
   let endsAt = Number.POSITIVE_INFINITY;
   const keepsItsPromises = async (sequence: readonly Operation[]): Promise<void> => {
-    if (performance.now() > endsAt) return; // no shorter one then
+    if (performance.now() > endsAt) return; // stop shrinking
     try {
       await RandomClient.run(broker, sequence);
     } catch (error) {

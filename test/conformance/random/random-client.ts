@@ -1,8 +1,6 @@
 /**
- * Carries out operations with real sockets: two publishers, three consuming
- * channels on two connections, and an observer that declares, purges, deletes
- * and counts. After every step whatever was wrong with what has arrived is
- * thrown.
+ * Executes operations over real sockets: two publishers, three consuming channels on two connections, and an observer
+ * that declares, purges, deletes and counts. Violations are thrown after each step.
  */
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -15,7 +13,7 @@ import { type Copy, type QueueKind, QueueLedger } from './ledger.ts';
 import type { Operation } from './operations.ts';
 import { Party } from './party.ts';
 
-/** One connection with its channels; `guard` is an exclusive queue: gone when the broker has seen the connection's end. */
+/** A connection and its channels. `guard` is an exclusive queue, whose deletion shows that the broker saw it close. */
 interface Link {
   readonly connection: RawConnection;
   readonly guard: string;
@@ -110,7 +108,7 @@ export class RandomClient {
     return Party.open(`${isPublishing ? 'p' : 'c'}${this.nextName++}`, connection, isPublishing);
   }
 
-  // Who is meant.
+  // Selection of channels and queues
 
   private parties(): Party[] {
     return [...this.links.flatMap((link) => link.parties), this.observer];
@@ -129,7 +127,7 @@ export class RandomClient {
     return this.queues[choice % this.queues.length]!;
   }
 
-  // What is done.
+  // Operations
 
   private carryOut(operation: Operation): Promise<unknown> | undefined {
     switch (operation.type) {
@@ -209,7 +207,7 @@ export class RandomClient {
     await this.declare(this.succeed(index));
   }
 
-  /** The queue is no more; another one will have its name. */
+  /** Ends the ledger of a queue, and returns a new one for the next queue with its name. */
   private succeed(index: number): QueueLedger {
     const queue = this.queues[index]!;
     const successor = new QueueLedger(queue.name, queue.kind, () => queue.deadLetters);
@@ -262,9 +260,9 @@ export class RandomClient {
     this.links[index] = await this.open(isPublishing, parties.length);
   }
 
-  // What is checked.
+  // Checks
 
-  /** Stops everything that moves in the queue, then counts it, takes it out and compares with the ledger. */
+  /** Stops all activity on the queue, then counts and drains it, and compares the result with the ledger. */
   private async check(queue: QueueLedger): Promise<void> {
     for (const party of this.parties()) {
       for (const { consumerTag, queue: consumed } of [...party.subscriptions.values()]) {
@@ -285,7 +283,7 @@ export class RandomClient {
     for (const party of this.parties()) await party.sync();
   }
 
-  /** The broker has seen the end of every connection that was cut, and given back what it held. */
+  /** Waits until the broker has cleaned up every connection that was cut. */
   private async untilNoticed(): Promise<void> {
     if (this.unnoticed.length === 0) return;
     const connection = await connect(this.broker.address);
@@ -319,7 +317,7 @@ export class RandomClient {
     }
   }
 
-  /** @param expected how many there must be; null when that can't be known */
+  /** Gets all messages. `expected` is their number, or null if it is unknown. */
   private async drain(queue: QueueLedger, expected: number | null): Promise<Copy[]> {
     const taken: Copy[] = [];
     for (;;) {

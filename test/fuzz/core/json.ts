@@ -1,9 +1,8 @@
 /**
- * Changes JSON where it matters to who reads it: another type for a value, a
- * field gone, doubled or called otherwise, values that trip up a program (a
- * `toString` that is none, `__proto__`, nesting without end).
+ * Mutates the structure of JSON: changes types, removes, duplicates or renames fields, and inserts troublesome values
+ * such as `__proto__`, a non-callable `toString` or deep nesting.
  *
- * In: valid texts. Out: text, most of which is still JSON.
+ * In: valid JSON. Out: text that is usually still valid JSON.
  */
 import { changed, type Material } from './mutate.ts';
 import type { Random } from './random.ts';
@@ -47,10 +46,10 @@ const ODD_TEXTS: readonly string[] = [
   '{"t":"d","v":"NaN"}',
 ];
 
-/** Where an odd text goes when the value around it is written. */
+/** A placeholder that is replaced by one of ODD_TEXTS after serialisation. */
 const PLACE = 'ed3b7c31-place';
 
-/** @param nestingMax lists or objects within each other that now and then stand for a value */
+/** Returns a mutation of a text in `corpus`. `nestingMax` is the greatest depth of an inserted value. */
 export function mutatedJson(
   random: Random,
   corpus: readonly string[],

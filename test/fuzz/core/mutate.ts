@@ -1,10 +1,8 @@
 /**
- * Changes valid inputs into ones that are nearly valid: flipped bits, numbers
- * at their edges, lengths that lie, pieces cut out, doubled or brought from
- * another input, words of the format put in.
+ * Mutates valid inputs into nearly valid ones: flips bits, writes boundary values and wrong lengths, removes,
+ * duplicates and splices pieces, and inserts words from the dictionary of the format.
  *
- * In: bytes and a generator. Out: new bytes, at most as many as asked for.
- * Knows no format: what is special about one comes as its dictionary.
+ * In: bytes and a random generator. Out: new bytes, at most `bytesMax`.
  */
 import type { Random } from './random.ts';
 
@@ -23,14 +21,14 @@ export interface Material {
   readonly bytesMax: number;
 }
 
-/** An input of the corpus, changed; now and then unchanged, or random from the first byte on. */
+/** Returns a mutation of an input in the corpus. Occasionally it is unchanged or completely random. */
 export function mutated(random: Random, material: Material): Buffer {
   if (material.corpus.length === 0 || random.oneIn(50))
     return random.bytes(random.below(Math.min(64, material.bytesMax)));
   return changed(random, random.pick(material.corpus), material);
 }
 
-/** `bytes` with a few changes. The argument stays as it is. */
+/** Returns a copy of `bytes` with a few mutations. */
 export function changed(random: Random, bytes: Buffer, material: Material): Buffer {
   let result: Buffer = Buffer.from(bytes);
   for (let left = random.below(CHANGES_MAX); left > 0; left--) result = change(random, result, material);

@@ -1,8 +1,6 @@
 /**
- * Numbers that look random and are the same for the same seed on every machine
- * (sfc32). Each case of a fuzz run has a generator of its own, made of the
- * run's seed, the target's name and the case's number: one case can be played
- * again without those before it.
+ * Seeded random numbers (sfc32). Each fuzz case has its own generator, derived from the seed of the run, the name of
+ * the target and the number of the case. So one case can be repeated without the preceding ones.
  */
 import { crc32 } from 'node:zlib';
 

@@ -1,10 +1,8 @@
 /**
- * Runs a target for many cases, and when the claim breaks makes the input
- * smaller and says how to see it again: seed, number of the case, hex.
+ * Runs a fuzz target. On a failure, it shrinks the input and prints the seed, the case number and the input in hex.
  *
- * A case that never ends is ended by the clock: batches run in a script with a
- * time limit (far above what a batch takes on a busy machine). Targets that
- * answer with a promise have no such limit.
+ * Batches run in a `vm` script with a generous time limit, which catches endless loops. Asynchronous targets have no
+ * such limit.
  */
 import { performance } from 'node:perf_hooks';
 import { Script } from 'node:vm';
@@ -44,7 +42,7 @@ export async function runTarget(target: Target, seed: number, cases: number, fir
   return { cases, accepted, seconds: (performance.now() - startedAt) / 1000, slowestMs, slowest };
 }
 
-/** @throws what `check` throws, or an Error when more came of the input than its size allows */
+/** Checks one input. @throws the error of `check`, or an Error if the output exceeds the target's `growth` */
 export async function playInput(target: Target, input: Buffer): Promise<number> {
   return judge(target, input, await target.check(input));
 }
@@ -87,7 +85,7 @@ class Run {
     }
   }
 
-  /** Until the end of the batch, or a case that answers later. */
+  /** Runs cases until the batch ends or a case returns a promise. */
   private untilPending(): void {
     while (this.number < this.end) {
       const random = randomOf(this.seed, this.target.name, this.number++);
@@ -139,7 +137,7 @@ function withinTime(work: () => void): void {
 
 const BATCH = new Script('globalThis.fuzzBatch()');
 
-/** Cuts pieces out for as long as it fails in the same way. */
+/** Shrinks the input by removing pieces, as long as it fails in the same way. */
 async function smaller(target: Target, input: Buffer, error: unknown): Promise<Buffer> {
   const kind = kindOf(error);
   const endsAt = performance.now() + SHRINK_MS_MAX;
@@ -160,7 +158,7 @@ async function errorOf(target: Target, input: Buffer): Promise<unknown> {
     await playInput(target, input);
     return null;
   } catch (error) {
-    return error; // what is looked for
+    return error; // expected while shrinking
   }
 }
 

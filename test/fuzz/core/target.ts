@@ -1,41 +1,40 @@
 /**
- * What a fuzz target is: one parser, the claim about it, and material to make
- * inputs of.
+ * A fuzz target: one parser, the property to check, and material for inputs.
  *
- * Inputs are always bytes, so that every failure can be made smaller, printed
- * and played again in one way.
+ * Inputs are always bytes, so that all failures are shrunk, printed and replayed in the same way.
  */
 import type { Material } from './mutate.ts';
 import type { Random } from './random.ts';
 
-/** The input was turned down with the error that is meant for it. */
+/** The result of `check` if the parser refused the input with an expected error. */
 export const REFUSED = -1;
 
 export interface Target extends Material {
   readonly name: string;
   /** What is checked for each input, in a sentence. */
   readonly claim: string;
-  /** As many as take about two seconds: all targets together are part of every test run. */
+  /** Number of cases in `npm test`. Choose it so that they take about two seconds. */
   readonly casesInTests: number;
-  /** Makes one input; null for the corpus, changed byte by byte. */
+  /** Generates one input. If null, inputs are byte mutations of the corpus. */
   readonly generate: ((random: Random) => Buffer) | null;
-  /** What comes of an input is at most `factor` times its bytes and `constant`. */
+  /** Limit of the output size: `factor` times the bytes of the input, plus `constant`. */
   readonly growth: { readonly factor: number; readonly constant: number };
   /**
-   * @returns how much came of it: bytes, characters or values, whatever could grow; REFUSED when it was turned down
-   * @throws when the claim does not hold
+   * Checks one input. Returns the size of the output (bytes, characters or values), or REFUSED.
+   *
+   * @throws if the claim does not hold
    */
   check(input: Buffer): number | Promise<number>;
 }
 
-/** The same random choices for the same input: where a check needs some. */
+/** Derives a seed from the input, so that random choices in a check are reproducible. */
 export function seedOf(input: Buffer): number {
   let seed = input.length;
   for (let at = 0; at < input.length && at < 64; at++) seed = (Math.imul(seed, 31) + input[at]!) | 0;
   return seed;
 }
 
-/** Runs `parse`; null when it refuses with an error that `isExpected`. Any other error is what we look for. */
+/** Returns the result of `parse`, or null if it throws an expected error. Other errors are rethrown. */
 export function refusedOr<T>(parse: () => T, isExpected: (error: unknown) => boolean): T | null {
   try {
     return parse();
@@ -45,7 +44,7 @@ export function refusedOr<T>(parse: () => T, isExpected: (error: unknown) => boo
   }
 }
 
-/** The same for what gives nothing back. */
+/** Returns true if `act` succeeds, and false if it throws an expected error. Other errors are rethrown. */
 export function isTaken(act: () => void, isExpected: (error: unknown) => boolean): boolean {
   try {
     act();

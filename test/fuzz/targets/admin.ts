@@ -39,7 +39,7 @@ function check(input: Buffer): number {
   const method = METHODS[(input[0] ?? 0) % METHODS.length]!;
   const fields = refusedOr(
     () => method.requestDeserialize(input.subarray(1)),
-    (error) => error instanceof Error, // protobufjs knows several; gRPC answers each
+    (error) => error instanceof Error, // protobufjs throws several types, and gRPC handles all of them
   );
   if (fields === null) return REFUSED;
   let produced = 0;

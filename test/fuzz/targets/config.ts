@@ -20,7 +20,7 @@ interface ReadFile {
   readonly warnings: readonly string[];
 }
 
-/** Puts it all together as a start does. @returns what came of it in characters, REFUSED for mistakes */
+/** Resolves the configuration as at a start. Returns its size in characters, or REFUSED if it is invalid. */
 function resolve({ entries, problems, warnings }: ReadFile): number {
   const resolved = refusedOr(
     () => resolveConfig(entries, problems, warnings),
@@ -58,7 +58,7 @@ const VALUES: readonly string[] = [
   'none',
   '$(x)',
 ];
-/** The keys that there are, from their documentation. */
+/** All keys, taken from the generated documentation. */
 const KEYS = [...configurationDoc().matchAll(/`([a-z_]+(?:\.[a-z_*]+)*)`/g)].map(([, key]) => key!.replace('*', '1'));
 const CONF = `## comment
 listeners.tcp.default = 127.0.0.1:5673

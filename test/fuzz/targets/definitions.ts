@@ -1,4 +1,4 @@
-/** definitions.json: every mistake is named, and what is left are commands that the metadata takes. */
+/** Fuzzes definitions.json: each item is either reported as a mistake or becomes a valid metadata command. */
 import assert from 'node:assert/strict';
 import { apply } from '../../../cluster/metadata/apply.ts';
 import { whatIsWrong } from '../../../cluster/metadata/command-shape.ts';
@@ -13,7 +13,7 @@ import type { Material } from '../core/mutate.ts';
 import { REFUSED, type Target, words } from '../core/target.ts';
 import { EVERY_FIELD, QUEUE_ARGUMENTS } from './samples.ts';
 
-/** Far deeper than functions can call themselves. */
+/** A nesting depth that would overflow the stack of a recursive reader. */
 const BEYOND_THE_STACK = 20_000;
 const NODE = {
   nodeId: build.NODE_ID,

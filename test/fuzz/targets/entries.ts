@@ -1,4 +1,4 @@
-/** Records of entries as disk and peers hold them: read or refused, and written again they say the same. */
+/** Fuzzes the records of entries on disk and between nodes: each is refused, or survives a round trip. */
 import assert from 'node:assert/strict';
 import { Address } from '../../../proto/entry/address.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
@@ -53,7 +53,7 @@ function check(record: Buffer): number {
     (error) => error instanceof EntryError,
   );
   if (entries === null) return REFUSED;
-  // Where the body is not what its size says (in parts that are not here, or a number that no time is) nothing is written.
+  // Skip the round trip if a body is large or stored in parts, or if an expiration is NaN.
   const isWritable = ({ message, isInParts }: Entry): boolean =>
     !isInParts && !Number.isNaN(message.expirationMs) && message.bodyBytes <= 65_536;
   if (!entries.every(isWritable)) return entries.length;

@@ -1,10 +1,9 @@
 /**
- * The frame parser, against a parser that is written to be read: the same
- * frames, the same errors, wherever the stream is cut, whoever says stop, with
- * the quick way for publishes and without.
+ * Compares the frame parser with a simple reference parser. Frames and errors must be the same for any split of the
+ * stream and any pauses, with or without the fast path for publishes.
  *
- * Bodies count as what they say together: a large frame may come in pieces, and
- * before its end is known to be wrong.
+ * Consecutive body frames are compared as one, because the parser may report pieces of a large frame before it has seen
+ * the end of the frame.
  */
 import assert from 'node:assert/strict';
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
@@ -17,11 +16,11 @@ import { AMQP_WORDS, METHODS, PROPERTIES, publishFrames, rawFrame } from './samp
 
 const FRAME_MAX = 256;
 const LARGE_FRAME_MAX = 131_072;
-/** A method whose arguments begin so is one that the sink finds wrong. */
+/** The sink throws for a method whose arguments begin with this byte. */
 const THROWS_AT = 0x7f;
-/** Behind every stream: fills up whatever publish is not complete, and holds no beginning of one. */
+/** Appended to every stream, to complete an unfinished publish without starting a new one. */
 const TAIL = Buffer.concat(Array.from({ length: 40 }, () => rawFrame(8, 0, Buffer.alloc(0))));
-/** Read in the wrong place its bytes are frames that are too large. */
+/** The tail for large frames. Read at a wrong offset, its bytes look like oversized frames. */
 const LARGE_TAIL = Buffer.concat([7, 8].map((channel) => rawFrame(3, channel, Buffer.alloc(LARGE_FRAME_MAX, 0xff))));
 
 /** Frame type, channel and payload as text, or the error. A publish that came in one call counts as its frames. */
@@ -80,11 +79,11 @@ class Recorder implements FrameSink {
 
 interface Expected {
   readonly events: readonly string[];
-  /** The stream ends within a body frame: what there is of it, which may have been told or not. */
+  /** The partial body frame at the end of the stream, if any. The parser may or may not have reported it. */
   readonly unfinished: string | null;
 }
 
-/** Readable version: whole frames, one after the other. */
+/** The reference parser, which reads one whole frame at a time. */
 function expectedOf(stream: Buffer, frameMax: number): Expected {
   const events: string[] = [];
   for (let at = 0; stream.length - at >= 8; ) {
@@ -107,7 +106,7 @@ function eventsOfFrame(type: number, channel: number, payload: Buffer, endOctet:
   if (type === 1 && payload.length >= 4) {
     const [classId, methodId] = [payload.readUInt16BE(0), payload.readUInt16BE(2)];
     const event = `method ${channel} ${classId} ${methodId} ${payload.toString('latin1', 4)}`;
-    const isPublish = classId === 60 && methodId === 40; // may come as a unit, which is told before it is found wrong
+    const isPublish = classId === 60 && methodId === 40; // the sink never throws for a publish
     return payload.length > 4 && payload[4] === THROWS_AT && !isPublish ? [event, 'error 406'] : [event];
   }
   if (type === 2 && payload.length >= 12) return [`header ${channel} ${payload.toString('latin1')}`];
@@ -116,7 +115,7 @@ function eventsOfFrame(type: number, channel: number, payload: Buffer, endOctet:
   return ['error 501 unknown_frame'];
 }
 
-/** What the parser makes of `chunks`; after an error it goes on, as the front-end does for an error of a channel. */
+/** Returns the events for `chunks`. Parsing continues after an error, as it does after a channel error. */
 function eventsOf(chunks: readonly Buffer[], frameMax: number, stops: Random | null): string[] {
   const recorder = new Recorder(stops);
   const parser = new FrameParser(recorder, frameMax);
@@ -175,7 +174,7 @@ function requireBetween(found: string, least: string, most: string, how: string)
   if (!found.startsWith(least) || !most.startsWith(found)) assert.equal(found, least, how);
 }
 
-/** Body after body of a channel as one; those before a wrong end are left out, as parts of that frame may be among them. */
+/** Joins consecutive bodies of a channel. Omits bodies before a bad end marker, as they may be part of that frame. */
 function textOf(events: readonly string[]): string {
   const lines: string[] = [];
   let bodyOf = '';
@@ -222,7 +221,7 @@ export const frames: Target = {
   check: (input) => checkWith(input, FRAME_MAX, TAIL),
 };
 
-/** Bodies of 10 to 128 KiB between small frames: those of which the parser tells parts. */
+/** Bodies of 10 to 128 KiB between small frames. The parser reports large bodies in pieces. */
 const LARGE: Material = {
   corpus: [10_000, 32_767, 32_768, 40_000, 131_072].flatMap((bytes) => [
     publishFrames(1, 'q', PROPERTIES[1]!, Buffer.alloc(bytes, 'body')),

@@ -1,8 +1,6 @@
 /**
- * A node with a disk in this process for sessions of wrong frames, and what is
- * looked at while they go on: its log, its fatal errors, and whether another
- * client is served. Sessions have a vhost of their own that is deleted now and
- * then with all they left there, so that memory can be compared.
+ * An in-process node with a data directory, for fuzzed sessions. It checks the log, fatal errors, and that another
+ * client is still served. The vhost of the sessions is recreated regularly, so that memory use can be compared.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -56,7 +54,7 @@ export class FuzzedNode {
     return this.node.ports.amqp!;
   }
 
-  /** @throws when the node has said or done what it should not */
+  /** Checks the node after a session. @throws if it has logged an error or fails to serve another client */
   async afterSession(): Promise<void> {
     assert.deepEqual(this.problems, [], 'the log has no errors');
     this.sessions++;
@@ -78,7 +76,7 @@ export class FuzzedNode {
     await this.operable.admin.users.setPermissions(VHOST.name, 'guest', ANYTHING);
   }
 
-  /** What a client beside the sessions does: declare, publish, confirm, get, delete. */
+  /** Acts as a well-behaved client: declare, publish, confirm, get, delete. */
   private async visit(): Promise<void> {
     const connection = await connect({ host: '127.0.0.1', port: this.port });
     const channel = await connection.openChannel();
@@ -105,7 +103,7 @@ const collectGarbage: unknown = (() => {
   return runInNewContext('gc');
 })();
 
-/** Heap and buffers, after all that nobody holds has gone. */
+/** Returns the size of the heap and the buffers after a garbage collection. */
 function usedBytes(): number {
   if (typeof collectGarbage === 'function') collectGarbage();
   const { heapUsed, arrayBuffers } = process.memoryUsage();

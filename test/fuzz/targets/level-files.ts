@@ -44,7 +44,7 @@ function batch(key: Buffer, value: Buffer): Buffer {
 }
 
 function check(file: Buffer): number {
-  // The other files read the same bytes as one record, whose checksum was right.
+  // For the manifest reader, treat the bytes as one record with a valid checksum.
   const records = [{ bytes: file, isWhole: true, at: 0, end: file.length }];
   const manifest = refusedOr(
     () => readManifest(records),
@@ -67,7 +67,7 @@ function check(file: Buffer): number {
   return isClean || (scan.records.length === 0 && manifest !== null) ? kept : REFUSED;
 }
 
-/** Over the edge of a block: looking for what is whole behind damage costs much more here. */
+/** Logs that cross block boundaries. Searching for intact records after damage is much slower in them. */
 const BLOCKS: Material = {
   corpus: [
     Buffer.concat([

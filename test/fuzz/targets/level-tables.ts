@@ -1,15 +1,15 @@
-/** LevelDB's tables as we mend them: blocks, index and footer, with any damage. */
+/** Fuzzes the repair of LevelDB tables, with damage in blocks, index and footer. */
 import assert from 'node:assert/strict';
 import { varints } from '../../../storage/database/varint.ts';
 import { maskedCrc } from '../../../storage/level-files/crc32c.ts';
 import { mendedTable } from '../../../storage/level-files/table-mend.ts';
 import { REFUSED, type Target } from '../core/target.ts';
 
-/** Metaindex, index and footer without anything in them: no table is smaller. */
+/** Size of an empty table: metaindex, index and footer. */
 const TABLE_BYTES_MIN = 74;
 const KEY_BYTES = 10;
 
-/** One key after the other, each whole every second time, with its trailer. */
+/** Returns a block of consecutive keys, with its trailer. Every second key is a restart point. */
 function block(first: number, count: number): Buffer {
   const parts: Buffer[] = [];
   const restarts: number[] = [];
@@ -30,7 +30,7 @@ function block(first: number, count: number): Buffer {
   return whole;
 }
 
-/** Mending gives blocks without an index one: that is a whole table. */
+/** Builds a valid table by letting the repair add an index to the blocks. */
 function table(...blocks: readonly Buffer[]): Buffer {
   const bytes = Buffer.concat(blocks);
   const whole = mendedTable(bytes, bytes.length + TABLE_BYTES_MIN + 20 * blocks.length);

@@ -1,10 +1,8 @@
 /**
- * The rows of the message database: a few of them damaged, lost, cut short or
- * under another's key, then a start and every queue read to its end.
+ * Damages, removes, truncates or swaps rows of the message database, then opens it and reads every queue.
  *
- * Without permission to lose anything the store serves exactly what was
- * confirmed, or says that it can't. With it, what is served is still right: no
- * message twice, none with another's content.
+ * Without `acceptDamage`, the store must serve exactly the confirmed messages or report the damage. With it, messages
+ * may be missing, but none may be duplicated or have the wrong content.
  */
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -18,7 +16,7 @@ import { SimDatabase } from '../../support/storage/sim-database.ts';
 import type { Random } from '../core/random.ts';
 import { REFUSED, type Target } from '../core/target.ts';
 
-/** Queue: its positions, all of which were confirmed; those that were consumed; how long a body is. */
+/** The queues in the database. All their messages were confirmed. */
 const QUEUES = [
   {
     id: 3,
@@ -73,7 +71,7 @@ function pack(pairs: readonly KeyValue[]): Buffer {
   return Buffer.concat(parts);
 }
 
-/** In order of their keys, the last of each, as a database has them. */
+/** Returns the pairs as a database would: sorted by key, with the last value of each key. */
 function unpack(bytes: Buffer): KeyValue[] {
   const pairs = new Map<string, KeyValue>();
   for (let at = 0; at + PAIR_HEADER_BYTES <= bytes.length; ) {
@@ -127,7 +125,7 @@ async function check(input: Buffer): Promise<number> {
   return strict === null ? REFUSED : strict;
 }
 
-/** @returns how many messages were served; null when the damage was said */
+/** Opens the store. Returns the number of messages served, or null if it reported damage. */
 async function start(pairs: readonly KeyValue[], acceptDamage: boolean): Promise<number | null> {
   const events = new Events();
   const options = { ...DATABASE_OPTIONS, acceptDamage };

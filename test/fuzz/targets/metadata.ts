@@ -1,7 +1,6 @@
 /**
- * The metadata log: lines of commands are applied or answered, never thrown
- * out, and the state that comes of them survives its own snapshot. Snapshots
- * themselves are read or refused.
+ * Fuzzes the metadata log and its snapshots. A command is applied or refused without an exception, and the resulting
+ * state survives a round trip through a snapshot.
  */
 import assert from 'node:assert/strict';
 import { apply } from '../../../cluster/metadata/apply.ts';
@@ -82,7 +81,7 @@ function stateOf(commands: readonly Command[]): MetadataState {
   return state;
 }
 
-/** A run of the log: most lines as they are, one or two changed. */
+/** Returns consecutive lines of the log, about a third of them mutated. */
 function generate(random: Random): Buffer {
   const first = random.below(LINES.length);
   const count = 1 + random.below(COMMANDS_MAX);
@@ -121,7 +120,7 @@ function sorted(snapshot: string): string {
   return snapshot.split('\n').sort().join('\n');
 }
 
-/** A broker follows the commands, and one that starts with what they left does too. */
+/** Checks that a broker that follows the commands has the same objects as one that starts from their result. */
 function checkBroker(input: Buffer): void {
   const following = new World({ hasRealQueues: true, putRows: () => {} });
   for (const line of input.toString().split('\n')) {
@@ -154,7 +153,7 @@ function copyRows<T extends TableName>(from: MetadataState, to: MetadataState, t
   for (const row of from.rows(table)) to.put(table, row);
 }
 
-/** Whatever a policy says: it applies or not, and settings come of it. */
+/** Checks that any policy yields usable queue settings. */
 function checkPolicies(state: MetadataState): void {
   const matcher = new PolicyMatcher(state.rows('policies'), state.rows('operatorPolicies'));
   for (const queue of state.rows('queues')) {

@@ -1,4 +1,4 @@
-/** Arguments of methods: decoded or refused with 501, and encoded again they say the same. */
+/** Fuzzes the arguments of methods: they are refused with 501, or survive a round trip. */
 import assert from 'node:assert/strict';
 import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { decodeMethod, encodeMethod } from '../../../proto/amqp091/method-codec.ts';
@@ -11,7 +11,7 @@ export function isFrameError(error: unknown): boolean {
   return error.scope === 'connection' && Buffer.byteLength(error.replyText) <= 255;
 }
 
-/** Delivery tags and counts above 2^53 are read, rounded, and never written: no place can have such a one. */
+/** Delivery tags and counts above 2^53 are rounded when read, and cannot be written. The broker never issues them. */
 function isTooLargeToWrite(error: unknown): boolean {
   return error instanceof RangeError && error.message.endsWith('is not an integer from 0 to 2^53 - 1');
 }

@@ -1,7 +1,6 @@
 /**
- * Patterns of users: compiled or refused with a place, matched in counted
- * steps, with RegExp's answer where both mean the same; topic patterns with the
- * answer of a matcher that tries every way.
+ * Fuzzes regular expressions: they are refused with a position, or match within a step limit and agree with RegExp on
+ * the common syntax. Topic patterns are compared with a backtracking matcher.
  */
 import assert from 'node:assert/strict';
 import type { Binding } from '../../../node/broker/exchange/binding.ts';
@@ -16,7 +15,7 @@ const PIECES: readonly string[] = [
   ...['(?:', '(?=', '(?!', '(?<=', '(?<!', '(?>', '(?i)', '(?x)', '(?s)', '(?P<n>', '(?P=n)', '(?#', '(?|', '(?R)'],
   ...['[^a]', '[a-c]', '[[:alpha:]]', '[[:^digit:]]', '*+', '*?', 'é', '\\N{U+', '(*ACCEPT)', '\\p{L}', '{65535}'],
 ];
-/** What means the same to RegExp, on subjects without line ends. */
+/** The patterns that mean the same in RegExp, for subjects without line ends. */
 const SHARED = /^(?:[ab^$.|]|\((?:\?:)?|\)|[ab.)][*+?]\??|\[\^a\]|\[a-c\])*$/;
 const SUBJECTS: readonly string[] = ['', 'a', 'ab', 'aab', 'ba', 'abcabc', 'aaaaaaaaaaaaaaab', 'orders', 'é\n'];
 const SHARED_CHARS_MAX = 16;
@@ -94,7 +93,7 @@ function wordsOf(text: string): readonly string[] {
   return text === '' ? [] : text.split('.');
 }
 
-/** Tries every way, remembering nothing: patterns and keys are short here. */
+/** A backtracking matcher, which is fast enough for these short patterns and keys. */
 function isMatch(pattern: readonly string[], key: readonly string[]): boolean {
   const [first, ...rest] = pattern;
   if (first === undefined) return key.length === 0;

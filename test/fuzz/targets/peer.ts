@@ -49,7 +49,7 @@ function checkLinkMessage(input: Buffer): number {
   return JSON.stringify(message).length;
 }
 
-/** Messages, each after its length (u16), on one stream; their sums are put right, as whoever has the cookie can. */
+/** Feeds length-prefixed (u16) messages to one stream. Their checksums are corrected, as any peer could do. */
 function checkStream(input: Buffer): number {
   let bytes = 0;
   const sink = {
@@ -70,7 +70,7 @@ function checkStream(input: Buffer): number {
   return bytes;
 }
 
-/** A place for it. */
+/** Placeholder for the checksum. */
 const SUM = '00000000';
 
 function streamOf(...texts: readonly string[]): Buffer {

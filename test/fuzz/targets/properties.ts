@@ -18,11 +18,11 @@ import { isTaken, REFUSED, refusedOr, type Target } from '../core/target.ts';
 import { isFrameError } from './methods.ts';
 import { AMQP_WORDS, PROPERTIES } from './samples.ts';
 
-/** Flag bits that no property has: read, ignored, not written again. */
+/** The flag bits that belong to properties. The other two are ignored and not written back. */
 const FLAGS_OF_PROPERTIES = 0xfffc;
 const ADDRESS = new Address('x', 'key');
 const door = new MessageDoor('guest', []);
-/** One for all cases, as a channel has: nothing of the message before may stay. */
+/** Reused for all cases, as in a channel, to detect state left over from the previous message. */
 const scan = new PropertyScan();
 
 function check(bytes: Buffer): number {
@@ -60,7 +60,7 @@ function checkExpiration(text: string | null): void {
   assert.deepEqual([scan.expirationMs, kindOf(scan.expirationProblem)], expirationOf(text));
 }
 
-/** The text of what is left over is the formatter's. */
+/** Returns the problem without the leftover text, whose format is not checked here. */
 function kindOf(problem: string | null): string | null {
   return problem?.startsWith('{leftover_string,') === true ? 'leftover' : problem;
 }

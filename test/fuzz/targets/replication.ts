@@ -89,7 +89,7 @@ export const replicationFrames: Target = {
 
 const report = { queueId: 7, epoch: 5, incarnation: 2, isSyncOpen: true, lastEpoch: 4, last: -1 };
 
-/** Which of the three it is, is said by the kind. */
+/** Checks one of the three frames, selected by the first byte. */
 function checkReport(input: Buffer): number {
   if (input[0] === FrameKind.replicaReports) return checkAgain(input, decodeReplicaReports, encodeReplicaReports);
   if (input[0] === FrameKind.replicaMoves) return checkAgain(input, decodeLeaderMoves, encodeLeaderMoves);

@@ -1,11 +1,8 @@
 /**
- * Whole sessions against a node: frames of a client that is nearly well-behaved
- * over a socket, in an order that makes some sense.
+ * Sends whole sessions of plausible but mutated frames to a node, over a socket.
  *
- * What is claimed: the node answers with frames that can be read, closes with a
- * code that is one of a client's mistakes (never 541, its own), or drops the
- * socket; the log stays without errors; and a client beside it is served as if
- * nothing were.
+ * The node must answer with valid frames, close with a code for a client error (never 541), or drop the socket. It must
+ * log no error and keep serving other clients.
  */
 import assert from 'node:assert/strict';
 import { createConnection } from 'node:net';
@@ -22,13 +19,13 @@ import { AMQP_WORDS, METHODS, PROPERTIES, publishFrames, rawFrame } from './samp
 const FRAME_MAX = 4096;
 const FRAMES_MAX = 16;
 const DEADLINE_MS = 60_000;
-/** What a client can do wrong. 541 would be a mistake of the node, 320 an operator's word. */
+/** Reply codes for client errors. 541 would be an internal error, and 320 a close by an operator. */
 const CLIENTS_MISTAKES: readonly number[] = [402, 403, 404, 405, 406, 501, 502, 503, 504, 505, 506, 530, 540];
 const PROTOCOL_HEADER = Buffer.from('AMQP\x00\x00\x09\x01', 'latin1');
-/** First octet of an input: frames after a handshake that is right, or several handshakes, each with its length before it. */
+/** The first octet selects the kind of input: frames after a valid handshake, or length-prefixed handshakes. */
 const FRAMES = 0;
 const HANDSHAKES = 1;
-/** Side by side: a login that went wrong is closed seconds later. */
+/** Handshakes per input. They run concurrently, because a failed login is closed only after some seconds. */
 const HANDSHAKES_EACH = 24;
 
 const HANDSHAKE: readonly Buffer[] = [
@@ -43,7 +40,7 @@ const HANDSHAKE: readonly Buffer[] = [
   methodFrame(0, { name: 'connection.tune-ok', channelMax: 8, frameMax: FRAME_MAX, heartbeat: 0 }),
   methodFrame(0, { name: 'connection.open', virtualHost: 'fuzz' }),
 ];
-/** Fills up a frame that says to be longer than it is: then its end is wrong, or the next frame is. */
+/** Completes a frame whose declared length is too large, so that the node does not wait for more. */
 const PADDING = Buffer.concat(Array.from({ length: FRAME_MAX / 8 + 8 }, () => rawFrame(8, 0, Buffer.alloc(0))));
 const CLOSE_OK = methodFrame(0, { name: 'connection.close-ok' });
 const GOODBYE = methodFrame(0, { name: 'connection.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 });
@@ -111,7 +108,7 @@ function* handshakesIn(input: Buffer): Generator<Buffer> {
   }
 }
 
-/** A frame or the frames of a publish: as it should be, framed well around wrong content, or changed anywhere. */
+/** Returns a frame or a publish: valid, with a mutated payload, or mutated anywhere. */
 function piece(random: Random): Buffer {
   const channel = random.oneIn(20) ? random.below(10) : 1 + random.below(2);
   const method = random.pick(random.oneIn(3) ? CHANNEL_METHODS : SIMPLE);
@@ -177,9 +174,10 @@ function requireMistake(scope: string, channel: number, replyCode: number, reply
 }
 
 /**
- * One session from the first byte to the closed socket.
- * @param rest what is sent when the login was right; null when `first` is all, and the client closes its side
- * @throws what was wrong with the answers
+ * Plays one session until the socket closes.
+ *
+ * @param rest sent after a successful login. If null, the client sends only `first` and closes its side.
+ * @throws if an answer is invalid or missing
  */
 function play(port: number, first: Buffer, rest: Buffer | null): Promise<Answers> {
   return new Promise((resolve, reject) => {
@@ -194,7 +192,7 @@ function play(port: number, first: Buffer, rest: Buffer | null): Promise<Answers
     }, DEADLINE_MS);
     socket.on('connect', () => (rest === null ? socket.end(first) : socket.write(first)));
     socket.on('data', (chunk) => {
-      // A node that does not know our protocol says its own, which is no frame.
+      // The node answers an unknown protocol with its own protocol header, which is not a frame.
       if (answers.count === 0 && chunk.subarray(0, 4).equals(PROTOCOL_HEADER.subarray(0, 4))) return;
       try {
         parser.push(Buffer.from(chunk));
@@ -216,7 +214,7 @@ function play(port: number, first: Buffer, rest: Buffer | null): Promise<Answers
   });
 }
 
-/** @param node started; it is looked after as sessions are played */
+/** Returns the target for a running node, which is checked after each session. */
 export function sessionsOf(node: FuzzedNode): Target {
   return {
     ...MATERIAL,

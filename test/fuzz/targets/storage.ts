@@ -158,8 +158,8 @@ export const pages: Target = {
   check: checkPage,
 };
 
-// The metadata log: a list of (key, value) with lengths before them. What has the length that its key calls for is sealed
-// again, so that not everything is refused for its checksum.
+// The metadata log, as length-prefixed keys and values. Values of a valid length get a correct checksum, so that
+// mutations reach the code behind the checksum test.
 
 const SEALED = 1;
 const VALUE_BYTES: ReadonlyMap<string, number> = new Map([
@@ -263,7 +263,7 @@ export const raftRows: Target = {
   check: checkRaft,
 };
 
-/** Numbers in few bytes: read back as written, or refused. */
+/** Checks that varints are read exactly or refused. */
 function checkNumbers(bytes: Buffer): number {
   const reader = new VarintReader(bytes, 0);
   const writer = new VarintWriter();

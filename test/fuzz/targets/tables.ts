@@ -1,6 +1,5 @@
 /**
- * Field tables: decoded or refused, with all that is done with a table that
- * was decoded: written again, printed, kept as JSON, compared, shown to people.
+ * Fuzzes field tables. A table is refused, or can be encoded again, printed, stored as JSON and compared.
  */
 import assert from 'node:assert/strict';
 import { fromJson, toJson } from '../../../cluster/metadata/json-text.ts';
@@ -26,7 +25,7 @@ function decoded(bytes: Buffer): FieldTable | null {
 
 function isWalked(bytes: Buffer): boolean {
   const walk = new HeaderWalk();
-  if (bytes.length < 4 || bytes.readUInt32BE(0) !== bytes.length - 4) return false; // its caller has seen to that
+  if (bytes.length < 4 || bytes.readUInt32BE(0) !== bytes.length - 4) return false; // the real caller checks this
   const walked = refusedOr(() => {
     walk.walk(bytes, 0, bytes.length);
     return true;
@@ -53,7 +52,7 @@ function check(bytes: Buffer): number {
   return produced;
 }
 
-/** The same bytes as the answer of a client that logs in: never anything but credentials or a refusal. */
+/** Parses the same bytes as a SASL response, which must yield credentials or a refusal. */
 function credentialsOf(bytes: Buffer): void {
   const plain = plainCredentials(bytes);
   if (plain !== 'malformed') assert.equal(typeof plain.user, 'string');
