@@ -1,3 +1,18 @@
+/**
+ * Runs the metadata of a node. It loads the store, replays the log, takes part in raft, applies committed
+ * entries, compacts the log, and answers proposals.
+ *
+ *   propose -> raft group -> synced -> committed -> applier -> listeners -> reply
+ *
+ * This class connects `cluster/metadata` (the effect of commands) and `cluster/raft` (agreement) with timers,
+ * disk and network. With a network, raft's messages go to other nodes (`RaftTransport`), proposals go to the
+ * leader (`Proposals`, `ProposalIntake`), and answers wait until every live node has applied the change
+ * (`AppliedWatch`). A node without a network needs none of this. The internal interfaces use callbacks;
+ * `start` and `propose` wrap them in promises.
+ *
+ * A fault of the store stops the node (`onFatal`). A full disk only refuses changes until there is space
+ * again.
+ */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeProposalRefused, encodeProposalFrame } from '../../proto/peer/member-frames.ts';
 import type { RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';

@@ -1,3 +1,4 @@
+/** Converts hard states, snapshots and membership changes between the raft port's classes and plain data. */
 import type { RaftEntry } from '../../storage/raft/raft-store-api.ts';
 import type { MembershipChange } from './membership.ts';
 import { ConfChange, ConfChangeType, Entry, EntryType, type Ready } from './port.ts';
