@@ -20,17 +20,13 @@ import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
 import type { DeathReason, QueueContext } from './context.ts';
 import { Dying, type DyingOwner } from './dying.ts';
+import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
-import { LengthLimits } from './length-limits.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
-import type { ReadyLane } from './ready-lane.ts';
 import { ReadyLanes } from './ready-lanes.ts';
 import type { ReturnRule } from './returns.ts';
 import { Uncommitted } from './uncommitted.ts';
-
-/** Deaths (expiry, limits) of one queue in one go; the rest waits for the next turn. */
-const DEATHS_PER_TURN_MAX = 4096;
 
 export interface ContentsOwner extends Queue {
   /** Has `flush` run at the end of this turn. */
@@ -44,6 +40,7 @@ export interface ContentsOwner extends Queue {
 export class Contents implements QueueLogListener, DyingOwner {
   readonly lanes: ReadyLanes;
   readonly dying: Dying;
+  readonly eviction: Eviction;
   readonly flow: QueueFlow;
   readonly log: QueueLog;
   settings: QueueSettings;
@@ -51,8 +48,6 @@ export class Contents implements QueueLogListener, DyingOwner {
   persistentBytes = 0;
   /** `MessageTime` of this turn; the queue sets it. */
   timeMs = 0;
-  /** Some message had a deadline, or may have had one before this epoch. */
-  hasDeadlines: boolean;
 
   private readonly queue: ContentsOwner;
   private readonly context: QueueContext;
@@ -63,12 +58,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   private readonly positions: LogPositions | null;
   private ownNext: number;
   /** Null where messages are ready at once. */
-  private readonly uncommitted: Uncommitted | null;
+  readonly uncommitted: Uncommitted | null;
   private readonly epoch: number;
-  /** From here on not offered to consumers yet: they are before their deadline counts (behaviour 129). */
-  private freshFrom: number;
-  private readonly limits = new LengthLimits();
-  private isEnforcing = false;
   /** Messages expired or were dropped in this turn: what is next on disk is wanted soon. */
   private isDyingOff = false;
 
@@ -94,9 +85,8 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.positions = context.positions;
     this.uncommitted = context.positions === null ? null : new Uncommitted();
     this.ownNext = nextPosition;
-    this.freshFrom = nextPosition;
-    this.hasDeadlines = lanes.length > 0;
-    if (this.hasDeadlines) this.lanes.restsUntilMs = context.firstReads.plan(context.clock.monotonicMs());
+    this.eviction = new Eviction(this, queue, context.deadLetters, returns);
+    if (lanes.length > 0) this.lanes.restsUntilMs = context.firstReads.plan(context.clock.monotonicMs());
     for (const lane of lanes) {
       this.lanes.recover(lane, nextPosition - 1);
       this.persistentCount += lane.count;
@@ -110,7 +100,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   /** Below this consumers have had a chance of everything once they have been offered what is ready. */
-  private get readyEnd(): number {
+  get readyEnd(): number {
     return this.uncommitted?.first ?? this.nextPosition;
   }
 
@@ -120,18 +110,22 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   limit(settings: QueueSettings): void {
     this.settings = settings;
-    this.limits.take(settings);
+    this.eviction.limits.take(settings);
   }
 
   // Taking messages in
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.flow.isFull) this.hold(sink);
-    if (this.limits.isSet && this.settings.overflow !== 'drop-head' && this.wouldOverflow(message.bodyBytes)) {
-      return this.refuse(message);
+    if (
+      this.eviction.limits.isSet &&
+      this.settings.overflow !== 'drop-head' &&
+      this.eviction.wouldOverflow(message.bodyBytes)
+    ) {
+      return this.eviction.refuse(message);
     }
     const item = this.enter(message);
-    if (this.limits.isSet && this.isAllReady) this.enforceLimits();
+    if (this.eviction.limits.isSet && this.isAllReady) this.eviction.enforceLimits();
     if (this.uncommitted === null) {
       if (!item.isPersistent || item.storeState === StoreState.settled) return PublishOutcome.accepted;
     }
@@ -152,7 +146,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     const isPersistent = this.isStoring && (message.isPersistent || this.returns.persistsAll);
     const bodyBytes = message.bodyBytes;
     const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
-    const expiresAtMs = isMortal ? this.deadlineOf(message.expirationMs, messageTtlMs) : 0;
+    const expiresAtMs = isMortal ? this.eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;
     const position = this.takePosition(bodyBytes);
     const item = new QueuedMessage(
       this.epoch,
@@ -201,105 +195,11 @@ export class Contents implements QueueLogListener, DyingOwner {
     for (let item = uncommitted.shift(position); item !== null; item = uncommitted.shift(position)) {
       this.lanes.push(item);
     }
-    if (this.limits.isSet) this.enforceLimits();
+    if (this.eviction.limits.isSet) this.eviction.enforceLimits();
     this.queue.wake();
   }
 
-  /** The smaller of queue TTL and message expiration counts (behaviour 129). */
-  private deadlineOf(expirationMs: number, messageTtlMs: number | null): number {
-    this.hasDeadlines = true;
-    if (messageTtlMs === null) return this.timeMs + expirationMs;
-    return this.timeMs + (expirationMs < 0 ? messageTtlMs : Math.min(messageTtlMs, expirationMs));
-  }
-
-  // Limits (behaviours 128 and 134)
-
-  /** Hands out what consumers can take, and lets go what lives no longer, before it says yes. */
-  private wouldOverflow(bodyBytes: number): boolean {
-    const count = 1 + (this.uncommitted?.count ?? 0);
-    const bytes = bodyBytes + (this.uncommitted?.bytes ?? 0);
-    if (!this.limits.isOver(this.lanes.count + count, this.lanes.bytes + bytes)) return false;
-    this.makeRoom(this.readyEnd);
-    return this.limits.isOver(this.lanes.count + count, this.lanes.bytes + bytes);
-  }
-
-  private refuse(message: Message): PublishOutcome {
-    this.queue.counters.dropped++;
-    if (this.settings.overflow === 'reject-publish-dlx' && this.settings.deadLetterExchange !== null) {
-      this.queue.counters.deadLettered++;
-      this.context.deadLetters.publish(this.queue, message, 'maxlen', message.isRepeated, null, 0);
-    }
-    return PublishOutcome.rejected;
-  }
-
-  private isOverLimits(): boolean {
-    return this.limits.isOver(this.lanes.count, this.lanes.bytes);
-  }
-
-  /** A message has come in: consumers first, then what had expired before it, the limits, and what then is at the head. */
-  private enforceLimits(): void {
-    if (this.isEnforcing || !this.isOverLimits() || this.settings.overflow !== 'drop-head') return;
-    const isOffered = this.makeRoom(this.readyEnd - 1);
-    this.dropOverLimits();
-    if (!isOffered) return;
-    this.offered();
-    this.expire();
-  }
-
-  /** Offers everything to consumers; what nobody took of that below `position` may expire. False: not all was offered. */
-  private makeRoom(position: number): boolean {
-    if (this.isEnforcing) return false;
-    this.isEnforcing = true; // dead-lettering may publish to this queue again, inside the call
-    const isOffered = this.queue.dispatch();
-    if (isOffered) {
-      this.freshFrom = Math.max(this.freshFrom, position);
-      this.expire();
-    }
-    this.isEnforcing = false;
-    return isOffered;
-  }
-
-  /** Messages have come back: as in RabbitMQ the limits come before consumers. */
-  limitReturned(): void {
-    if (this.limits.isSet && this.settings.overflow === 'drop-head' && !this.returns.requeuesToTail)
-      this.dropOverLimits();
-  }
-
-  /** Drops the oldest of the lowest priority; goes on in a later turn where one has to be read from disk first. */
-  private dropOverLimits(): void {
-    if (this.isEnforcing) return;
-    this.isEnforcing = true;
-    for (let count = 0; this.isOverLimits(); count++) {
-      const lane = this.lanes.lowest();
-      if (lane === null || lane.peek() === null || !this.mayDie) break;
-      if (count === DEATHS_PER_TURN_MAX) {
-        this.queue.wake();
-        break;
-      }
-      this.queue.counters.dropped++;
-      this.die(lane.shift(), 'maxlen');
-    }
-    this.isEnforcing = false;
-  }
-
-  // Handing out and settling
-
-  /**
-   * The next message that may be handed out (`lanes.shift` takes it); expired ones before it go. Null: nothing is ready,
-   * or it is not at hand yet.
-   */
-  nextReady(): QueuedMessage | null {
-    for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
-      const item = this.lanes.peek();
-      if (item === null || item.expiresAtMs === 0) return item;
-      if (item.expiresAtMs > this.timeMs || item.position >= this.freshFrom) return item;
-      if (!this.mayDie) return null;
-      this.queue.counters.expired++;
-      this.die(this.lanes.shift(), 'expired');
-    }
-    this.queue.wake();
-    return null;
-  }
+  // Removing and requeuing
 
   /** The message has no place here any more. */
   finish(item: QueuedMessage): void {
@@ -311,19 +211,6 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (state === StoreState.none) return;
     this.log.settle(item);
     if (state === StoreState.pending && item.sink !== null) this.awaiting.onSettledEarly(item);
-  }
-
-  /** Enough dead letters are under way: the next deaths wait for `onDyingRoom`. */
-  private get mayDie(): boolean {
-    return this.settings.deadLetterExchange === null || !this.dying.isFull;
-  }
-
-  /** Publishes would add to the dead letters faster than these leave. */
-  private get isHeldForDeaths(): boolean {
-    const { overflow, deadLetterExchange } = this.settings;
-    if (!this.limits.isSet || deadLetterExchange === null) return false;
-    if (overflow === 'reject-publish-dlx') return !this.context.deadLetters.isOpen;
-    return overflow === 'drop-head' && this.dying.isFull && this.isOverLimits();
   }
 
   die(item: QueuedMessage, reason: DeathReason): void {
@@ -394,42 +281,9 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Expiry (at the head only, behaviour 129) and limits, after consumers have had their turn. */
   endTurn(): void {
-    this.expire();
-    if (this.limits.isSet) this.enforceLimits();
+    this.eviction.expire();
+    if (this.eviction.limits.isSet) this.eviction.enforceLimits();
     this.dying.nextTurn();
-  }
-
-  /** Consumers have had their chance of everything that is here. */
-  offered(): void {
-    this.freshFrom = this.readyEnd;
-  }
-
-  expire(): void {
-    if (!this.hasDeadlines) return;
-    const lanes = this.lanes.all();
-    for (let i = 0; i < lanes.length; i++) this.expireHead(lanes[i]!);
-  }
-
-  private expireHead(lane: ReadyLane): void {
-    for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
-      const item = lane.peek();
-      if (item === null || item.expiresAtMs === 0) return;
-      if (item.expiresAtMs > this.timeMs || item.position >= this.freshFrom || !this.mayDie) return;
-      this.queue.counters.expired++;
-      this.die(lane.shift(), 'expired');
-    }
-    this.queue.wake();
-  }
-
-  /** When the first message expires, by `MessageTime`; 0: none does. */
-  firstDeadlineMs(): number {
-    let first = 0;
-    if (!this.hasDeadlines || !this.mayDie) return first;
-    for (const lane of this.lanes.all()) {
-      const expiresAtMs = lane.peek()?.expiresAtMs ?? 0;
-      if (expiresAtMs !== 0 && (first === 0 || expiresAtMs < first)) first = expiresAtMs;
-    }
-    return first;
   }
 
   /** Back-pressure, paging and reading ahead. @param isWanted somebody waits for messages. @param isUsed there are consumers */
@@ -439,10 +293,10 @@ export class Contents implements QueueLogListener, DyingOwner {
     const unwrittenBytes = hasUnwritten ? this.context.store.unwrittenBytes : 0;
     const staying = lanes.isOverWindow ? lanes.stayingBytes : 0;
     const memoryBytes = lanes.memoryBytes - staying + (this.uncommitted?.memoryBytes ?? 0);
-    flow.evaluate(this.queue, nowMs, unwrittenBytes, memoryBytes, this.isHeldForDeaths);
+    flow.evaluate(this.queue, nowMs, unwrittenBytes, memoryBytes, this.eviction.isHeldForDeaths);
     if (lanes.isOverWindow && !flow.isHeldForConsumers && lanes.relieve(log)) this.queue.wake();
     if (!isUsed && !isWanted) lanes.pageTails(log);
-    if (this.limits.isSet) lanes.restsUntilMs = 0;
+    if (this.eviction.limits.isSet) lanes.restsUntilMs = 0;
     lanes.pump(log, nowMs, isWanted || this.isDyingOff);
     this.isDyingOff = false;
   }

@@ -52,7 +52,7 @@ export class Upkeep {
     const { contents, lifetime } = this.queue;
     this.planSweep(nowMs);
     let atMs = Math.min(this.timeoutCheckMs, this.sweepMs, lifetime.deadlineMs(contents.settings.expiresMs));
-    const expiresAtMs = contents.firstDeadlineMs();
+    const expiresAtMs = contents.eviction.firstDeadlineMs();
     if (expiresAtMs !== 0) atMs = Math.min(atMs, nowMs + Math.max(1, expiresAtMs - timeMs));
     const { restsUntilMs } = contents.lanes;
     if (restsUntilMs > nowMs) atMs = Math.min(atMs, restsUntilMs);

@@ -156,7 +156,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   // Answers
 
   onDelivery(holder: HolderId, item: QueuedMessage, message: Message): void {
-    this.holders.get(holder)?.onDelivery(holder, item, message);
+    this.holders.get(holder)?.holders.onDelivery(holder, item, message);
   }
 
   onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void {
@@ -175,15 +175,15 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   onCancelled(holder: HolderId, reason: string): void {
-    this.holders.get(holder)?.onConsumerCancelled(holder, cancelReasonOf(reason));
+    this.holders.get(holder)?.holders.onConsumerCancelled(holder, cancelReasonOf(reason));
   }
 
   onAckTimeout(holder: HolderId, timeoutMs: number): void {
-    this.holders.get(holder)?.onAckTimeout(holder, timeoutMs);
+    this.holders.get(holder)?.holders.onAckTimeout(holder, timeoutMs);
   }
 
   onSettled(queueId: number, through: number): void {
-    this.queues.get(queueId)?.onSettled(through);
+    this.queues.get(queueId)?.holders.onSettled(through);
   }
 }
 

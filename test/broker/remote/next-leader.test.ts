@@ -48,7 +48,7 @@ class Leader implements RemoteLeader {
   deliver(holder: HolderId, epoch: number, position: number): void {
     const message = messageTo('', 'q');
     const item = new QueuedMessage(epoch, position, message, 0, true, message.bodyBytes, 0, 0);
-    this.holders.get(holder)?.onDelivery(holder, item, message);
+    this.holders.get(holder)?.holders.onDelivery(holder, item, message);
   }
 
   addQueue(): void {}

@@ -30,7 +30,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'settles without an answer are sent again to the next leader (rule 33)',
-    file: QUEUE,
+    file: 'node/broker/remote/remote-holders.js',
     from: 'this.settles.repeat(requests, (id) => this.holders.has(id));',
     to: '',
     by: { test: 'broker/remote/remote-queue.test.js' },

@@ -1,0 +1,159 @@
+/**
+ * Delivers the ready messages of a queue to its consumers and to basic.get, and
+ * records each delivery as unsettled.
+ *
+ * The scheduler chooses the consumer, and Contents chooses the message. This is
+ * the hot path of consuming: it allocates nothing per delivery.
+ */
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { Contents } from './contents.ts';
+import type { QueueContext } from './context.ts';
+import type { HolderId, Queue, QueueCounters, QueueReplySink } from './queue.ts';
+import type { Returning } from './returning.ts';
+import type { ReturnRule } from './returns.ts';
+import type { Consumer, Scheduler } from './scheduler.ts';
+import type { Holder, Unsettled } from './unsettled.ts';
+import type { Upkeep } from './upkeep.ts';
+import type { Waiters } from './waiters.ts';
+
+/** Deliveries of one queue in one go; the rest waits for the next turn. */
+const DELIVERIES_PER_TURN_MAX = 4096;
+
+export interface DispatchedQueue extends Queue {
+  readonly contents: Contents;
+  readonly scheduler: Scheduler;
+  readonly unsettled: Unsettled;
+  readonly returning: Returning;
+  readonly waiters: Waiters;
+  readonly isOpening: boolean;
+  readonly readyCount: number;
+  wake(): void;
+}
+
+export class Dispatcher {
+  private readonly queue: DispatchedQueue;
+  private readonly contents: Contents;
+  private readonly scheduler: Scheduler;
+  private readonly unsettled: Unsettled;
+  private readonly counters: QueueCounters;
+  private readonly upkeep: Upkeep;
+  private readonly context: QueueContext;
+  private readonly returns: ReturnRule;
+  private isDispatching = false;
+  private handOverMs = 0; // monotonic time of a dispatch's deliveries, an integer: kept per message, it needs no object
+
+  constructor(queue: DispatchedQueue, upkeep: Upkeep, context: QueueContext, returns: ReturnRule) {
+    this.queue = queue;
+    this.contents = queue.contents;
+    this.scheduler = queue.scheduler;
+    this.unsettled = queue.unsettled;
+    this.counters = queue.counters;
+    this.upkeep = upkeep;
+    this.context = context;
+    this.returns = returns;
+  }
+
+  tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
+    if (this.queue.returning.isBusy) return false;
+    const item = this.takeForGet();
+    if (item === null) {
+      if (this.queue.readyCount > 0) return false;
+      this.counters.getEmpty++;
+      sink.onQueueReply(this.queue, token, { type: 'empty' });
+      return true;
+    }
+    const { epoch, position, isRedelivered } = item;
+    const message = item.message!;
+    const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
+    this.contents.eviction.expire(); // those that have come to the head by this are not counted
+    const ready = this.queue.readyCount;
+    if (isRedelivered) this.counters.redeliver++;
+    if (isAutoAck) this.counters.getNoAck++;
+    else this.counters.get++;
+    if (!isAutoAck) this.hold(this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0), item);
+    sink.onQueueReply(this.queue, token, {
+      type: 'got',
+      epoch,
+      position,
+      message,
+      isRedelivered,
+      deliveryCount,
+      ready,
+    });
+    if (isAutoAck) this.contents.finish(item);
+    return true;
+  }
+
+  /** Consumers that can take messages come first; what no one took and lives no longer is gone (behaviour 129). */
+  offer(): void {
+    if (this.contents.lanes.restsUntilMs > 0) this.look();
+    if (!this.dispatch()) return;
+    this.contents.eviction.offered();
+    this.contents.eviction.expire();
+  }
+
+  /** Somebody asks what is here. */
+  private look(): void {
+    this.contents.lanes.restsUntilMs = 0;
+    this.queue.wake();
+  }
+
+  private takeForGet(): QueuedMessage | null {
+    this.offer();
+    const item = this.contents.eviction.nextReady();
+    return item === null ? null : this.contents.lanes.shift();
+  }
+
+  /**
+   * Hands out until consumers can take no more or nothing is ready, at most so many in one go.
+   * @returns true when consumers have had their chance of everything
+   */
+  dispatch(): boolean {
+    if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.returning.isBusy)
+      return false;
+    const { scheduler, contents } = this;
+    this.isDispatching = true; // a sink may ask this queue something
+    let count = 0;
+    for (; count < DELIVERIES_PER_TURN_MAX; count++) {
+      if (contents.lanes.count === 0) break; // whose turn it is keeps its place until there is something for it
+      const consumer = scheduler.peek();
+      if (consumer === null) break;
+      const item = contents.eviction.nextReady();
+      if (item === null) break;
+      contents.lanes.shift();
+      this.deliver(consumer, item);
+    }
+    this.isDispatching = false;
+    this.handOverMs = 0;
+    if (count === DELIVERIES_PER_TURN_MAX) this.queue.wake();
+    return count < DELIVERIES_PER_TURN_MAX;
+  }
+
+  private deliver(consumer: Consumer, item: QueuedMessage): void {
+    const { epoch, position, isRedelivered } = item;
+    const message = item.message!;
+    const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
+    const { holder, isAutoAck } = consumer.request;
+    this.contents.flow.drain(message.memoryBytes);
+    if (isRedelivered) this.counters.redeliver++;
+    if (isAutoAck) {
+      this.counters.deliverNoAck++;
+      this.scheduler.onDelivered(consumer);
+      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount);
+      this.contents.finish(item);
+    } else {
+      this.counters.deliver++;
+      this.hold(this.unsettled.holder(holder)!, item);
+      this.scheduler.onDelivered(consumer);
+      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount);
+    }
+  }
+
+  hold(holder: Holder, item: QueuedMessage): void {
+    if (!this.isDispatching || this.handOverMs === 0) this.handOverMs = Math.ceil(this.context.clock.monotonicMs());
+    if (holder.timeoutMs > 0) this.upkeep.watchTimeout(this.handOverMs + holder.timeoutMs);
+    this.unsettled.add(holder, item, this.handOverMs);
+    const isOver = this.unsettled.memoryBytes > this.context.limits.windowBytesMax;
+    if (isOver) this.unsettled.forgetWhenStored(holder, item);
+  }
+}

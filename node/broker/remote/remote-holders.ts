@@ -1,0 +1,160 @@
+/**
+ * The consumers and basic.get channels of this node in one RemoteQueue, with the
+ * messages that they hold and the settles that the leader has not confirmed.
+ *
+ * This state outlives a link and a leader: `repeat` sends all of it again
+ * (replication rules 33 to 35).
+ */
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { CancelReason, HolderId, SettleOutcome } from '../queue/queue.ts';
+import type { QueueRequests } from './queue-session.ts';
+import { RemoteHolder } from './remote-holder.ts';
+import type { RemoteAsker } from './remote-leader.ts';
+import type { RemoteQueue } from './remote-queue.ts';
+import { RemoteSettles } from './remote-settles.ts';
+
+export class RemoteHolders {
+  private readonly queue: RemoteQueue;
+  private readonly holders = new Map<HolderId, RemoteHolder>();
+  private readonly settles: RemoteSettles;
+
+  constructor(queue: RemoteQueue) {
+    this.queue = queue;
+    this.settles = new RemoteSettles(queue.id);
+  }
+
+  get unansweredSettleCount(): number {
+    return this.settles.count;
+  }
+
+  ids(): Iterable<HolderId> {
+    return this.holders.keys();
+  }
+
+  get(id: HolderId): RemoteHolder | undefined {
+    return this.holders.get(id);
+  }
+
+  sendSubscribe(id: HolderId, holder: RemoteHolder, asker: RemoteAsker): void {
+    const { session } = this.queue;
+    const { request } = holder;
+    if (session === null || request === null) {
+      asker.onAnswer({ type: 'moved' });
+      return;
+    }
+    session.requests.subscribe({
+      request: this.queue.leader.ask(this.queue, asker),
+      queueId: this.queue.id,
+      holder: id,
+      isAutoAck: request.isAutoAck,
+      isExclusive: request.isExclusive,
+      priority: request.priority,
+      prefetch: request.prefetch,
+      ackTimeoutMs: request.ackTimeoutMs,
+      isFlowOpen: holder.isFlowOpen,
+      consumerTag: request.consumerTag,
+      description: JSON.stringify(request.description),
+      held: holder.list(this.settles.of(id)),
+    });
+  }
+
+  setFlow(holder: HolderId, isOpen: boolean): void {
+    const known = this.holders.get(holder);
+    if (known === undefined || known.isFlowOpen === isOpen) return;
+    known.isFlowOpen = isOpen;
+    this.queue.session?.requests.flow(this.queue.id, holder, isOpen);
+  }
+
+  /** A delivery of the leader. */
+  onDelivery(id: HolderId, item: QueuedMessage, message: Message): void {
+    const holder = this.holders.get(id);
+    const { request, sink } = holder ?? {};
+    if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
+      return;
+    const { epoch, position, isRedelivered, deliveryCount } = item;
+    if (!request.isAutoAck) holder.held.set(position, epoch);
+    sink.onDelivery(id, epoch, position, message, isRedelivered, deliveryCount);
+  }
+
+  onConsumerCancelled(id: HolderId, reason: CancelReason): void {
+    const holder = this.holders.get(id);
+    const sink = holder?.sink;
+    if (holder === undefined || sink === null || sink === undefined) return;
+    holder.endSubscription();
+    sink.onCancelled(id, reason);
+  }
+
+  /** The leader has given back everything that this holder had. */
+  onAckTimeout(id: HolderId, timeoutMs: number): void {
+    const holder = this.holders.get(id);
+    holder?.held.clear();
+    holder?.sink?.onAckTimeout(id, timeoutMs);
+  }
+
+  settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
+    const known = this.holders.get(holder);
+    if (known === undefined || known.held.get(position) !== epoch) return;
+    known.held.delete(position);
+    this.settles.add(holder, epoch, position, outcome, this.queue.session?.requests ?? null);
+  }
+
+  onSettled(through: number): void {
+    this.settles.answer(through);
+  }
+
+  open(id: HolderId): RemoteHolder {
+    let holder = this.holders.get(id);
+    if (holder === undefined) {
+      holder = new RemoteHolder();
+      this.holders.set(id, holder);
+      this.queue.leader.addHolder(id, this.queue);
+    }
+    return holder;
+  }
+
+  drop(id: HolderId): boolean {
+    this.queue.leader.removeHolder(id);
+    return this.holders.delete(id);
+  }
+
+  endAll(reason: CancelReason): void {
+    for (const [id, holder] of [...this.holders]) {
+      const { sink } = holder;
+      this.drop(id);
+      sink?.onCancelled(id, reason);
+    }
+    this.settles.clear();
+  }
+
+  /** Cancels the consumers that asked for it with x-cancel-on-ha-failover. */
+  cancelOnFailover(): void {
+    for (const [id, { request }] of [...this.holders]) {
+      if (request?.isCancelledOnFailover === true) this.onConsumerCancelled(id, 'failover');
+    }
+  }
+
+  /** Tells the leader again which consumers exist, which messages they hold, and which ones they settled. */
+  repeat(requests: QueueRequests): void {
+    this.settles.forgetReturned();
+    for (const [id, holder] of this.holders) {
+      if (holder.request === null) requests.attach(this.queue.id, id, holder.list(this.settles.of(id)));
+      else this.sendSubscribe(id, holder, this.resubscriber(id));
+    }
+    this.settles.repeat(requests, (id) => this.holders.has(id));
+  }
+
+  private resubscriber(id: HolderId): RemoteAsker {
+    return {
+      onAnswer: (reply) => {
+        if (reply.type === 'subscribed') return;
+        const isLinked = this.queue.leader.session !== null;
+        // Without a link, or with another leader, it is said again; else its leader is not ready yet: the client's side asks again.
+        if (reply.type === 'moved') {
+          if (isLinked && this.queue.definition.replication === null) this.onConsumerCancelled(id, 'failover');
+        } else if (reply.type === 'gone') this.onConsumerCancelled(id, 'queue-deleted');
+        else this.onConsumerCancelled(id, 'unavailable');
+      },
+    };
+  }
+}
