@@ -147,7 +147,9 @@ test('a pod may read its own StatefulSet and nothing else', () => {
 
 test('the manifests contain no secret, and the documented command creates the required one', () => {
   assert.ok(!readResources().some(({ kind }) => kind === 'Secret'));
-  const wanted = container.env!.map(({ valueFrom }) => valueFrom!.secretKeyRef!);
+  const wanted = container
+    .env!.filter(({ name }) => name !== 'RABBITMQ_ENABLED_PLUGINS_FILE')
+    .map(({ valueFrom }) => valueFrom!.secretKeyRef!);
   for (const path of ['deploy/kubernetes/kustomization.yaml', 'docs/deployment.md']) {
     const text = readFileSync(join(repositoryRoot, path), 'utf8');
     const [, name, literals] = /create secret generic (\S+) ((?:\\\n|.)*)/.exec(text)!;
