@@ -1,13 +1,24 @@
 /**
  * Declares the settings of the management API over HTTP. The names are those of RabbitMQ 3.13.
  */
-import { scalar } from './setting.ts';
+import { family, type Setting, scalar } from './setting.ts';
+import { managementListenerSettings } from './settings-http.ts';
 import { byteSize, filledText, integer, port, type ValueType } from './values.ts';
 
 const pathPrefix: ValueType<string> = {
-  expected: 'a path that begins with / and does not end with it (/rabbitmq), or nothing',
-  parse: (text) => (text === '' || /^(\/[A-Za-z0-9._~-]+)+$/.test(text) ? text : null),
+  expected: 'a path (/rabbitmq), or nothing',
+  parse: (text) => (/^[\w.~@+=,/-]*$/.test(text) ? `/${text}/`.replace(/\/+/g, '/').slice(0, -1) : null),
 };
+
+const headerValue: ValueType<string> = {
+  expected: 'printable ASCII characters',
+  parse: (text) => (/^[\t -~]*$/.test(text) ? text : null),
+};
+
+function header(key: string, name: string, defaultText: string): Setting<string | null> {
+  const doc = `Value of the header \`${name}\` in all responses of the management API.`;
+  return scalar({ key, type: headerValue, default: null, defaultText, doc });
+}
 
 export const managementSettings = {
   managementPort: scalar({
@@ -26,6 +37,7 @@ export const managementSettings = {
     aliases: ['management.listener.ip'],
     doc: 'Address on which the management API accepts connections.',
   }),
+  ...managementListenerSettings,
   managementPathPrefix: scalar({
     key: 'management.path_prefix',
     type: pathPrefix,
@@ -40,20 +52,28 @@ export const managementSettings = {
     unit: 'bytes',
     doc: 'Maximum size of a request body, such as uploaded definitions. A larger one is refused with status 413.',
   }),
-  managementIdleMs: scalar({
-    key: 'management.tcp.idle_timeout',
-    type: integer(1000, 86_400_000),
-    default: 60_000,
-    unit: 'milliseconds',
-    aliases: ['management.listener.server.idle_timeout'],
-    doc: 'A connection to the management API is closed when it has been idle for this time.',
+  managementCorsOrigins: family<readonly string[]>({
+    key: 'management.cors.allow_origins.*',
+    prefix: 'management.cors.allow_origins',
+    suffixes: null,
+    empty: [],
+    default: [],
+    defaultText: 'none',
+    expected: 'an origin (https://tools.example.com), or *',
+    doc: 'Other sites whose pages may [use the management API](http-listeners.md#browsers). Each key adds one.',
+    add: (origins, _suffix, text) =>
+      text === 'none' || text === '' ? origins : [...origins, text.toLowerCase().replace(/\/$/, '')],
   }),
-  managementRequestMs: scalar({
-    key: 'management.tcp.request_timeout',
-    type: integer(1000, 86_400_000),
-    default: 60_000,
-    unit: 'milliseconds',
-    aliases: ['management.listener.server.request_timeout'],
-    doc: 'Time limit for a client to send a complete request.',
+  managementCorsSeconds: scalar({
+    key: 'management.cors.max_age',
+    type: integer(0, 2 ** 31 - 1),
+    default: 1800,
+    unit: 'seconds',
+    doc: 'Time for which a browser may cache the answer to a CORS preflight request.',
   }),
+  managementCsp: header('management.csp.policy', 'Content-Security-Policy', 'only what the response needs'),
+  managementHsts: header('management.hsts.policy', 'Strict-Transport-Security', 'not sent'),
+  managementContentTypeOptions: header('management.headers.content_type_options', 'X-Content-Type-Options', 'nosniff'),
+  managementFrameOptions: header('management.headers.frame_options', 'X-Frame-Options', 'DENY'),
+  managementXssProtection: header('management.headers.xss_protection', 'X-XSS-Protection', 'not sent'),
 };

@@ -1,87 +1,87 @@
 /**
- * A port for HTTP. The code that answers requests is loaded when the first client connects, so a port that nobody uses
- * costs little memory and does not delay the start.
+ * A port for HTTP or HTTPS. It accepts connections like an AMQP listener, including the PROXY protocol and TLS, and
+ * passes them to an HTTP server of Node.js that does not listen itself.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { type ListenerAddress, ListenFault, listenText } from '../protocols/listener.ts';
-import type { RequestHandler } from './http-server.ts';
+import type { Duplex } from 'node:stream';
+import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import type { HttpOptions } from '../config/settings-http.ts';
+import type { AcceptContext, Accepted, AcceptSteps } from '../protocols/accept/acceptor.ts';
+import { Handshakes } from '../protocols/handshakes.ts';
+import { Listener, type ListenerAddress } from '../protocols/listener.ts';
+import { HEADER_BYTES_MAX, HttpConnection } from './http/connection.ts';
+import { HttpRoom } from './http/room.ts';
 
-export interface HttpLimits {
-  /** Time for a client to send a whole request. */
-  readonly requestMs: number;
-  /** A connection without a request is closed after this time. */
-  readonly idleMs: number;
+export type HttpClient = Pick<HttpConnection, 'address' | 'options'>;
+export type RequestHandler = (request: IncomingMessage, response: ServerResponse, client: HttpClient) => void;
+
+export interface HttpListenerParts extends Pick<AcceptContext, 'timers' | 'log'> {
+  readonly options: HttpOptions;
+  readonly descriptors: DescriptorLimits;
+  readonly handler: RequestHandler;
 }
 
-/** More connections are closed at once. */
-const CONNECTIONS_MAX = 1000;
-const HEADERS_MS_MAX = 10_000;
-
 export class HttpListener {
-  readonly host: string | null;
-  readonly port: number;
+  private readonly parts: HttpListenerParts;
+  private readonly context: AcceptContext;
   private readonly server: Server;
+  private readonly connections = new Map<Duplex, HttpConnection>();
+  private listener: Listener | null = null;
 
-  private constructor(address: ListenerAddress, server: Server) {
-    this.host = address.host;
-    const bound = server.address();
-    this.port = bound !== null && typeof bound === 'object' ? bound.port : address.port;
+  constructor(parts: HttpListenerParts) {
+    const { options, timers, log, descriptors } = parts;
+    this.parts = parts;
+    const handshakes = new Handshakes(Infinity, () => {}); // the room has the limit
+    this.context = { timers, log, handshakes, room: new HttpRoom(descriptors, () => this.evict()) };
+    const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX, keepAliveTimeout: options.idleMs });
+    server.maxRequestsPerSocket = options.requestsMax;
+    server.on('request', (request, response) => this.onRequest(request, response));
+    // "100 Continue" is sent after the login, when the body is read.
+    server.on('checkContinue', (request, response) => this.onRequest(request, response));
+    server.on('clientError', (error, socket) => this.connections.get(socket)?.onError(error));
+    server.setTimeout(options.inactivityMs).on('timeout', (socket: Duplex) => {
+      // A connection is also silent while the node works on a long request.
+      if (this.connections.get(socket)?.isStalled === true) socket.destroy();
+    });
     this.server = server;
   }
 
-  /**
-   * @param load called once, by the first request
-   * @throws ListenFault
-   */
-  static async open(
-    address: ListenerAddress,
-    limits: HttpLimits,
-    load: () => Promise<RequestHandler>,
-    onFault: (error: unknown) => void,
-  ): Promise<HttpListener> {
-    let loading: Promise<RequestHandler> | null = null;
-    const handle = (request: IncomingMessage, response: ServerResponse): void => {
-      loading ??= load();
-      loading.then(
-        (handler) => handler(request, response),
-        (error: unknown) => {
-          onFault(error);
-          response.writeHead(500).end();
-        },
-      );
-    };
-    const server = createServer(
-      {
-        requestTimeout: limits.requestMs,
-        headersTimeout: Math.min(HEADERS_MS_MAX, limits.requestMs),
-        keepAliveTimeout: limits.idleMs,
-      },
-      handle,
-    );
-    server.maxConnections = CONNECTIONS_MAX;
-    await listen(server, address);
-    server.on('error', onFault);
-    return new HttpListener(address, server);
+  /** Opens the port and returns its number. @throws ListenFault */
+  async listen(address: ListenerAddress, steps: AcceptSteps): Promise<number> {
+    const options = { ...steps, backlog: this.parts.options.backlog };
+    this.listener = await Listener.open(address, options, this.context, (accepted) => this.serve(accepted));
+    return this.listener.port;
   }
 
-  /** Ends the connections too; resolves when they are closed. */
-  async close(): Promise<void> {
-    const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
-    this.server.closeAllConnections();
-    await closed;
+  /** Closes the port and all connections. */
+  close(): void {
+    this.listener?.close();
+    for (const connection of this.connections.values()) connection.giveUp();
+    while (this.context.handshakes.count > 0) this.context.handshakes.giveUpOldest();
   }
-}
 
-function listen(server: Server, address: ListenerAddress): Promise<void> {
-  const { host, port } = address;
-  return new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      const code = error.code ?? 'unknown';
-      reject(new ListenFault(listenText(address, code, error.message), code));
+  private serve(accepted: Accepted): void {
+    const { socket } = accepted;
+    const connection = new HttpConnection(accepted, this.parts.options, this.context);
+    this.connections.set(socket, connection);
+    socket.once('close', () => {
+      this.connections.delete(socket);
+      connection.giveUp();
     });
-    server.listen(host === null ? { port } : { host, port }, () => {
-      server.removeAllListeners('error');
-      resolve();
-    });
-  });
+    this.server.emit('connection', socket);
+    socket.resume();
+  }
+
+  private onRequest(request: IncomingMessage, response: ServerResponse): void {
+    const connection = this.connections.get(request.socket);
+    if (connection?.begin(response) === true) this.parts.handler(request, response, connection);
+  }
+
+  /** Closes the connection that has had no request for the longest time, or else one that does not read. */
+  private evict(): boolean {
+    if (this.context.handshakes.giveUpOldest()) return true;
+    const stalled = [...this.connections.values()].find(({ isStalled }) => isStalled);
+    stalled?.giveUp();
+    return stalled !== undefined;
+  }
 }

@@ -2,85 +2,56 @@
  * Serves a table of routes over HTTP: login, tags, limits, errors, compression. The only file that imports fastify.
  * It opens no port, see http-listener.ts.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createServer } from 'node:http';
-import { Readable } from 'node:stream';
-import { promisify } from 'node:util';
-import { constants, createGzip, gzip } from 'node:zlib';
+import type { IncomingMessage } from 'node:http';
 import { type FastifyBaseLogger, type FastifyReply, type FastifyRequest, fastify, type HTTPMethods } from 'fastify';
 import type { BrokerOperations } from '../admin/operations.ts';
 import { answerOfError } from './errors.ts';
-import { parseBody } from './json-input.ts';
-import { jsonPieces } from './json-output.ts';
+import { type BrowserPolicy, checkOrigin, responseHeaders } from './http/browser-policy.ts';
+import { acceptsGzip, complete, type EncodedAnswer, streamed, withoutBody } from './http/encoding.ts';
+import { RequestBodies } from './http/request-bodies.ts';
+import type { HttpClient, RequestHandler } from './http-listener.ts';
+import { JSON_VALUES_MAX, type JsonObject, parseBody } from './json-input.ts';
 import { checkTag, type Login } from './login.ts';
-import {
-  type Answer,
-  type AnswerBody,
-  ApiError,
-  type ApiRequest,
-  type ApiUser,
-  NOBODY,
-  notAuthorised,
-  notFound,
-  type Route,
-} from './route.ts';
-import { type CompleteAnswer, SharedAnswers } from './shared-answers.ts';
-
-export type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
+import { type ApiRequest, type ApiUser, NOBODY, notAuthorised, notFound, type Route } from './route.ts';
+import { SharedAnswers } from './shared-answers.ts';
 
 export interface HttpServerOptions {
   readonly routes: readonly Route[];
   readonly operations: BrokerOperations;
   /** Null if no route needs a login. */
-  readonly login: Login | null;
+  readonly login: Pick<Login, 'userOf'> | null;
   /** '' or a path such as `/rabbitmq`. */
   readonly pathPrefix: string;
   readonly bodyBytesMax: number;
+  readonly browserPolicy: BrowserPolicy;
   hasVhost(name: string): boolean;
-  /** Resolves when this node knows what clients were told by other nodes; null if it does already. */
+  /** Resolves when this node has applied the changes that other nodes have confirmed; null if it already has. */
   catchUp(): Promise<void> | null;
   /** Increases with each change of the metadata. */
   generation(): number;
   /** An error that is a fault of the server, not of the request. */
   onFault(error: unknown, request: string): void;
-  /** Called after each request that changes something and was allowed to, or was refused. */
+  /** Called after each PUT, POST and DELETE of a user who has logged in, also if it failed. */
   onChange(user: string, address: string, request: string, status: number): void;
 }
 
 /** Names and values in a URL are encoded, so a name of 255 bytes has up to 765 characters. */
 const PARAMETER_CHARACTERS_MAX = 4096;
-/** Smaller answers are not compressed. */
-const COMPRESSED_BYTES_MIN = 1024;
-const GZIP = { level: constants.Z_BEST_SPEED };
 const METHODS: readonly HTTPMethods[] = ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'];
-const compress = promisify<Buffer, { level: number }, Buffer>(gzip);
-
-const HEADERS: Readonly<Record<string, string>> = {
-  'cache-control': 'no-cache',
-  'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
-  'referrer-policy': 'no-referrer',
-  vary: 'accept, accept-encoding, origin',
-  'x-content-type-options': 'nosniff',
-  'x-frame-options': 'DENY',
-};
+const NO_BODY = Buffer.alloc(0);
 
 export async function createRequestHandler(options: HttpServerOptions): Promise<RequestHandler> {
-  let handler: RequestHandler | null = null;
+  const server = new Routes(options);
   const app = fastify({
-    bodyLimit: options.bodyBytesMax,
     exposeHeadRoutes: true,
     loggerInstance: silentLogger,
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     routerOptions: { ignoreTrailingSlash: true, maxParamLength: PARAMETER_CHARACTERS_MAX },
-    serverFactory: (handle) => {
-      handler = handle;
-      return createServer(handle);
-    },
+    frameworkErrors: (error, request, reply) => void server.sendError(error, request, reply),
   });
-  // Like RabbitMQ, the API reads JSON whatever the content type says.
+  // Fastify would read bodies before the login. `RequestBodies` reads them later, whatever their content type.
   app.removeAllContentTypeParsers();
-  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
-  const server = new Routes(options);
+  app.addContentTypeParser('*', (_request, _stream, done) => done(null));
   app.setErrorHandler((error, request, reply) => server.sendError(error, request, reply));
   app.setNotFoundHandler((request, reply) => server.sendError(notFound(), request, reply));
   for (const [path, routes] of byPath(options.routes)) {
@@ -96,16 +67,15 @@ export async function createRequestHandler(options: HttpServerOptions): Promise<
       url,
       handler: async (request, reply) => {
         const status = request.method === 'OPTIONS' ? 200 : 405;
-        return reply
-          .code(status)
-          .headers({ ...HEADERS, allow })
-          .send();
+        return server.send({ status, headers: { allow }, body: NO_BODY }, reply);
       },
     });
   }
   await app.ready();
-  if (handler === null) throw new Error('fastify did not ask for a server');
-  return handler;
+  return (request, response, client) => {
+    server.clients.set(request, client);
+    app.routing(request, response);
+  };
 }
 
 const ignore = (): void => {};
@@ -129,6 +99,8 @@ function noSchemas(): never {
 
 /** Answers the requests of one table of routes. */
 class Routes {
+  readonly clients = new WeakMap<IncomingMessage, HttpClient>();
+  private readonly bodies: RequestBodies;
   private readonly options: HttpServerOptions;
   private readonly shared = new SharedAnswers(() => performance.now());
   /** Changes that do not change the metadata, such as a purge. */
@@ -136,42 +108,86 @@ class Routes {
 
   constructor(options: HttpServerOptions) {
     this.options = options;
+    this.bodies = new RequestBodies(options.bodyBytesMax);
   }
 
   async handle(route: Route, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     const { options } = this;
     const isRead = route.method === 'GET';
+    if (!isRead) checkOrigin(options.browserPolicy, request);
     const user = route.tag === null ? NOBODY : await this.login(request);
+    let answer: EncodedAnswer;
     try {
       if (route.tag !== null) checkTag(user, route.tag);
-      if (!isRead) checkOrigin(request);
-      const catchUp = options.catchUp();
-      if (catchUp !== null) await catchUp;
-      const asked = requestOf(route, request, user);
-      const { vhost } = asked.params;
+      await options.catchUp();
+      const { vhost } = paramsOf(request);
       if (vhost !== undefined && route.takesAnyVhost !== true) this.checkVhost(user, vhost);
-      if (route.isShared === true) return await this.sendShared(route, asked, request, reply);
-      const answer = await route.handle(asked, options.operations);
-      if (!isRead) this.noteChange(request, user, answer.status);
-      return await send(answer, request, reply);
+      const run = (body: Buffer) => this.run(route, request, user, body);
+      answer = await (isRead
+        ? run(NO_BODY)
+        : this.bodies.with(reply.raw, this.clientOf(request).options.requestMs, run));
     } catch (error) {
       if (!isRead) this.noteChange(request, user, answerOfError(error).status);
       throw error;
     }
+    if (!isRead) this.noteChange(request, user, answer.status);
+    return this.send(answer, reply);
   }
 
-  sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): FastifyReply {
+  send({ status, headers, body }: EncodedAnswer, reply: FastifyReply): FastifyReply {
+    reply.code(status).headers(responseHeaders(this.options.browserPolicy, reply.request, headers));
+    if (Buffer.isBuffer(body)) return body.length === 0 ? reply.send() : reply.send(body);
+    body.once('error', (error) => {
+      // Before the first byte, fastify calls `sendError`. After it, fastify only closes the connection.
+      if (reply.raw.headersSent && !reply.raw.destroyed) this.options.onFault(error, lineOf(reply.request));
+    });
+    return reply.send(body);
+  }
+
+  async sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     const answer = answerOfError(error);
     if (answer.status >= 500 && answer.status !== 503) this.options.onFault(error, lineOf(request));
-    reply.code(answer.status).headers({ ...HEADERS, ...answer.headers });
-    if (answer.body?.type !== 'json' || request.method === 'HEAD') return reply.send();
-    return reply.type('application/json').send(JSON.stringify(answer.body.value));
+    // A response that failed may have set headers such as content-encoding.
+    for (const name of Object.keys(reply.getHeaders())) {
+      reply.removeHeader(name);
+      if (!reply.raw.headersSent) reply.raw.removeHeader(name);
+    }
+    return this.send(await complete(answer, false), reply);
+  }
+
+  private async run(route: Route, request: FastifyRequest, user: ApiUser, rawBody: Buffer): Promise<EncodedAnswer> {
+    const { operations } = this.options;
+    const client = this.clientOf(request);
+    const isCompressed = client.options.isCompressed && acceptsGzip(request.headers['accept-encoding']);
+    const queryAt = request.url.indexOf('?');
+    const asked: ApiRequest = {
+      params: paramsOf(request),
+      query: new URLSearchParams(queryAt === -1 ? '' : request.url.slice(queryAt + 1)),
+      headers: request.headers,
+      body: bodyOf(route, rawBody),
+      rawBody,
+      user,
+      address: client.address,
+    };
+    if (route.isShared === true) {
+      const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url]);
+      const generation = this.options.generation() + this.changes;
+      return this.shared.get(key, generation, async () =>
+        complete(await route.handle(asked, operations), isCompressed),
+      );
+    }
+    const answer = await route.handle(asked, operations);
+    return request.method === 'HEAD' ? withoutBody(answer) : streamed(answer, isCompressed);
+  }
+
+  private clientOf(request: FastifyRequest): HttpClient {
+    return this.clients.get(request.raw)!;
   }
 
   private login(request: FastifyRequest): Promise<ApiUser> {
     const { login } = this.options;
     if (login === null) throw new Error('a route needs a login, but this server has none');
-    return login.userOf(request.headers.authorization, request.ip);
+    return login.userOf(request.headers.authorization, this.clientOf(request).address);
   }
 
   private checkVhost(user: ApiUser, vhost: string): void {
@@ -183,92 +199,17 @@ class Routes {
 
   private noteChange(request: FastifyRequest, user: ApiUser, status: number): void {
     this.changes++;
-    this.options.onChange(user.name, request.ip, lineOf(request), status);
-  }
-
-  private async sendShared(
-    route: Route,
-    asked: ApiRequest,
-    request: FastifyRequest,
-    reply: FastifyReply,
-  ): Promise<FastifyReply> {
-    const isCompressed = acceptsGzip(request);
-    const key = JSON.stringify([asked.user.name, asked.user.tags, asked.user.rightsKey, isCompressed, request.url]);
-    const generation = this.options.generation() + this.changes;
-    const { status, headers, body } = await this.shared.get(key, generation, async () =>
-      complete(await route.handle(asked, this.options.operations), isCompressed),
-    );
-    return reply.code(status).headers(headers).send(body);
+    this.options.onChange(user.name, this.clientOf(request).address, lineOf(request), status);
   }
 }
 
-async function complete(answer: Answer, isCompressed: boolean): Promise<CompleteAnswer> {
-  const headers: Record<string, string> = { ...HEADERS, ...answer.headers };
-  if (answer.body === undefined) return { status: answer.status, headers, body: Buffer.alloc(0) };
-  const { contentType, pieces } = written(answer.body);
-  headers['content-type'] = contentType;
-  const parts: Buffer[] = [];
-  if (typeof pieces === 'string' || Buffer.isBuffer(pieces)) parts.push(Buffer.from(pieces));
-  else for await (const piece of pieces) parts.push(Buffer.from(piece));
-  const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
-  if (!isCompressed || body.length < COMPRESSED_BYTES_MIN) return { status: answer.status, headers, body };
-  headers['content-encoding'] = 'gzip';
-  return { status: answer.status, headers, body: await compress(body, GZIP) };
+function paramsOf(request: FastifyRequest): ApiRequest['params'] {
+  return request.params as ApiRequest['params']; // the router produces only strings
 }
 
-async function send(answer: Answer, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  reply.code(answer.status).headers({ ...HEADERS, ...answer.headers });
-  if (answer.body === undefined) return reply.send();
-  const { contentType, pieces } = written(answer.body);
-  reply.type(contentType);
-  if (request.method === 'HEAD') return reply.send();
-  const isCompressed = acceptsGzip(request);
-  if (typeof pieces === 'string' || Buffer.isBuffer(pieces)) {
-    const body = Buffer.from(pieces);
-    if (!isCompressed || body.length < COMPRESSED_BYTES_MIN) return reply.send(body);
-    return reply.header('content-encoding', 'gzip').send(await compress(body, GZIP));
-  }
-  const stream = Readable.from(pieces, { objectMode: false });
-  if (!isCompressed) return reply.send(stream);
-  const zipped = createGzip(GZIP);
-  stream.on('error', (error) => zipped.destroy(error));
-  zipped.on('close', () => stream.destroy());
-  return reply.header('content-encoding', 'gzip').send(stream.pipe(zipped));
-}
-
-function written(body: AnswerBody): {
-  readonly contentType: string;
-  readonly pieces: string | Buffer | AsyncIterable<string | Buffer>;
-} {
-  if (body.type === 'text') return body;
-  const contentType = 'application/json';
-  if (body.type === 'json') return { contentType, pieces: JSON.stringify(body.value) };
-  return { contentType, pieces: jsonPieces(body.rows) };
-}
-
-function requestOf(route: Route, request: FastifyRequest, user: ApiUser): ApiRequest {
-  const rawBody = Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0);
-  const query = request.url.indexOf('?');
-  return {
-    params: request.params as Readonly<Record<string, string>>, // the router makes texts only
-    query: new URLSearchParams(query === -1 ? '' : request.url.slice(query + 1)),
-    headers: request.headers,
-    body: route.takesAnyBody === true ? {} : parseBody(rawBody),
-    rawBody,
-    user,
-    address: request.ip,
-  };
-}
-
-/** A browser that knows the password would send it with requests of other sites, too. */
-function checkOrigin(request: FastifyRequest): void {
-  if (request.headers['sec-fetch-site'] === 'cross-site') {
-    throw new ApiError(403, 'forbidden', 'a page of another site may not change anything here');
-  }
-}
-
-function acceptsGzip(request: FastifyRequest): boolean {
-  return /\bgzip\b(?!\s*;\s*q=0(\.0*)?\b)/.test(String(request.headers['accept-encoding'] ?? ''));
+/** Routes for definitions parse the body themselves, with a higher limit of values. */
+function bodyOf(route: Route, rawBody: Buffer): JsonObject {
+  return route.takesAnyBody === true ? {} : parseBody(rawBody, JSON_VALUES_MAX);
 }
 
 /** Without the query, which may contain secrets. */

@@ -1,29 +1,29 @@
 /**
- * The parts of a node that are served over HTTP. Each has its own port, and is open while its plugin is enabled.
+ * The parts of a node that are served over HTTP. Each has its own ports, and is open while its plugin is enabled.
  *
  * To add one: an entry in `services`, with the table of routes that its first request loads.
  */
+
+import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { AuditLog } from '../admin/audit.ts';
 import type { BrokerOperations, ListenerStatus } from '../admin/operations.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { type NodeOptions, StartError } from '../node-options.ts';
-import { type ListenerAddress, ListenFault } from '../protocols/listener.ts';
-import { type HttpLimits, HttpListener } from './http-listener.ts';
-import type { RequestHandler } from './http-server.ts';
+import { ListenFault } from '../protocols/listener.ts';
+import { SystemTimers } from '../protocols/timers.ts';
+import type { NodeTls } from '../tls/node-tls.ts';
+import { type BrowserPolicy, DEFAULT_POLICY, managementPolicy } from './http/browser-policy.ts';
+import { type HttpPort, managementPorts, prometheusPorts } from './http/ports.ts';
+import type { RequestHandler } from './http-listener.ts';
 import { type AccessOfUsers, Login } from './login.ts';
 import type { Route } from './route.ts';
 
 interface HttpService {
   /** Name of the plugin that opens and closes it. */
   readonly plugin: string;
-  readonly protocol: string;
-  readonly purpose: string;
-  readonly portKey: string;
-  readonly defaultPort: number;
-  /** Returns `none` if the port is switched off. */
-  address(values: NodeConfig): { readonly host: string | null; readonly port: number | null } | 'none';
-  limits(values: NodeConfig): HttpLimits;
+  ports(values: NodeConfig): readonly HttpPort[];
+  browserPolicy(values: NodeConfig): BrowserPolicy;
   pathPrefix(values: NodeConfig): string;
   /** Loads the routes. Called for the first request. */
   routes(parts: HttpServiceParts): Promise<readonly Route[]>;
@@ -32,23 +32,15 @@ interface HttpService {
 const services: readonly HttpService[] = [
   {
     plugin: 'rabbitmq_management',
-    protocol: 'http',
-    purpose: 'HTTP API',
-    portKey: 'management.tcp.port',
-    defaultPort: 15672,
-    address: (values) => ({ host: values.managementInterface, port: values.managementPort }),
-    limits: (values) => ({ requestMs: values.managementRequestMs, idleMs: values.managementIdleMs }),
+    ports: managementPorts,
+    browserPolicy: managementPolicy,
     pathPrefix: (values) => values.managementPathPrefix,
     routes: async () => (await import('./routes/all.ts')).apiRoutes,
   },
   {
     plugin: 'rabbitmq_prometheus',
-    protocol: 'http/prometheus',
-    purpose: 'Prometheus exporter API over HTTP',
-    portKey: 'prometheus.tcp.port',
-    defaultPort: 15692,
-    address: (values) => values.prometheusListener ?? { host: values.prometheusInterface, port: values.prometheusPort },
-    limits: (values) => ({ requestMs: values.prometheusRequestMs, idleMs: values.prometheusIdleMs }),
+    ports: prometheusPorts,
+    browserPolicy: () => DEFAULT_POLICY,
     pathPrefix: () => '',
     routes: ({ metrics }) => metrics.routes(),
   },
@@ -59,13 +51,19 @@ export interface HttpServiceParts {
   readonly operations: BrokerOperations;
   readonly access: AccessOfUsers;
   readonly metadata: MetadataClient;
+  readonly tls: NodeTls;
   readonly metrics: { routes(): Promise<readonly Route[]> };
+}
+
+interface OpenPort {
+  readonly status: ListenerStatus;
+  close(): void;
 }
 
 export class HttpServices {
   private readonly parts: HttpServiceParts;
   private readonly login: Login;
-  private readonly open = new Map<HttpService, HttpListener>();
+  private readonly open = new Map<HttpService, OpenPort[]>();
   private readonly unsubscribe: () => void;
   /** Ports are opened and closed one after the other. */
   private changing: Promise<void> = Promise.resolve();
@@ -94,41 +92,33 @@ export class HttpServices {
     return found;
   }
 
-  /** Returns the port of a plugin, null if it is not open. */
+  /** Returns the port of a plugin, null if it is not open. Of two ports, returns the one without TLS. */
   portOf(plugin: string): number | null {
-    for (const [service, { port }] of this.open) if (service.plugin === plugin) return port;
+    for (const [service, ports] of this.open) if (service.plugin === plugin) return ports[0]?.status.port ?? null;
     return null;
   }
 
   status(): readonly ListenerStatus[] {
-    return [...this.open].map(([{ protocol, purpose }, { host, port }]) => ({
-      interface: host ?? '[::]',
-      port,
-      protocol,
-      purpose,
-    }));
+    return [...this.open.values()].flat().map(({ status }) => status);
   }
 
   async close(): Promise<void> {
     this.isClosed = true;
     this.unsubscribe();
     await this.changing;
-    await Promise.all([...this.open.values()].map((listener) => listener.close()));
-    this.open.clear();
+    for (const service of services) this.closeOne(service);
   }
 
   /** Opens and closes ports after a change of the enabled plugins. */
   private follow(): Promise<void> {
     const done = this.changing.then(async () => {
       for (const service of services) {
-        const listener = this.open.get(service);
         const isWanted = this.parts.options.plugins.isEnabled(service.plugin) && !this.isClosed;
-        if (isWanted === (listener !== undefined)) continue;
-        if (listener === undefined) {
+        if (isWanted === this.open.has(service)) continue;
+        if (isWanted) {
           await this.openOne(service);
         } else {
-          this.open.delete(service);
-          await listener.close();
+          this.closeOne(service);
         }
       }
     });
@@ -136,22 +126,73 @@ export class HttpServices {
     return done;
   }
 
+  /** @throws StartError after closing the other ports of the service */
   private async openOne(service: HttpService): Promise<void> {
-    const { config, log } = this.parts.options;
-    const wanted = service.address(config.values);
-    if (wanted === 'none') return;
-    const { host, port } = wanted;
-    const address: ListenerAddress = { host, port: port ?? service.defaultPort };
-    const limits = service.limits(config.values);
-    const onFault = (error: unknown): void => log.error(`${service.purpose}: a request failed`, { error });
+    const handler = this.lazyHandler(service);
     try {
-      this.open.set(service, await HttpListener.open(address, limits, () => this.load(service), onFault));
+      for (const port of service.ports(this.parts.options.config.values)) {
+        const opened = await this.openPort(port, handler);
+        if (opened !== null) this.open.set(service, [...(this.open.get(service) ?? []), opened]);
+      }
     } catch (error) {
-      if (!(error instanceof ListenFault)) throw error;
-      const hint = `set another one with ${service.portKey}`;
-      if (port !== null) throw new StartError(`${error.message}; ${hint}`, error);
-      log.warn(`${error.message}: the ${service.purpose} is not served; ${hint}`);
+      this.closeOne(service);
+      throw error;
     }
+  }
+
+  private closeOne(service: HttpService): void {
+    for (const port of this.open.get(service) ?? []) port.close();
+    this.open.delete(service);
+  }
+
+  /** Returns null if a default port is taken. @throws StartError */
+  private async openPort(wanted: HttpPort, handler: RequestHandler): Promise<OpenPort | null> {
+    const { prefix, protocol, purpose, address, options } = wanted;
+    const { config, log } = this.parts.options;
+    const { trustedProxies, handshakeTimeoutMs, tlsHandshakeTimeoutMs } = config.values;
+    const certificates = wanted.tls === null ? null : await this.parts.tls.open(prefix, wanted.tls);
+    const { HttpListener } = await import('./http-listener.ts');
+    const listener = new HttpListener({
+      options,
+      handler,
+      timers: new SystemTimers(),
+      descriptors: ownDescriptorLimits(),
+      log: { warning: (text) => log.warn(text, { protocol }) },
+    });
+    const close = (): void => {
+      listener.close();
+      if (certificates !== null) this.parts.tls.close(certificates);
+    };
+    try {
+      const port = await listener.listen(address, {
+        proxy: options.hasProxyProtocol ? { trusted: trustedProxies, timeoutMs: handshakeTimeoutMs } : null,
+        tls: certificates === null ? null : { certificates, handshakeTimeoutMs: tlsHandshakeTimeoutMs },
+      });
+      return { status: { interface: address.host ?? '[::]', port, protocol, purpose }, close };
+    } catch (error) {
+      close();
+      if (!(error instanceof ListenFault)) throw error;
+      const hint = `set another one with ${prefix}.port`;
+      if (address.isExplicit) throw new StartError(`${error.message}; ${hint}`, error);
+      log.warn(`${error.message}: the ${purpose} is not served; ${hint}`);
+      return null;
+    }
+  }
+
+  /** The first request loads the server and the routes, so an unused port needs little memory. */
+  private lazyHandler(service: HttpService): RequestHandler {
+    let loading: Promise<RequestHandler> | null = null;
+    return (request, response, client) => {
+      loading ??= this.load(service);
+      loading
+        .then((handler) => handler(request, response, client))
+        .catch((error: unknown) => {
+          loading = null; // a fault such as a lack of file descriptors: the next request tries again
+          this.parts.options.log.error('an HTTP request failed', { error });
+          response.statusCode = 500;
+          response.end();
+        });
+    };
   }
 
   private async load(service: HttpService): Promise<RequestHandler> {
@@ -165,6 +206,7 @@ export class HttpServices {
       login: this.login,
       pathPrefix: service.pathPrefix(values),
       bodyBytesMax: values.managementBodyBytesMax,
+      browserPolicy: service.browserPolicy(values),
       hasVhost: (name) => metadata.view.get('vhosts', name) !== null,
       catchUp: () => metadata.catchUp(),
       generation: () => metadata.appliedIndex,

@@ -1,7 +1,10 @@
 /**
- * Reads the JSON body of a request. It comes from outside, so its depth is limited. Names such as `__proto__` are plain
- * members of the result; whoever copies names of users into another object uses a Map or `Object.fromEntries`.
+ * Parses the JSON body of a request. Its depth and its number of values are checked first, because a parsed value can
+ * need 30 times the memory of its text.
+ *
+ * Names such as `__proto__` are ordinary members of the result. To copy them, use a Map or `Object.fromEntries`.
  */
+import { isUtf8 } from 'node:buffer';
 import { badRequest } from './route.ts';
 
 export type JsonValue = null | boolean | number | string | readonly JsonValue[] | JsonObject;
@@ -11,11 +14,15 @@ export interface JsonObject {
 
 /** Deeper values are refused. Arguments and definitions need about ten levels. */
 export const JSON_DEPTH_MAX = 64;
+/** Maximum number of values in a body. Definitions may have more, depending on their size. */
+export const JSON_VALUES_MAX = 50_000;
+/** The most compact definitions have about 11 bytes per value. */
+const BYTES_PER_VALUE_MIN = 10;
 
 /** @throws ApiError 400 with RabbitMQ's texts */
-export function parseBody(raw: Buffer): JsonObject {
+export function parseBody(raw: Buffer, valuesMax = valuesMaxOfDefinitions(raw)): JsonObject {
   if (raw.length === 0) return {};
-  const value = parseJson(raw);
+  const value = parseJson(raw, valuesMax);
   if (value === null) return {};
   if (typeof value === 'string') {
     throw badRequest('invalid payload: the request body JSON-decoded to a string. Is the input doubly-JSON-encoded?');
@@ -25,34 +32,58 @@ export function parseBody(raw: Buffer): JsonObject {
 }
 
 /** @throws ApiError 400 */
-export function parseJson(raw: Buffer): JsonValue {
-  const text = raw.toString('utf8');
-  checkDepth(text);
+export function parseJson(raw: Buffer, valuesMax = valuesMaxOfDefinitions(raw)): JsonValue {
+  if (!isUtf8(raw)) throw badRequest('not_json: expected UTF-8');
+  checkStructure(raw, valuesMax);
+  let value: JsonValue;
   try {
-    return JSON.parse(text) as JsonValue;
+    value = JSON.parse(raw.toString('utf8').replace(/^\ufeff/, ''));
   } catch (error) {
-    // A refusal: the client's text.
-    throw badRequest(`not_json: ${error instanceof Error ? error.message : String(error)}`);
+    if (!(error instanceof SyntaxError)) throw error;
+    // Some messages quote a part of the body, which may be a password.
+    throw badRequest(`not_json: ${error.message.includes('"') ? 'Unexpected token' : error.message}`);
   }
+  checkStorable(value);
+  return value;
 }
 
 export function isObject(value: JsonValue | undefined): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Code that walks through the value is recursive: a body of opening brackets would end in a stack overflow. */
-function checkDepth(text: string): void {
+function valuesMaxOfDefinitions(raw: Buffer): number {
+  return JSON_VALUES_MAX + Math.floor(raw.length / BYTES_PER_VALUE_MIN);
+}
+
+/** Counts a value for each comma and each opening bracket outside of strings. */
+function checkStructure(raw: Buffer, valuesMax: number): void {
   let depth = 0;
+  let values = 0;
   let isInString = false;
-  for (let i = 0; i < text.length; i++) {
-    const code = text.charCodeAt(i);
+  for (let i = 0; i < raw.length; i++) {
+    const code = raw[i];
     if (isInString) {
       if (code === 0x5c) i++;
       else if (code === 0x22) isInString = false;
     } else if (code === 0x22) isInString = true;
+    else if (code === 0x2c) values++;
     else if (code === 0x5b || code === 0x7b) {
+      values++;
       depth++;
       if (depth > JSON_DEPTH_MAX) throw badRequest(`not_json: nested deeper than ${JSON_DEPTH_MAX} levels`);
     } else if (code === 0x5d || code === 0x7d) depth--;
   }
+  if (values > valuesMax) throw badRequest(`the body has ${values} values, expected at most ${valuesMax}`);
+}
+
+/** Refuses values that would change when they are stored or sent to another node. */
+function checkStorable(value: JsonValue): void {
+  if (typeof value === 'number' && !Number.isFinite(value)) {
+    throw badRequest('not_json: a number is too large, expected a 64-bit floating-point number');
+  }
+  if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) {
+    throw badRequest('not_json: a string contains half of a surrogate pair, expected Unicode');
+  }
+  if (isObject(value)) Object.keys(value).forEach(checkStorable);
+  if (typeof value === 'object' && value !== null) Object.values(value).forEach(checkStorable);
 }

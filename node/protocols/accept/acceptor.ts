@@ -23,7 +23,10 @@ export interface Accepted {
 /** Takes ownership of a connection. */
 export type Acceptor = (accepted: Accepted) => void;
 
-export type AcceptContext = Pick<FrontEndContext, 'timers' | 'handshakes' | 'room' | 'log'>;
+export interface AcceptContext extends Pick<FrontEndContext, 'timers' | 'handshakes'> {
+  readonly room: Pick<FrontEndContext['room'], 'enter' | 'leave'>;
+  readonly log: Pick<FrontEndContext['log'], 'warning'>;
+}
 
 export interface ListenerTls {
   readonly certificates: ServerTls;

@@ -1,0 +1,102 @@
+/**
+ * The limits of one HTTP connection. Without a request in progress, it has a deadline, and the listener may close it
+ * in favour of a new connection. Received bytes do not extend the deadline, so sending slowly gains nothing.
+ */
+import type { ServerResponse } from 'node:http';
+import type { HttpOptions } from '../../config/settings-http.ts';
+import type { AcceptContext, Accepted } from '../../protocols/accept/acceptor.ts';
+import type { PendingHandshake } from '../../protocols/handshakes.ts';
+import type { TimerHandle } from '../../protocols/timers.ts';
+
+export const HEADER_BYTES_MAX = 16 * 1024;
+/** Time for the headers of the first request. */
+export const FIRST_REQUEST_MS = 10_000;
+/** The rest of a refused request is discarded for this time. Closing at once could destroy the response in transit. */
+export const LINGER_MS = 5000;
+/** Maximum number of unanswered requests. Node.js starts all pipelined requests at once. */
+export const PIPELINED_MAX = 16;
+
+export class HttpConnection implements PendingHandshake {
+  readonly options: HttpOptions;
+  private readonly accepted: Accepted;
+  private readonly context: AcceptContext;
+  private readonly responses = new Set<ServerResponse>();
+  private timer: TimerHandle | null = null;
+
+  constructor(accepted: Accepted, options: HttpOptions, context: AcceptContext) {
+    this.accepted = accepted;
+    this.options = options;
+    this.context = context;
+    this.closeAfter(FIRST_REQUEST_MS);
+  }
+
+  /** The address of the client, for access checks and logs. */
+  get address(): string {
+    return this.accepted.ends.accessHost;
+  }
+
+  /** True while the client reads a response more slowly than the node writes it. */
+  get isStalled(): boolean {
+    return this.accepted.socket.writable && this.accepted.socket.writableLength > 0;
+  }
+
+  /** Registers a request. Returns false if it must not be handled, because the connection is closed. */
+  begin(response: ServerResponse): boolean {
+    if (this.responses.size >= PIPELINED_MAX) this.giveUp();
+    if (!this.accepted.socket.writable) return false;
+    this.cancelDeadline();
+    this.responses.add(response);
+    response.once('close', () => this.onAnswered(response));
+    return true;
+  }
+
+  /** Handles a fault of the network, or bytes that are not valid HTTP. */
+  onError(error: NodeJS.ErrnoException): void {
+    const { socket } = this.accepted;
+    if (socket.writableEnded) return; // the parser reports every further chunk
+    if (!socket.writable || [...this.responses].some(({ headersSent }) => headersSent)) {
+      this.giveUp();
+      return;
+    }
+    socket.end(refusalText(error));
+    this.closeAfter(LINGER_MS);
+  }
+
+  giveUp(): void {
+    this.cancelDeadline();
+    this.accepted.socket.destroy();
+    this.accepted.leave();
+  }
+
+  private onAnswered(response: ServerResponse): void {
+    this.responses.delete(response);
+    const wait = (): void => {
+      if (this.responses.size === 0) this.closeAfter(response.req.complete ? this.options.idleMs : LINGER_MS);
+    };
+    wait();
+    if (!response.req.complete) response.req.once('end', wait);
+  }
+
+  /** @param delayMs 0 for no deadline */
+  private closeAfter(delayMs: number): void {
+    this.cancelDeadline();
+    if (this.accepted.socket.destroyed) return;
+    if (delayMs > 0) this.timer = this.context.timers.after(delayMs, () => this.giveUp());
+    this.context.handshakes.begin(this);
+  }
+
+  private cancelDeadline(): void {
+    this.timer?.cancel();
+    this.context.handshakes.end(this);
+  }
+}
+
+function refusalText({ code, message }: NodeJS.ErrnoException): string {
+  const [status, reason] =
+    code === 'HPE_HEADER_OVERFLOW'
+      ? ['431 Request Header Fields Too Large', `expected at most ${HEADER_BYTES_MAX} bytes of URL and headers`]
+      : ['400 Bad Request', `expected a request of HTTP/1.1 (${message})`];
+  const body = JSON.stringify({ error: 'bad_request', reason });
+  const headers = `connection: close\r\ncontent-type: application/json\r\ncontent-length: ${Buffer.byteLength(body)}`;
+  return `HTTP/1.1 ${status}\r\n${headers}\r\n\r\n${body}`;
+}
