@@ -5,6 +5,8 @@
  * In: text and name of the file. Out: entries, problems, and warnings for RabbitMQ's settings that have no
  * effect here.
  */
+import { takeListenerSettings } from './classic-listeners.ts';
+import { listenerText, pairOf, scalarText } from './classic-terms.ts';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from './erlang-terms.ts';
 import { type Entry, Layer, type Problem } from './setting.ts';
 
@@ -91,7 +93,12 @@ class Translation implements ClassicConfig {
     }
   }
 
-  private addApplication(name: string, items: readonly ErlangTerm[], line: number): void {
+  private addApplication(name: string, all: readonly ErlangTerm[], line: number): void {
+    const items = takeListenerSettings(name, all, this);
+    if (name !== 'rabbit' && items.length < all.length) {
+      for (const item of items) this.ignore(`${name}.${pairOf(item)?.name ?? '?'}`, item);
+      return;
+    }
     if (name !== 'rabbit') {
       if (name.startsWith('rabbit') || otherApplications.has(name)) {
         this.warnings.push(`${this.fileName}:${line}: application ${name} has no effect here`);
@@ -222,31 +229,15 @@ class Translation implements ClassicConfig {
     else this.add(`${name}.${kind}`, text, value);
   }
 
-  private add(key: string, text: string, term: ErlangTerm): void {
+  ignore(path: string, term: ErlangTerm): void {
+    this.warnings.push(`${this.fileName}:${term.line}: ${path} has no effect here`);
+  }
+
+  add(key: string, text: string, term: ErlangTerm): void {
     this.entries.push({ key, text, layer: Layer.file, origin: `${this.fileName}:${term.line}` });
   }
 
   private refuse(term: ErlangTerm, text: string): void {
     this.problems.push({ origin: `${this.fileName}:${term.line}`, text });
   }
-}
-
-function pairOf(term: ErlangTerm): { readonly name: string; readonly value: ErlangTerm } | null {
-  if (term.type !== 'tuple' || term.items.length !== 2) return null;
-  const [name, value] = term.items;
-  return name!.type === 'atom' ? { name: name!.name, value: value! } : null;
-}
-
-function scalarText(term: ErlangTerm): string | null {
-  if (term.type === 'atom') return term.name;
-  if (term.type === 'number') return String(term.value);
-  if (term.type === 'string' || term.type === 'binary') return term.value;
-  return null;
-}
-
-function listenerText(term: ErlangTerm): string | null {
-  if (term.type !== 'tuple') return scalarText(term);
-  const parts = term.items.map(scalarText);
-  if (parts.length !== 2 || parts[0] === null || parts[1] === null) return null;
-  return parts[0]!.includes(':') ? `[${parts[0]}]:${parts[1]}` : `${parts[0]}:${parts[1]}`;
 }

@@ -1,0 +1,144 @@
+/**
+ * Translates the classic names of TLS, proxy and HTTP listener settings into keys of rabbitmq.conf.
+ *
+ * The names are nested lists of `{name, value}`, so the translation is a tree of rules. A name or a form of value
+ * without a rule is reported as having no effect.
+ */
+import { listenerText, pairOf, scalarText } from './classic-terms.ts';
+import type { ErlangTerm } from './erlang-terms.ts';
+
+export interface ClassicOutput {
+  add(key: string, text: string, term: ErlangTerm): void;
+  /** @param path the classic name: `rabbit.ssl_options.verify_fun` */
+  ignore(path: string, term: ErlangTerm): void;
+}
+
+type Rule = (term: ErlangTerm, path: string, output: ClassicOutput) => void;
+type Rules = Readonly<Record<string, Rule>>;
+
+function value(key: string, textOf = scalarText): Rule {
+  return (term, path, output) => {
+    const text = textOf(term);
+    if (text === null) output.ignore(path, term);
+    else output.add(key, text, term);
+  };
+}
+
+/** Rules for names that are the same in rabbitmq.conf after `prefix`. */
+function values(prefix: string, ...names: readonly string[]): Rules {
+  return Object.fromEntries(names.map((name) => [name, value(prefix + name)]));
+}
+
+function each(ruleAt: (index: number) => Rule): Rule {
+  return (term, path, output) => {
+    if (term.type !== 'list') output.ignore(path, term);
+    else for (const [index, item] of term.items.entries()) ruleAt(index)(item, path, output);
+  };
+}
+
+function list(key: string, textOf = scalarText): Rule {
+  return each((index) => value(`${key}.${index + 1}`, textOf));
+}
+
+function group(rules: Rules): Rule {
+  return each(() => (term, path, output) => {
+    const pair = pairOf(term);
+    if (pair === null) output.ignore(path, term);
+    else if (Object.hasOwn(rules, pair.name)) rules[pair.name]!(pair.value, `${path}.${pair.name}`, output);
+    else output.ignore(`${path}.${pair.name}`, term);
+  });
+}
+
+function tls(prefix: string): Rules {
+  const identity = ['certfile', 'keyfile', 'password'];
+  return {
+    ...values(`${prefix}.`, ...identity, 'cacertfile', 'verify', 'fail_if_no_peer_cert', 'depth', 'crl_check'),
+    ...values(`${prefix}.`, 'dhfile', 'honor_cipher_order', 'reuse_sessions', 'client_renegotiation'),
+    versions: list(`${prefix}.versions`),
+    ciphers: list(`${prefix}.ciphers`),
+    sni_hosts: each(() => (term, path, output) => {
+      const [host, options] = term.type === 'tuple' ? term.items : [];
+      if (host?.type !== 'string' || options === undefined) output.ignore(path, term);
+      else group(values(`${prefix}.sni_hosts.${host.value}.`, ...identity))(options, path, output);
+    }),
+  };
+}
+
+function http(prefix: string, optionsPrefix = prefix): Rules {
+  const options = ['compress', 'idle_timeout', 'inactivity_timeout', 'request_timeout', 'max_keepalive'];
+  return {
+    port: value(`${prefix}.port`),
+    ip: value(`${prefix}.ip`, addressText),
+    cowboy_opts: group(values(`${optionsPrefix}.`, ...options)),
+  };
+}
+
+function httpListeners(service: string): Rules {
+  const secure = `${service}.ssl`;
+  return {
+    tcp_config: group(http(`${service}.tcp`)),
+    ssl_config: group({ ...http(secure), ...tls(secure), ssl_opts: group(tls(secure)) }),
+  };
+}
+
+/** `"127.0.0.1"`, `{127,0,0,1}`, or a tuple of eight numbers. */
+function addressText(term: ErlangTerm): string | null {
+  if (term.type !== 'tuple') return scalarText(term);
+  const parts = term.items.map((item) => Number(scalarText(item)));
+  return parts.length === 4 ? parts.join('.') : parts.map((part) => part.toString(16)).join(':');
+}
+
+function rulesOf(application: string): Rules {
+  switch (application) {
+    case 'rabbit':
+      return {
+        ...values('', 'proxy_protocol', 'ssl_handshake_timeout'),
+        ...values('', 'ssl_cert_login_from', 'ssl_cert_login_san_type', 'ssl_cert_login_san_index'),
+        ssl_listeners: list('listeners.ssl', listenerText),
+        ssl_options: group(tls('ssl_options')),
+        auth_mechanisms: list('auth_mechanisms'),
+      };
+    case 'rabbitmq_management':
+      return {
+        ...httpListeners('management'),
+        listener: group({
+          ...http('management.listener', 'management.listener.server'),
+          ssl: value('management.listener.ssl'),
+          ssl_opts: group(tls('management.listener.ssl_opts')),
+        }),
+        path_prefix: value('management.path_prefix'),
+        max_http_body_size: value('management.http.max_body_size'),
+        cors_allow_origins: list('management.cors.allow_origins'),
+        cors_max_age: value('management.cors.max_age', (term) => (term.type === 'number' ? scalarText(term) : null)),
+        content_security_policy: value('management.csp.policy'),
+        strict_transport_security: value('management.hsts.policy'),
+        headers: group(values('management.headers.', 'content_type_options', 'frame_options', 'xss_protection')),
+      };
+    case 'rabbitmq_prometheus':
+      return httpListeners('prometheus');
+    case 'rabbitmq_trust_store':
+      return {
+        directory: value('trust_store.directory'),
+        // `30`, or `{seconds, 30}`
+        refresh_interval: value('trust_store.refresh_interval', (term) => scalarText(pairOf(term)?.value ?? term)),
+      };
+    default:
+      return {};
+  }
+}
+
+/** Translates the listener settings among the items of an application, and returns the other items. */
+export function takeListenerSettings(
+  application: string,
+  items: readonly ErlangTerm[],
+  output: ClassicOutput,
+): readonly ErlangTerm[] {
+  const rules = rulesOf(application);
+  const others: ErlangTerm[] = [];
+  for (const item of items) {
+    const pair = pairOf(item);
+    if (pair === null || !Object.hasOwn(rules, pair.name)) others.push(item);
+    else rules[pair.name]!(pair.value, `${application}.${pair.name}`, output);
+  }
+  return others;
+}
