@@ -63,8 +63,8 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     configFiles: [],
     plugins: new Plugins([
       ...(options.plugins ?? []),
-      ...(config.isSet.has('managementPort') ? ['rabbitmq_management'] : []),
-      ...(config.isSet.has('prometheusPort') ? ['rabbitmq_prometheus'] : []),
+      ...(config.isSet.has('managementPort') || config.isSet.has('managementTlsPort') ? ['rabbitmq_management'] : []),
+      ...(config.isSet.has('prometheusPort') || config.isSet.has('prometheusTlsPort') ? ['rabbitmq_prometheus'] : []),
     ]),
     testing: options.testing ?? null,
     onAdminPort() {},

@@ -223,6 +223,7 @@ export class WarrenNode implements RunningNode {
         access: access.forProtocol('http'),
         metadata,
         metrics,
+        tls,
       });
       stopParts.push(() => http.close());
       frontEnds.httpListeners = () => http.status();

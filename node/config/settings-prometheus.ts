@@ -1,15 +1,7 @@
 /** Declares the settings of the Prometheus endpoints. The names are those of RabbitMQ 3.13. */
 import { scalar } from './setting.ts';
-import {
-  boolean,
-  filledText,
-  integer,
-  type ListenAddress,
-  listenAddress,
-  port,
-  text,
-  type ValueType,
-} from './values.ts';
+import { prometheusListenerSettings } from './settings-http.ts';
+import { boolean, filledText, type ListenAddress, listenAddress, port, text, type ValueType } from './values.ts';
 
 const path: ValueType<string> = {
   expected: 'a path (/metrics)',
@@ -43,20 +35,7 @@ export const prometheusSettings = {
     defaultText: 'not set',
     doc: 'Replaces `prometheus.tcp.ip` and `prometheus.tcp.port`. With `none`, the node opens no Prometheus port without TLS.',
   }),
-  prometheusIdleMs: scalar({
-    key: 'prometheus.tcp.idle_timeout',
-    type: integer(0, 2_147_483_647),
-    default: 60_000,
-    unit: 'milliseconds',
-    doc: 'A connection to the Prometheus endpoints is closed when it has been idle for this time. 0 means no limit.',
-  }),
-  prometheusRequestMs: scalar({
-    key: 'prometheus.tcp.request_timeout',
-    type: integer(0, 2_147_483_647),
-    default: 60_000,
-    unit: 'milliseconds',
-    doc: 'Time limit for a client of the Prometheus endpoints to send a complete request. 0 means no limit.',
-  }),
+  ...prometheusListenerSettings,
   prometheusPath: scalar({
     key: 'prometheus.path',
     type: path,
