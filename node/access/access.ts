@@ -19,6 +19,8 @@ export interface RefusedLogin {
   readonly reason: string;
   /** Set if the password was not checked because of too many wrong ones. Clients may then be told the reason. */
   readonly retryAfterMs?: number;
+  /** True for a correctly signed token that has expired. Clients may be told that. */
+  readonly isExpired?: boolean;
 }
 
 export type PermissionKind = 'configure' | 'write' | 'read';

@@ -9,6 +9,7 @@ import type { Access, AuthResult } from './access.ts';
 import type { Backend, BackendContext, Login } from './backends/backend.ts';
 import { backendsByName } from './backends/registry.ts';
 import { isLoopbackAddress } from './loopback.ts';
+import { SplitRights } from './split-rights.ts';
 
 interface Entry {
   readonly name: string;
@@ -80,12 +81,14 @@ export async function createBackends(
 /** Returns the result of the first entry that accepts, or a refusal with the reasons of all. */
 export async function askInOrder(entries: readonly Entry[], login: Login): Promise<AuthResult> {
   const reasons: string[] = [];
+  let isExpired = false;
   for (const entry of entries) {
     const result = await askEntry(entry, login);
     if (result.type === 'accepted') return result;
+    isExpired ||= result.isExpired === true;
     reasons.push(entries.length === 1 ? result.reason : `${entry.name}: ${result.reason}`);
   }
-  return { type: 'refused', reason: reasons.join('; ') };
+  return { type: 'refused', reason: reasons.join('; '), ...(isExpired ? { isExpired } : {}) };
 }
 
 async function askEntry({ authentication, authorisation }: Entry, login: Login): Promise<AuthResult> {
@@ -94,5 +97,9 @@ async function askEntry({ authentication, authorisation }: Entry, login: Login):
   const { user, tags } = authenticated;
   const authorised = await authorisation.authorise({ ...login, user });
   if (authorised.type === 'refused') return authorised;
-  return { type: 'accepted', user, tags: [...new Set([...tags, ...authorised.tags])], rights: authorised.rights };
+  const isToken = authenticated.rights.expiresAtMs !== Number.POSITIVE_INFINITY;
+  const rights = isToken
+    ? new SplitRights({ token: authenticated.rights, permissions: authorised.rights })
+    : authorised.rights;
+  return { type: 'accepted', user, tags: [...new Set([...tags, ...authorised.tags])], rights };
 }

@@ -41,7 +41,17 @@ export async function openAccess(
   const answers = new AnswerCache(clock, config.values.authCacheTtlMs, onRightsChanged);
   const { view } = metadata;
   const onNote = (note: string): void => log.warn(note);
-  const context = { config: config.values, view, permissions, answers, clock, onNote, onRightsChanged };
+  const stopping = new AbortController();
+  const context = {
+    stopped: stopping.signal,
+    config: config.values,
+    view,
+    permissions,
+    answers,
+    clock,
+    onNote,
+    onRightsChanged,
+  };
   let access: NodeAccess;
   try {
     access = await NodeAccess.create(context);
@@ -64,6 +74,7 @@ export async function openAccess(
     stop: () => {
       clearInterval(timer);
       answers.stop();
+      stopping.abort();
     },
   };
 }

@@ -22,10 +22,10 @@ export function expandVariables(pattern: string, variables: TopicVariables): str
 }
 
 /**
- * Bytes as \x{..}, which means that byte inside and outside of brackets. The
- * first always: a digit may not become part of an escape before it.
+ * Returns a pattern that matches exactly this text. Bytes are written as \x{..}, which works inside and outside of
+ * brackets. The first byte is always escaped, so that it can't continue an escape sequence before it.
  */
-function literal(text: string): string {
+export function literal(text: string): string {
   let escaped = '';
   for (const byte of Buffer.from(text, 'utf8')) {
     const isPlain = escaped !== '' && ((byte >= 0x61 && byte <= 0x7a) || (byte >= 0x41 && byte <= 0x5a));

@@ -3,10 +3,12 @@
  * cache among them are used. OAuth 2 and LDAP have files of their own.
  */
 import { family, scalar } from './setting.ts';
+import { ldapSettings } from './settings-ldap.ts';
+import { oauth2Settings } from './settings-oauth2.ts';
 import { tlsClientSetting } from './settings-tls-client.ts';
 import { boolean, integer, oneOf, type ValueType } from './values.ts';
 
-const backendNames = ['internal', 'http', 'cache'] as const;
+const backendNames = ['internal', 'http', 'ldap', 'oauth2', 'cache'] as const;
 export type BackendName = (typeof backendNames)[number];
 
 /** One entry of `auth_backends`. */
@@ -136,4 +138,6 @@ export const authSettings = {
     doc: 'Time limit for a connection to the HTTP backend.',
   }),
   authHttpTls: tlsClientSetting('auth_http.ssl_options', 'the HTTP backend'),
+  ...ldapSettings,
+  ...oauth2Settings,
 };

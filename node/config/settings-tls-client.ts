@@ -48,7 +48,7 @@ const changes: Readonly<Record<string, Change>> = {
   certfile: filled((certFile) => ({ certFile })),
   keyfile: filled((keyFile) => ({ keyFile })),
   password: (text) => ({ keyPassword: new Secret(text) }),
-  sni: (text) => (text === 'none' ? { isHostVerified: false } : { serverName: text }),
+  sni: (text) => (text === 'none' || text === 'disable' ? { isHostVerified: false } : { serverName: text }),
   // A server always has a certificate, and OpenSSL limits the depth itself.
   fail_if_no_peer_cert: (text) => (boolean.parse(text) === null ? null : {}),
   depth: (text) => (integer(0, 255).parse(text) === null ? null : {}),
@@ -66,9 +66,12 @@ export function tlsClientSetting(prefix: string, server: string): Setting<TlsCli
     expected:
       '`verify`: verify_peer or verify_none; `hostname_verification`: wildcard or none; `cacertfile`, `certfile`, `keyfile`: a PEM file; `password`; `sni`: a host name',
     doc: `TLS of connections to ${server}: \`${prefix}.cacertfile\` has the certificate authorities that are trusted, \`certfile\`, \`keyfile\` and \`password\` the certificate of this node if the server asks for one. \`verify_none\` accepts every certificate, and with it every attacker on the network.`,
-    add: (options, suffix, text) => {
-      const change = changes[suffix]?.(text) ?? null;
-      return change === null ? null : { ...options, ...change };
-    },
+    add: withTlsOption,
   });
+}
+
+/** Returns the options with one of them changed, or null if its name or its value is invalid. */
+export function withTlsOption(options: TlsClientOptions, name: string, text: string): TlsClientOptions | null {
+  const change = Object.hasOwn(changes, name) ? (changes[name]?.(text) ?? null) : null;
+  return change === null ? null : { ...options, ...change };
 }

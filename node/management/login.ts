@@ -9,6 +9,7 @@ import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Access, Rights } from '../access/access.ts';
 import { AskedRights } from '../access/asked-rights.ts';
 import { UserRights } from '../access/internal-permissions.ts';
+import { SplitRights } from '../access/split-rights.ts';
 import { ApiError, type ApiUser, type UserTag } from './route.ts';
 
 /** Tags of which each includes the tag `management`. */
@@ -42,14 +43,15 @@ export class Login {
     if (result.type === 'refused') {
       if (result.retryAfterMs !== undefined) throw new ApiError(429, 'too_many_requests', result.reason);
       this.onRefused(result.reason, address);
-      throw new ApiError(401, 'not_authorized', 'Not_Authorized');
+      throw new ApiError(401, 'not_authorized', result.isExpired === true ? 'the token has expired' : 'Not_Authorized');
     }
     const { rights } = result;
     const rightsKey = rights instanceof UserRights ? '' : hash('sha256', `${address} ${authorization}`, 'base64');
     const user = new LoggedIn(result.user, result.tags, rights, rightsKey);
-    if (rights instanceof AskedRights) {
+    const permissions = rights instanceof SplitRights ? rights.permissions : rights;
+    if (permissions instanceof AskedRights) {
       const vhosts = user.has('management') ? [...this.view.rows('vhosts')] : [];
-      user.vhosts = await rights.enterable(vhosts.map((vhost) => vhost.name));
+      user.vhosts = await permissions.enterable(vhosts.map((vhost) => vhost.name));
     }
     return user;
   }

@@ -23,15 +23,24 @@ export interface Backend {
   authorise(login: Login): Promise<AuthResult>;
 }
 
-/** What backends are made of. */
+/** The parts of the node that backends use. */
 export interface BackendContext {
   readonly config: NodeConfig;
   readonly view: MetadataView;
   readonly permissions: InternalPermissions;
   readonly answers: AnswerCache;
   readonly clock: Clock;
-  /** The rights of a login have become fewer or more: routes of publishers are checked again. */
+  /** Aborted when the node stops. */
+  readonly stopped: AbortSignal;
+  /** Call it when the rights of a login have changed, so that the cached routes of publishers are checked again. */
   readonly onRightsChanged: () => void;
   /** For the log: a fault of another server. */
   readonly onNote: (note: string) => void;
+}
+
+/** Returns the text of an error for the log. */
+export function messageOf(error: unknown): string {
+  // A failed connection to a host with several addresses has no message of its own.
+  if (error instanceof AggregateError) return error.errors.map(messageOf).join(', ');
+  return error instanceof Error ? error.message : String(error);
 }

@@ -1,12 +1,13 @@
 /**
  * Remembers the logins of another backend for a limited time, so that clients that reconnect do not ask its server again.
  *
- * A login is remembered with a salted hash of its password. Logins that expire, such as tokens, are not remembered
- * beyond that.
+ * A login is remembered with a salted hash of its password. Tokens are not remembered: they are verified
+ * without a server, and each connection renews its own.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { AuthResult } from '../access.ts';
+import { dropOldest } from '../drop-oldest.ts';
 import { askInOrder, createBackends } from '../node-access.ts';
 import type { Backend, BackendContext, Login } from './backend.ts';
 
@@ -49,21 +50,16 @@ export class CacheBackend implements Backend {
     this.remembered.delete(key);
     const { clears } = this.context.answers;
     const result = await this.ask(login);
-    const isKept = result.type === 'accepted' || config.authCacheRefusals;
+    const isKept =
+      result.type === 'accepted' ? result.rights.expiresAtMs === Number.POSITIVE_INFINITY : config.authCacheRefusals;
     if (!isKept || clears !== this.context.answers.clears) return result;
-    this.remembered.set(key, { result, untilMs: clock.monotonicMs() + this.lifetimeMs(result) });
-    if (this.remembered.size > LOGINS_MAX) this.remembered.delete(this.remembered.keys().next().value ?? '');
+    this.remembered.set(key, { result, untilMs: clock.monotonicMs() + config.authCacheTtlMs });
+    dropOldest(this.remembered, LOGINS_MAX);
     return result;
   }
 
   authorise(login: Login): Promise<AuthResult> {
     return this.authenticate({ ...login, password: null });
-  }
-
-  private lifetimeMs(result: AuthResult): number {
-    const { clock, config } = this.context;
-    const expiresAtMs = result.type === 'accepted' ? result.rights.expiresAtMs : Number.POSITIVE_INFINITY;
-    return Math.min(config.authCacheTtlMs, expiresAtMs - clock.wallMs());
   }
 
   private keyOf({ user, password, peerAddress }: Login): string {

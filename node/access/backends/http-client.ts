@@ -7,6 +7,7 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
 import type { TlsClientOptions } from '../../config/settings-tls-client.ts';
+import { messageOf } from './backend.ts';
 
 export interface HttpLimits {
   readonly connectionTimeoutMs: number;
@@ -27,14 +28,14 @@ export interface HttpAnswer {
   readonly text: string;
 }
 
-/** More wait for one of these. */
+/** Connections to one server. Further requests wait. */
 const CONNECTIONS_MAX = 50;
 
 export class HttpClient {
   private readonly tls: TlsClientOptions;
   private readonly limits: HttpLimits;
   private readonly plainAgent = new http.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX });
-  private secureAgent: Promise<https.Agent> | null = null;
+  private secureAgent: https.Agent | null = null;
 
   constructor(tls: TlsClientOptions, limits: HttpLimits) {
     this.tls = tls;
@@ -44,9 +45,11 @@ export class HttpClient {
   /** @throws Error with one line that says what failed, without the URL's parameters */
   async send(request: HttpRequest): Promise<HttpAnswer> {
     const isSecure = request.url.protocol === 'https:';
-    this.secureAgent ??= isSecure ? createSecureAgent(this.tls) : null;
-    const agent = isSecure ? await this.secureAgent : this.plainAgent;
-    return this.exchange(request, agent ?? this.plainAgent, isSecure);
+    if (isSecure && this.secureAgent === null) {
+      const options = await secureOptions(this.tls);
+      this.secureAgent ??= new https.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX, ...options });
+    }
+    return this.exchange(request, (isSecure ? this.secureAgent : null) ?? this.plainAgent, isSecure);
   }
 
   private exchange({ method, url, body }: HttpRequest, agent: http.Agent, isSecure: boolean): Promise<HttpAnswer> {
@@ -60,7 +63,7 @@ export class HttpClient {
         response.on('data', (part: Buffer) => {
           bytes += part.length;
           parts.push(part);
-          if (bytes > bytesMax) sent.destroy(new Error(`the answer is longer than ${bytesMax} bytes`));
+          if (bytes > bytesMax) fail(new Error(`the answer is longer than ${bytesMax} bytes`));
         });
         response.on('error', fail);
         response.on('end', () => {
@@ -68,13 +71,17 @@ export class HttpClient {
           resolve({ status: response.statusCode ?? 0, text: Buffer.concat(parts).toString('utf8') });
         });
       });
-      const timer = setTimeout(
-        () => sent.destroy(new Error(`no answer within ${requestTimeoutMs} ms`)),
-        requestTimeoutMs,
-      );
-      const fail = (error: Error): void => {
+      const timer = setTimeout(() => fail(new Error(`no answer within ${requestTimeoutMs} ms`)), requestTimeoutMs);
+      let hasFailed = false;
+      const fail = (error: NodeJS.ErrnoException): void => {
+        if (hasFailed) return;
+        hasFailed = true;
         clearTimeout(timer);
-        reject(new Error(`${url.origin}${url.pathname}: ${error.message}`, { cause: error }));
+        sent.destroy();
+        // The server may close an idle connection just when it is reused. Each retry uses up one such connection.
+        if (sent.reusedSocket && error.code === 'ECONNRESET')
+          resolve(this.exchange({ method, url, body }, agent, isSecure));
+        else reject(new Error(`${url.origin}${url.pathname}: ${messageOf(error)}`, { cause: error }));
       };
       sent.on('error', fail);
       sent.on('socket', (socket) => {
@@ -87,11 +94,6 @@ export class HttpClient {
       sent.end(body ?? undefined);
     });
   }
-}
-
-async function createSecureAgent(tls: TlsClientOptions): Promise<https.Agent> {
-  const options = await secureOptions(tls);
-  return new https.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX, ...options });
 }
 
 /** @throws Error for a file that cannot be read */

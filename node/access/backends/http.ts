@@ -6,7 +6,7 @@
  */
 import type { AuthResult, PermissionKind } from '../access.ts';
 import { AskedRights, type PermissionServer, type TopicQuestion } from '../asked-rights.ts';
-import type { Backend, BackendContext, Login } from './backend.ts';
+import { type Backend, type BackendContext, type Login, messageOf } from './backend.ts';
 import { HttpClient } from './http-client.ts';
 
 type Parameters = readonly (readonly [name: string, value: string])[];
@@ -60,11 +60,12 @@ export class HttpBackend implements Backend {
       });
       const answer = text.trim();
       if ((status === 200 || status === 201) && /^(allow\b|deny)/i.test(answer)) return answer;
-      const found = status === 200 || status === 201 ? `'${answer.slice(0, 100)}'` : `status ${status}`;
+      // The text is not logged: an error page may repeat the password.
+      const found = status === 200 || status === 201 ? 'another text' : `status ${status}`;
       this.context.onNote(`authentication: ${where} answered ${found}, expected 'allow' or 'deny' with status 200`);
     } catch (error) {
-      // A fault of the server or the network: whoever asks is refused.
-      this.context.onNote(`authentication: ${error instanceof Error ? error.message : String(error)}`);
+      // A fault of the server or the network: the request is refused.
+      this.context.onNote(`authentication: ${messageOf(error)}`);
     }
     return null;
   }

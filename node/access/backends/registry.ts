@@ -7,5 +7,7 @@ import { InternalBackend } from './internal.ts';
 export const backendsByName: Readonly<Record<BackendName, (context: BackendContext) => Backend | Promise<Backend>>> = {
   internal: (context) => new InternalBackend(context),
   http: async (context) => new (await import('./http.ts')).HttpBackend(context),
+  ldap: async (context) => (await import('./ldap/ldap.ts')).createLdap(context),
+  oauth2: async (context) => (await import('./oauth2/oauth2.ts')).createOauth2(context),
   cache: async (context) => (await import('./cache.ts')).createCache(context),
 };

@@ -101,6 +101,10 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     return this.consumersByTag.has(consumerTag) || this.replySubscription?.consumerTag === consumerTag;
   }
 
+  consumers(): Iterable<Consumer> {
+    return this.consumersByTag.values();
+  }
+
   consumer(consumerTag: string): Consumer | null {
     return this.consumersByTag.get(consumerTag) ?? null;
   }

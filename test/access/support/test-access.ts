@@ -4,6 +4,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AnswerCache } from '../../../node/access/answer-cache.ts';
 import { InternalPermissions } from '../../../node/access/internal-permissions.ts';
 import { NodeAccess } from '../../../node/access/node-access.ts';
+import { parseClassicConfig } from '../../../node/config/classic-config.ts';
 import { resolveConfig } from '../../../node/config/config.ts';
 import { Layer } from '../../../node/config/setting.ts';
 
@@ -20,6 +21,7 @@ export interface TestAccess {
 export async function openTestAccess(
   view: MetadataView,
   settings: Readonly<Record<string, string>> = {},
+  stopped: AbortSignal = new AbortController().signal,
 ): Promise<TestAccess> {
   const entries = Object.entries(settings).map(([key, text]) => ({ key, text, layer: Layer.set, origin: '--set' }));
   const time = { nowMs: 1_800_000_000_000 };
@@ -31,6 +33,22 @@ export async function openTestAccess(
   const config = resolveConfig(entries).values;
   const answers = new AnswerCache(clock, config.authCacheTtlMs, onRightsChanged);
   const permissions = new InternalPermissions(view, onNote);
-  const access = await NodeAccess.create({ config, view, permissions, answers, clock, onNote, onRightsChanged });
+  const access = await NodeAccess.create({
+    config,
+    view,
+    permissions,
+    answers,
+    clock,
+    stopped,
+    onNote,
+    onRightsChanged,
+  });
   return { access, answers, clock: time, notes, changes };
+}
+
+/** Returns the settings that the text of an advanced.config stands for. */
+export function classicSettings(content: string): Record<string, string> {
+  const { entries, problems } = parseClassicConfig(content, 'advanced.config');
+  if (problems.length > 0) throw new Error(JSON.stringify(problems));
+  return Object.fromEntries(entries.map(({ key, text }) => [key, text]));
 }

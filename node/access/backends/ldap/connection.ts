@@ -1,0 +1,122 @@
+/**
+ * One connection to an LDAP server. The only file that imports ldapts.
+ *
+ * ldapts reconnects silently, without StartTLS and without the previous bind. This class therefore gives it exactly one
+ * socket. Filters are objects, so values need no escaping.
+ */
+import { connect, isIP, isIPv6, type Socket } from 'node:net';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
+import {
+  Client,
+  type Entry,
+  EqualityFilter,
+  InvalidCredentialsError,
+  InvalidDNSyntaxError,
+  NoSuchObjectError,
+  SASL_MECHANISMS,
+  type SearchOptions,
+} from 'ldapts';
+import type { LdapCredentials } from '../../../config/settings-ldap.ts';
+import type { Directory } from './queries.ts';
+
+/** Asks for no attributes (RFC 4511, section 4.5.1.8). */
+const NO_ATTRIBUTES = ['1.1'];
+
+export interface ConnectionSettings {
+  readonly port: number;
+  readonly encryption: 'none' | 'tls' | 'starttls';
+  readonly tls: ConnectionOptions;
+  readonly timeoutMs: number;
+  readonly idleTimeoutMs: number;
+}
+
+/** The server works, but does not accept the name or the password. */
+export class BindRefused extends Error {
+  constructor(dn: string) {
+    super(`the LDAP server refused the name or password of '${dn}'`);
+  }
+}
+
+export class LdapConnection implements Directory {
+  private readonly socket: Socket;
+  private readonly client: Client;
+  /** Set until StartTLS has been requested. */
+  private startTls: ConnectionOptions | null;
+  private readonly timeoutMs: number;
+
+  /** Begins to connect. Call `bind` in the same turn; it reports a failure to connect. */
+  constructor(host: string, { port, encryption, tls, timeoutMs, idleTimeoutMs }: ConnectionSettings) {
+    const tlsOptions = { host, ...(isIP(host) === 0 ? { servername: host } : {}), ...tls };
+    const secureSocket = encryption === 'tls' ? connectTls({ ...tlsOptions, port }) : null;
+    this.socket = secureSocket ?? connect(port, host);
+    this.socket.setNoDelay().setTimeout(Math.max(idleTimeoutMs, timeoutMs), () => this.close());
+    this.socket.on('error', () => {}); // the request in progress reports it
+    this.timeoutMs = timeoutMs;
+    this.startTls = encryption === 'starttls' ? tlsOptions : null;
+    this.client = new Client({
+      url: `${secureSocket === null ? 'ldap' : 'ldaps'}://${isIPv6(host) ? `[${host}]` : host}:${port}`,
+      ...(secureSocket === null
+        ? { createConnection: () => this.socket }
+        : { createSecureConnection: () => secureSocket }),
+    });
+  }
+
+  get isClosed(): boolean {
+    return this.socket.destroyed;
+  }
+
+  /** @throws BindRefused, or an Error for a fault */
+  async bind({ dn, password }: LdapCredentials): Promise<void> {
+    // ldapts would take the name EXTERNAL as a request to log in with the certificate of this node.
+    if (SASL_MECHANISMS.some((mechanism) => mechanism === dn)) throw new BindRefused(dn);
+    const { startTls } = this;
+    this.startTls = null;
+    if (startTls !== null) await this.request(() => this.client.startTLS(startTls));
+    try {
+      await this.request(() => this.client.bind(dn, password.expose()));
+    } catch (error) {
+      throw error instanceof InvalidCredentialsError || isMissing(error) ? new BindRefused(dn) : error;
+    }
+  }
+
+  async find(...[base, scope, having]: Parameters<Directory['find']>): Promise<readonly string[]> {
+    const filter = having === null ? '(objectClass=*)' : new EqualityFilter(having);
+    return (await this.search(base, { scope, filter, attributes: NO_ATTRIBUTES })).map(({ dn }) => dn);
+  }
+
+  async valuesOf(dn: string, attribute: string): Promise<readonly string[]> {
+    const entries = await this.search(dn, { scope: 'base', attributes: [attribute] });
+    return entries.flatMap(({ dn: _dn, ...attributes }) => Object.values(attributes).flat().map(String));
+  }
+
+  close(): void {
+    this.socket.destroy();
+  }
+
+  private async search(base: string, options: SearchOptions): Promise<readonly Entry[]> {
+    try {
+      return (await this.request(() => this.client.search(base, options))).searchEntries;
+    } catch (error) {
+      if (isMissing(error)) return [];
+      throw error;
+    }
+  }
+
+  /** Adds the time limit. Those of ldapts do not cover the handshake of StartTLS. */
+  private request<T>(send: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.isClosed) return reject(new Error('the connection was closed'));
+      const timer = setTimeout(() => {
+        reject(new Error(`no answer within ${this.timeoutMs} ms`));
+        this.close();
+      }, this.timeoutMs).unref();
+      void send()
+        .then(resolve, reject)
+        .finally(() => clearTimeout(timer));
+    });
+  }
+}
+
+function isMissing(error: unknown): boolean {
+  return error instanceof NoSuchObjectError || error instanceof InvalidDNSyntaxError;
+}

@@ -1,0 +1,145 @@
+/**
+ * Checks passwords with a simple bind to an LDAP server, and decides tags and permissions with the configured queries.
+ *
+ * Source: the documented behaviour of RabbitMQ's rabbit_auth_backend_ldap.
+ */
+import { hash } from 'node:crypto';
+import { type ErlangTerm, parseErlangTerm } from '../../../config/erlang-terms.ts';
+import { Secret } from '../../../config/secret.ts';
+import type { LdapCredentials } from '../../../config/settings-ldap.ts';
+import type { AuthResult } from '../../access.ts';
+import { AskedRights, type PermissionServer } from '../../asked-rights.ts';
+import { type Backend, type BackendContext, type Login, messageOf } from '../backend.ts';
+import { secureOptions } from '../http-client.ts';
+import { LdapPool } from './pool.ts';
+import { compileQuery, compileTagQueries, type Query, type Question } from './queries.ts';
+import { fill, fillDn, userVariables, type Variables } from './templates.ts';
+
+interface LdapUser {
+  readonly dn: string;
+  /** The identity that runs the queries for this user. */
+  readonly searcher: LdapCredentials;
+}
+
+/** @throws Error for missing or invalid settings */
+export async function createLdap(context: BackendContext): Promise<Backend> {
+  const { config } = context;
+  if (config.ldapServers.length === 0) throw new Error('auth_backends has ldap: expected auth_ldap.servers.1');
+  if (config.ldapDnLookupAttribute !== '' && config.ldapDnLookupBase === '') {
+    throw new Error('auth_ldap.dn_lookup_attribute is set: expected auth_ldap.dn_lookup_base');
+  }
+  const pool = new LdapPool(context, {
+    port: config.ldapPort,
+    encryption: config.ldapUseTls ? 'tls' : config.ldapUseStartTls ? 'starttls' : 'none',
+    tls: await secureOptions(config.ldapTls),
+    timeoutMs: config.ldapTimeoutMs,
+    idleTimeoutMs: config.ldapIdleTimeoutMs,
+  });
+  return new LdapBackend(context, pool);
+}
+
+class LdapBackend implements Backend {
+  private readonly context: BackendContext;
+  private readonly pool: LdapPool;
+  private readonly queries: Readonly<Record<'vhost' | 'resource' | 'topic', Query>>;
+  private readonly tagQueries: ReturnType<typeof compileTagQueries>;
+
+  constructor(context: BackendContext, pool: LdapPool) {
+    const { config } = context;
+    this.context = context;
+    this.pool = pool;
+    this.queries = {
+      vhost: compileSetting('vhost_access', config.ldapVhostQuery, compileQuery),
+      resource: compileSetting('resource_access', config.ldapResourceQuery, compileQuery),
+      topic: compileSetting('topic_access', config.ldapTopicQuery, compileQuery),
+    };
+    this.tagQueries = compileSetting('tags', config.ldapTagQueries, compileTagQueries);
+  }
+
+  authenticate(login: Login): Promise<AuthResult> {
+    // A refusal, or a fault of the server: either way, the login is refused.
+    return this.login(login).catch((error: unknown) => ({
+      type: 'refused',
+      reason: `user '${login.user}': ${messageOf(error)}`,
+    }));
+  }
+
+  authorise(login: Login): Promise<AuthResult> {
+    return this.authenticate({ ...login, password: null });
+  }
+
+  private async login({ user, password }: Login): Promise<AuthResult> {
+    // Servers treat these as an anonymous bind, which succeeds (RFC 4513, section 5.1.2).
+    if (user === '' || password === '' || password?.startsWith('\0')) throw new Error('empty name or password');
+    const { config, answers } = this.context;
+    const names = userVariables(user);
+    const { dn, searcher } = await (password === null
+      ? this.findUser(names)
+      : this.bindUser(names, new Secret(password)));
+    const question: Question = {
+      directory: this.pool.as(searcher),
+      variables: { ...names, user_dn: dn },
+      groupBase: config.ldapGroupLookupBase || config.ldapDnLookupBase,
+    };
+    const tags: string[] = [];
+    for (const [tag, query] of this.tagQueries) if (await query(question)) tags.push(tag);
+    // Searches with an outdated password fail. Logins with the current one must not share those answers.
+    const who = ['ldap', user, dn, hash('sha256', searcher.password.expose(), 'base64')];
+    return { type: 'accepted', user, tags, rights: new AskedRights(answers, who, this.permissionsOf(question)) };
+  }
+
+  private async bindUser(names: Variables, password: Secret): Promise<LdapUser> {
+    const { ldapDnLookupAttribute, ldapDnLookupBind, ldapOtherBind, ldapUserBindPattern, ldapUserDnPattern } =
+      this.context.config;
+    const isLookupFirst = ldapDnLookupAttribute !== '' && ldapDnLookupBind !== 'as_user';
+    const foundDn = isLookupFirst ? await this.dnOf(names, ldapDnLookupBind) : null;
+    const own = { dn: foundDn ?? fillDn(ldapUserBindPattern || ldapUserDnPattern, names), password };
+    await this.pool.use(own, () => Promise.resolve());
+    return {
+      dn: foundDn ?? (await this.dnOf(names, own)),
+      searcher: ldapOtherBind === 'as_user' ? own : ldapOtherBind,
+    };
+  }
+
+  /** For a user whose name was proven by a certificate or by another backend. */
+  private async findUser(names: Variables): Promise<LdapUser> {
+    const { ldapDnLookupBind, ldapOtherBind: searcher } = this.context.config;
+    if (searcher === 'as_user') throw new Error('a login without a password needs auth_ldap.other_bind');
+    return { dn: await this.dnOf(names, ldapDnLookupBind === 'as_user' ? searcher : ldapDnLookupBind), searcher };
+  }
+
+  private async dnOf(names: Variables, searcher: LdapCredentials): Promise<string> {
+    const { ldapDnLookupAttribute: attribute, ldapDnLookupBase: base, ldapUserDnPattern } = this.context.config;
+    if (attribute === '') return fillDn(ldapUserDnPattern, names);
+    const value = fill(ldapUserDnPattern, names);
+    const found = await this.pool.as(searcher).find(base, 'sub', { attribute, value });
+    if (found.length !== 1)
+      throw new Error(`${found.length} entries below '${base}' have this ${attribute}, expected 1`);
+    return found[0]!;
+  }
+
+  private permissionsOf(question: Question): PermissionServer {
+    const { queries, context } = this;
+    const ask = (query: Query, more: Variables): Promise<boolean> =>
+      query({ ...question, variables: { ...question.variables, ...more } }).catch((error: unknown) => {
+        // A fault of the server, or an invalid pattern.
+        context.onNote(`LDAP: a query for user '${question.variables['username']}' failed: ${messageOf(error)}`);
+        return false;
+      });
+    return {
+      mayEnterVhost: (vhost) => ask(queries.vhost, { vhost }),
+      isAllowed: (vhost, permission, resource, name) => ask(queries.resource, { vhost, permission, resource, name }),
+      isTopicAllowed: ({ vhost, kind, exchange, routingKey }) =>
+        ask(queries.topic, { vhost, permission: kind, resource: 'topic', name: exchange, routing_key: routingKey }),
+    };
+  }
+}
+
+function compileSetting<T>(name: string, text: string, compile: (term: ErlangTerm | undefined) => T): T {
+  try {
+    return compile(parseErlangTerm(text.endsWith('.') ? text : `${text}.`) ?? undefined);
+  } catch (error) {
+    // A refusal of the setting.
+    throw new Error(`auth_ldap.queries.${name}: ${messageOf(error)}`, { cause: error });
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Collects the scopes from the claims of a verified token: `scope`, the configured additional claims, Keycloak's
+ * `authorization.permissions`, and `authorization_details` (RFC 9396). Pure. Claims of an unexpected type grant nothing.
+ */
+import { type Claims, Wildcard } from './scopes.ts';
+
+/** Every permission check goes through all scopes of the token. */
+export const SCOPES_MAX = 2048;
+
+/** How the tokens of one audience are read. */
+export interface ScopeRules {
+  readonly id: string;
+  readonly type: string | null;
+  readonly scopePrefix: string;
+  readonly additionalScopesKey: string;
+  readonly scopesByAlias: ReadonlyMap<string, string>;
+}
+
+/** Returns the scopes of this audience without their prefix. @throws Error if there are too many */
+export function scopesOf(claims: Claims, rules: ScopeRules): readonly string[] {
+  const { id, scopePrefix, additionalScopesKey, scopesByAlias } = rules;
+  const paths = ['scope', 'authorization.permissions.scopes', ...wordsOf(additionalScopesKey)];
+  const given = paths
+    .flatMap((path) => valuesAt(claims, path))
+    .flatMap((value) => (isObject(value) ? wordsOf(value[id]).map((scope) => scopePrefix + scope) : wordsOf(value)));
+  const own = [...new Set(given)]
+    .flatMap((scope) => wordsOf(scopesByAlias.get(scope) ?? scope))
+    .filter((scope) => scope.startsWith(scopePrefix))
+    .map((scope) => scope.slice(scopePrefix.length));
+  const scopes = [...new Set([...own, ...scopesOfDetails(claims, rules)])];
+  if (scopes.length > SCOPES_MAX) throw new Error(`${scopes.length} scopes, expected at most ${SCOPES_MAX}`);
+  return scopes;
+}
+
+/** Returns the words of a string, or the strings of a list. */
+export function wordsOf(value: unknown): readonly string[] {
+  if (typeof value === 'string') return value.split(' ').filter((word) => word !== '');
+  return Array.isArray(value) ? value.filter((item) => typeof item === 'string') : [];
+}
+
+export function isObject(value: unknown): value is Claims {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Follows a dotted path through objects and lists. The name of a claim may itself contain dots, as URLs do. */
+function valuesAt(parent: unknown, path: string): readonly unknown[] {
+  const dot = path.indexOf('.');
+  return [parent]
+    .flat()
+    .filter(isObject)
+    .flatMap((object) => {
+      if (Object.hasOwn(object, path)) return [object[path]];
+      return dot === -1 ? [] : valuesAt(object[path.slice(0, dot)], path.slice(dot + 1));
+    });
+}
+
+const PERMISSION_ACTIONS = ['configure', 'write', 'read'];
+const TAG_ACTIONS = ['administrator', 'monitoring', 'policymaker', 'management'];
+
+/** A location has the form `cluster:ID/vhost:PATTERN/queue:PATTERN/routing-key:PATTERN`. Only the cluster is required. */
+function* scopesOfDetails(claims: Claims, { id, type }: ScopeRules): Generator<string> {
+  if (type === null) return;
+  for (const detail of [claims['authorization_details']].flat()) {
+    if (!isObject(detail) || detail['type'] !== type) continue;
+    const actions = new Set(wordsOf(detail['actions']));
+    for (const location of wordsOf(detail['locations'])) {
+      const field = (name: string) =>
+        location
+          .split('/')
+          .find((part) => part.startsWith(`${name}:`))
+          ?.slice(name.length + 1);
+      if (!new Wildcard(field('cluster') ?? '', {}).matches(id, '')) continue;
+      const patterns = [field('vhost'), field('queue') ?? field('exchange'), field('routing-key')];
+      const target = patterns.map((pattern) => pattern ?? '*').join('/');
+      for (const kind of PERMISSION_ACTIONS) if (actions.has(kind)) yield `${kind}:${target}`;
+      for (const tag of TAG_ACTIONS) if (actions.has(tag)) yield `tag:${tag}`;
+    }
+  }
+}

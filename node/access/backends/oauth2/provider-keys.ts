@@ -1,0 +1,94 @@
+/**
+ * The signing keys that a provider publishes (RFC 7517), found by URL or by OpenID Connect Discovery.
+ *
+ * The keys are downloaded for the first token, when they are old, and when a token names an unknown key. While the provider
+ * is unreachable, the last keys stay in use. URLs never come from a token.
+ */
+import { type CryptoKey, createLocalJWKSet, errors, type JWSHeaderParameters } from 'jose';
+import type { TlsClientOptions } from '../../../config/settings-tls-client.ts';
+import { type BackendContext, messageOf } from '../backend.ts';
+import { HttpClient } from '../http-client.ts';
+import { isObject } from './claims.ts';
+
+/** A key that the provider has withdrawn is accepted for this long. */
+export const KEYS_AGE_MS_MAX = 600_000;
+/** Pause between downloads. Without it, made-up key ids would flood the provider. */
+export const DOWNLOAD_PAUSE_MS = 5000;
+const LIMITS = { connectionTimeoutMs: 5000, requestTimeoutMs: 5000, bytesMax: 1024 * 1024 };
+
+export interface Provider {
+  readonly issuer: string | null;
+  readonly jwksUrl: string | null;
+  readonly tls: TlsClientOptions;
+}
+
+export class ProviderKeys {
+  private readonly context: BackendContext;
+  private readonly client: HttpClient;
+  /** The URL of the keys, or of the OpenID configuration that names it. */
+  private readonly url: URL;
+  private readonly isDiscovery: boolean;
+  private select = createLocalJWKSet({ keys: [] });
+  private triedAtMs = Number.NEGATIVE_INFINITY;
+  private hasFailed = false;
+  private downloading: Promise<void> | null = null;
+
+  /** @throws Error for a URL without https */
+  constructor(context: BackendContext, { issuer, jwksUrl, tls }: Provider) {
+    this.context = context;
+    this.client = new HttpClient(tls, LIMITS);
+    this.isDiscovery = jwksUrl === null;
+    this.url = httpsUrl(jwksUrl ?? issuer, `auth_oauth2: ${this.isDiscovery ? 'issuer' : 'jwks_url'}`);
+    if (this.isDiscovery)
+      this.url.pathname = `${this.url.pathname.replace(/\/$/, '')}/.well-known/openid-configuration`;
+  }
+
+  /** @throws Error if no key fits */
+  async keyFor(header: JWSHeaderParameters): Promise<CryptoKey> {
+    // During an outage, logins do not wait for the retries.
+    if (this.hasFailed) void this.refresh(DOWNLOAD_PAUSE_MS);
+    else await this.refresh(KEYS_AGE_MS_MAX);
+    try {
+      return await this.select(header);
+    } catch (error) {
+      if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
+      await this.refresh(DOWNLOAD_PAUSE_MS);
+      return this.select(header);
+    }
+  }
+
+  private async refresh(afterMs: number): Promise<void> {
+    if (this.context.clock.monotonicMs() - this.triedAtMs < afterMs) return;
+    this.downloading ??= this.download();
+    await this.downloading;
+  }
+
+  private async download(): Promise<void> {
+    try {
+      const url = this.isDiscovery ? httpsUrl(await this.fetchField(this.url, 'jwks_uri'), 'jwks_uri') : this.url;
+      const keys = await this.fetchField(url, 'keys');
+      if (!Array.isArray(keys)) throw new Error("expected a list in the field 'keys'");
+      this.select = createLocalJWKSet({ keys });
+      this.hasFailed = false;
+    } catch (error) {
+      // A fault of the provider or the network.
+      this.hasFailed = true;
+      this.context.onNote(`OAuth 2: the signing keys could not be downloaded: ${messageOf(error)}`);
+    }
+    this.triedAtMs = this.context.clock.monotonicMs();
+    this.downloading = null;
+  }
+
+  private async fetchField(url: URL, name: string): Promise<unknown> {
+    const { status, text } = await this.client.send({ method: 'GET', url, body: null });
+    if (status !== 200) throw new Error(`${url.origin}${url.pathname}: status ${status}, expected 200`);
+    const document: unknown = JSON.parse(text);
+    return isObject(document) ? document[name] : null;
+  }
+}
+
+function httpsUrl(text: unknown, name: string): URL {
+  const url = typeof text === 'string' ? URL.parse(text) : null;
+  if (url?.protocol !== 'https:') throw new Error(`${name}: expected an https:// URL`);
+  return url;
+}

@@ -1,0 +1,42 @@
+/** Declares settings that collect the texts of all keys with a common prefix, as a map or as a list. */
+import { family, type Setting } from './setting.ts';
+
+/** Texts by the rest of their key. */
+export type TextMap = ReadonlyMap<string, string>;
+
+export function textMap(prefix: string, doc: string): Setting<TextMap> {
+  return family<TextMap>({
+    key: `${prefix}.*`,
+    prefix,
+    suffixes: null,
+    empty: new Map(),
+    default: new Map(),
+    defaultText: 'none',
+    expected: 'a string',
+    doc,
+    add: (texts, suffix, text) => (suffix === '' && text === 'none' ? new Map() : new Map(texts).set(suffix, text)),
+  });
+}
+
+/** The list is sorted by key: `servers.2` comes before `servers.10`. */
+export function textList(prefix: string, doc: string): Setting<readonly string[]> {
+  const map = textMap(prefix, doc);
+  return {
+    ...map,
+    default: [],
+    resolve: (entries, problems) =>
+      [...map.resolve(entries, problems)]
+        .sort(([a], [b]) => Number(a) - Number(b) || (a < b ? -1 : 1))
+        .map(([, text]) => text),
+  };
+}
+
+/** Groups keys of the form `NAME.FIELD` by name. */
+export function groupsOf(texts: TextMap): ReadonlyMap<string, TextMap> {
+  const groups = new Map<string, Map<string, string>>();
+  for (const [key, text] of texts) {
+    const [name = '', ...field] = key.split('.');
+    groups.set(name, (groups.get(name) ?? new Map<string, string>()).set(field.join('.'), text));
+  }
+  return groups;
+}

@@ -1,0 +1,164 @@
+/** The LDAP backend against OpenLDAP. The groups `shop` and `admins` contain each other; anna is in `shop`. */
+import assert from 'node:assert/strict';
+import { once, setMaxListeners } from 'node:events';
+import { createServer } from 'node:net';
+import { after, test } from 'node:test';
+import amqp from 'amqplib';
+import { classicSettings, openTestAccess } from '../access/support/test-access.ts';
+import { TestView } from '../access/support/test-view.ts';
+import { startApiNode } from '../management/support/api.ts';
+import { Slapd } from './slapd.ts';
+
+type Settings = Readonly<Record<string, string>>;
+
+const person = (dn: string, sn: string) => `dn: ${dn},o=test\nobjectClass: person\nsn: ${sn}\nuserPassword: secret`;
+const group = (cn: string, ...members: string[]) =>
+  [`dn: cn=${cn},o=test`, 'objectClass: groupOfNames', ...members.map((member) => `member: cn=${member},o=test`)].join(
+    '\n',
+  );
+
+const slapd = new Slapd([
+  person('cn=anna', 'Adler'),
+  person('cn=bert', 'Twin'),
+  person('cn=Doe\\, Jürgen', 'Twin'),
+  person('cn=below,cn=anna', 'Below'),
+  group('shop', 'anna', 'admins'),
+  group('admins', 'shop'),
+  group('others', 'bert'),
+]);
+await slapd.start();
+const stopping = new AbortController();
+setMaxListeners(100, stopping.signal);
+after(() => {
+  stopping.abort();
+  return slapd.stop();
+});
+
+const account = (key: string): Settings => ({ [`${key}.user_dn`]: 'cn=bert,o=test', [`${key}.password`]: 'secret' });
+const caFile = { 'ssl_options.cacertfile': slapd.authority.certFile };
+
+/** Returns a function that logs in and gives `accepted TAGS`, or the reason for the refusal. */
+async function open(own: Settings = {}) {
+  const all = {
+    'servers.1': '127.0.0.1',
+    port: String(slapd.port),
+    user_dn_pattern: `cn=\${username},o=test`,
+    timeout: '60000',
+    ...own,
+  };
+  const settings = Object.fromEntries(Object.entries(all).map(([key, text]) => [`auth_ldap.${key}`, text]));
+  const { access } = await openTestAccess(new TestView(), { 'auth_backends.1': 'ldap', ...settings }, stopping.signal);
+  return async (user: string, password: string | null = 'secret'): Promise<string> => {
+    const result = await (password === null
+      ? access.authenticateProven(user, '::1')
+      : access.authenticate(user, password, '::1'));
+    return result.type === 'refused' ? result.reason : ['accepted', ...result.tags].join(' ');
+  };
+}
+
+test('only the right password is accepted, also when many logins share one connection', async () => {
+  const login = await open({ connection_pool_size: '1' });
+  const cases = [
+    ['anna', 'secret', /^accepted/],
+    ['anna', 'wrong', /refused the name or password/],
+    ['anna', '', /empty name or password/],
+    ['Doe, Jürgen', 'secret', /^accepted/],
+    ['below,cn=anna', 'secret', /refused the name or password/],
+    ['anna', null, /needs auth_ldap.other_bind/],
+  ] as const;
+  await Promise.all(
+    cases.map(async ([user, password, expected]) => assert.match(await login(user, password), expected)),
+  );
+});
+
+test('a whole DN can be the user name, but not the name of a SASL mechanism', async () => {
+  const login = await open({ user_dn_pattern: `\${username}` });
+  assert.equal(await login('cn=anna,o=test'), 'accepted');
+  assert.match(await login('EXTERNAL'), /refused the name or password/);
+});
+
+test('the DN is searched before or after the bind, and the name is never a filter', async () => {
+  const lookup = {
+    user_dn_pattern: `\${username}`,
+    dn_lookup_base: 'o=test',
+    'queries.tags': '[{shop, {in_group, "cn=shop,o=test"}}]',
+  };
+  const before = await open({
+    ...lookup,
+    dn_lookup_attribute: 'sn',
+    ...account('dn_lookup_bind'),
+    ...account('other_bind'),
+  });
+  assert.equal(await before('Adler'), 'accepted shop');
+  assert.equal(await before('Adler', null), 'accepted shop');
+  assert.match(await before('Adler', 'wrong'), /refused the name or password/);
+  assert.match(await before('Twin'), /2 entries/);
+  for (const name of ['Adl*', 'x)(cn=anna']) assert.match(await before(name), /0 entries/);
+  const afterwards = await open({ ...lookup, dn_lookup_attribute: 'cn', user_bind_pattern: `cn=\${username},o=test` });
+  assert.equal(await afterwards('anna'), 'accepted shop');
+});
+
+test('queries read entries, attributes and nested groups', async () => {
+  const queries = [
+    '{direct, {in_group, "cn=admins,o=test"}}',
+    '{nested, {in_group_nested, "CN=Admins, o=test"}}',
+    '{other, {in_group_nested, "cn=others,o=test", "member", single_level}}',
+    `{parent, {exists, "cn=below,\${user_dn}"}}`,
+    `{twin, {equals, {attribute, "\${user_dn}", "SN"}, "Twin"}}`,
+  ];
+  const login = await open({ group_lookup_base: 'o=test', 'queries.tags': `[${queries.join()}]` });
+  assert.equal(await login('anna'), 'accepted nested parent');
+  assert.equal(await login('bert'), 'accepted other twin');
+});
+
+test("LDAPS and StartTLS verify the server's certificate and name", async () => {
+  for (const tls of [{ use_ssl: 'true', port: String(slapd.tlsPort) }, { use_starttls: 'true' }]) {
+    const loginWith = async (options: Settings) => (await open({ ...tls, ...options }))('anna');
+    assert.equal(await loginWith(caFile), 'accepted');
+    assert.match(await loginWith({}), /certificate/);
+    assert.match(await loginWith({ ...caFile, 'ssl_options.sni': 'other.invalid' }), /does not match/);
+    assert.equal(await loginWith({ 'ssl_options.verify': 'verify_none' }), 'accepted');
+  }
+});
+
+test('the second server is used if the first one fails', async (t) => {
+  const failing = createServer((socket) => socket.destroy());
+  await once(failing.listen(slapd.port, '127.0.0.2'), 'listening');
+  t.after(() => failing.close());
+  assert.equal(await (await open({ 'servers.0': '127.0.0.2' }))('anna'), 'accepted');
+});
+
+test('logins work again after a restart of the server', async () => {
+  const logins = [await open(), await open({ use_starttls: 'true', ...caFile })];
+  for (const login of logins) assert.equal(await login('anna'), 'accepted');
+  await slapd.stop();
+  await slapd.start();
+  for (const login of logins) assert.equal(await login('anna'), 'accepted');
+});
+
+test('the queries of advanced.config decide what clients of a node may do', async (t) => {
+  const config = classicSettings(`[
+    {rabbit, [{auth_backends, [rabbit_auth_backend_ldap]}, {default_vhost, <<"shop">>}]},
+    {rabbitmq_auth_backend_ldap, [
+      {servers, ["127.0.0.1"]}, {port, ${slapd.port}}, {timeout, infinity},
+      {user_dn_pattern, "cn=\${username},o=test"},
+      {other_bind, {"cn=bert,o=test", "secret"}},
+      {vhost_access_query, {in_group, "cn=\${vhost},o=test"}},
+      {resource_access_query, {for, [
+        {resource, queue, {match, {string, "\${name}"}, {string, "^\${username}\\\\."}}},
+        {resource, exchange, {constant, true}}]}},
+      {topic_access_query, {'not', {equals, "\${routing_key}", "private"}}},
+      {tag_queries, [{management, {in_group, "cn=shop,o=test"}}]}]}].`);
+  const { api, amqpUrl } = await startApiNode(t, { config });
+  const connect = (user: string) => amqp.connect(`${amqpUrl.replace('//', `//${user}:secret@`)}/shop`);
+  await assert.rejects(connect('bert'));
+  const anna = await connect('anna');
+  const channel = async () => (await anna.createChannel()).on('error', () => {});
+  await (await channel()).assertQueue('anna.orders');
+  await (await channel()).bindQueue('anna.orders', 'amq.topic', 'public');
+  await assert.rejects((await channel()).assertQueue('anna-orders'), /403/);
+  await assert.rejects((await channel()).bindQueue('anna.orders', 'amq.topic', 'private'), /403/);
+  await anna.close();
+  assert.deepEqual((await api.as('anna', 'secret').ok('GET', '/api/whoami')).tags, ['management']);
+  assert.equal((await api.as('bert', 'secret').request('GET', '/api/whoami')).status, 401);
+});
