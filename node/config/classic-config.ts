@@ -5,6 +5,8 @@
  * In: text and name of the file. Out: entries, problems, and warnings for RabbitMQ's settings that have no
  * effect here.
  */
+
+import { authEntries, backendListEntries, isAuthApplication } from './classic-auth.ts';
 import { takeListenerSettings } from './classic-listeners.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from './erlang-terms.ts';
@@ -18,6 +20,7 @@ const plainKeys: Readonly<Record<string, string>> = {
   default_user: 'default_user',
   default_pass: 'default_pass',
   default_vhost: 'default_vhost',
+  track_auth_attempt_source: 'track_auth_attempt_source',
   heartbeat: 'heartbeat',
   frame_max: 'frame_max',
   initial_frame_max: 'initial_frame_max',
@@ -94,6 +97,10 @@ class Translation implements ClassicConfig {
   }
 
   private addApplication(name: string, all: readonly ErlangTerm[], line: number): void {
+    if (isAuthApplication(name)) {
+      for (const item of all) for (const [key, text] of authEntries(name, item)) this.add(key, text, item);
+      return;
+    }
     const items = takeListenerSettings(name, all, this);
     if (name !== 'rabbit' && items.length < all.length) {
       for (const item of items) this.ignore(`${name}.${pairOf(item)?.name ?? '?'}`, item);
@@ -126,6 +133,10 @@ class Translation implements ClassicConfig {
     }
     if (name === 'tcp_listeners') {
       this.addListeners(value);
+      return;
+    }
+    if (name === 'auth_backends') {
+      for (const [backend, text] of backendListEntries(value)) this.add(backend, text, value);
       return;
     }
     if (name === 'loopback_users') {

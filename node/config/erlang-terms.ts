@@ -97,6 +97,7 @@ class TermReader {
     const letter = this.text[this.at];
     if (letter === '[') return this.sequence('list', ']', depth);
     if (letter === '{') return this.sequence('tuple', '}', depth);
+    if (this.text.startsWith('#{', this.at)) return this.map(depth);
     if (letter === '"') return { type: 'string', value: this.strings(), line: this.line };
     if (letter === "'") return { type: 'atom', name: this.quoted("'"), line: this.line };
     if (letter === '<') return this.binary();
@@ -126,6 +127,22 @@ class TermReader {
       this.expect(close, `',' or '${close}' (opened on line ${line})`);
       return { type, items, line };
     }
+  }
+
+  /** Reads `#{key => value}` as the list `[{key, value}]`. */
+  private map(depth: number): ErlangTerm {
+    const line = this.line;
+    const items: ErlangTerm[] = [];
+    this.at += 2;
+    for (this.skipBlank(); this.text[this.at] !== '}'; this.skipBlank()) {
+      if (items.length > 0) this.expect(',', `',' or '}' (opened on line ${line})`);
+      const key = this.term(depth + 1);
+      this.skipBlank();
+      this.expect('=>', "'=>'");
+      items.push({ type: 'tuple', items: [key, this.term(depth + 1)], line: key.line });
+    }
+    this.at++;
+    return { type: 'list', items, line };
   }
 
   /** Reads a string. Adjacent strings are joined. */

@@ -128,18 +128,12 @@ export const knownKeys: readonly KnownKeys[] = [
     ],
   },
   {
-    reason: "it configures details of Erlang's TLS or of RabbitMQ's caches",
-    patterns: ['auth_cache.cache_module', 'auth_http.ssl_options', 'auth_http.ssl_options.**'],
+    reason: 'the backend has no such setting here; docs/configuration.md lists those that it has',
+    patterns: ['auth_cache.**', 'auth_http.**', 'auth_ldap.**', 'auth_oauth2.**'],
   },
   {
     reason: 'this way to log in is not built yet',
-    patterns: [
-      'auth_ldap.**',
-      'auth_oauth2.**',
-      'credential_validator.**',
-      'anonymous_login_user',
-      'anonymous_login_pass',
-    ],
+    patterns: ['credential_validator.**', 'anonymous_login_user', 'anonymous_login_pass'],
   },
   {
     reason: 'it is not built yet',
