@@ -125,6 +125,8 @@ test('packages are used where they belong', () => {
     [/^protobufjs/, /^(cluster\/drivers|node\/admin)\//],
     [/^prom-client$/, /^node\/metrics\//],
     [/^commander$/, /^node\/cli\/commander\.ts$/],
+    [/^jose$/, /^node\/access\/backends\/oauth2\//],
+    [/^ldapts$/, /^node\/access\/backends\/ldap\/connection\.ts$/],
     [/^pino$/, /^node\/log-pino\.ts$/],
     [/^fastify$/, /^node\/management\/http-server\.ts$/],
   ];
