@@ -77,28 +77,6 @@ export interface TotalStatistics {
   readonly silentNodes: readonly string[];
 }
 
-/** One part of an object's traffic: what came from or went to one other object. */
-export interface TrafficPart {
-  /** Exactly one of these three is not null. */
-  readonly exchange: { readonly vhost: string; readonly name: string } | null;
-  readonly queue: { readonly vhost: string; readonly name: string } | null;
-  /** The name of the channel. */
-  readonly channel: string | null;
-  readonly stats: Counters;
-}
-
-/**
- * queues: `incoming` by exchange, `outgoing` by channel (RabbitMQ's `deliveries`).
- * exchanges: `incoming` by channel, `outgoing` by queue.
- * channels: `incoming` by exchange (`publishes`), `outgoing` by queue (`deliveries`).
- * Empty unless `management.rates_mode` is `detailed`.
- */
-export interface TrafficParts {
-  readonly incoming: readonly TrafficPart[];
-  readonly outgoing: readonly TrafficPart[];
-  readonly silentNodes: readonly string[];
-}
-
 export interface NodeStatistics {
   readonly name: string;
   readonly type: 'disc' | 'ram';
@@ -121,14 +99,11 @@ export interface StatisticsOperations {
   readonly ratesMode: 'basic' | 'detailed' | 'none';
   /** Ages in seconds that histories can have, for `sample_retention_policies` of the overview. */
   readonly retention: Readonly<Record<'global' | 'basic' | 'detailed', readonly number[]>>;
-  /** Begins to take samples. Without it, the first question does. Call it when a listener opens that will ask. */
-  begin(): void;
-  /** Ask for the rows of one page; `all` for sorting by a rate. */
   objects(kind: ObjectKind, keys: readonly string[] | 'all', history: History | null): Promise<ObjectStatisticsResult>;
   /** @param vhosts null: the whole cluster; otherwise only what belongs to these, and `churnRates` is empty */
   totals(vhosts: readonly string[] | null, history: History | null): Promise<TotalStatistics>;
-  /** By which other objects one object's messages came and went. */
-  traffic(kind: 'queues' | 'exchanges' | 'channels', key: string, history: History | null): Promise<TrafficParts>;
+  /** Drops all samples. @param node null for all members. @throws AdminRefusal no-node */
+  reset(node: string | null): Promise<{ readonly silentNodes: readonly string[] }>;
   /** All members, in the order in which they joined; those that are down too. */
   nodes(history: History | null): Promise<readonly NodeStatistics[]>;
   /** Null: the node did not answer. @throws AdminRefusal no-node */

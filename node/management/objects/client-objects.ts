@@ -5,6 +5,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { channelColumns, connectionColumns, consumerColumns } from '../../admin/columns.ts';
+import { connectionOf } from '../../admin/connection-operations.ts';
 import type { Fields } from '../../admin/objects/cluster-survey.ts';
 import { byVhostAndName, Slices } from '../../admin/objects/slices.ts';
 import type { JsonObject } from '../json-input.ts';
@@ -32,11 +33,6 @@ export async function findClients(
   const clients = rows as readonly Client[]; // these columns are strings
   const isSelected = ({ name }: Client): boolean => (kind === 'channels' ? connectionOf(name) : name) === connection;
   return new Slices().sorted(connection === null ? clients : clients.filter(isSelected), byVhostAndName);
-}
-
-/** The name of a channel is `CONNECTION (NUMBER)`. */
-export function connectionOf(channel: string): string {
-  return channel.replace(/ \(\d+\)$/, '');
 }
 
 export async function connectionObjects(

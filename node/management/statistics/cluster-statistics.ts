@@ -2,6 +2,7 @@
  * The statistics of the cluster for operators: asks all members, and turns what they have measured into RabbitMQ's
  * counters.
  */
+import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { AdminRefusal } from '../../admin/operations.ts';
 import type {
@@ -14,7 +15,6 @@ import type {
   ObjectStatisticsResult,
   StatisticsOperations,
   TotalStatistics,
-  TrafficParts,
 } from '../../admin/statistics-operations.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import { type AskedCluster, ClusterQuestions } from './cluster-questions.ts';
@@ -40,9 +40,6 @@ export class ClusterStatistics implements StatisticsOperations {
     this.ratesMode = ratesMode;
     this.retention = { global: agesOf('global'), basic: agesOf('basic'), detailed: agesOf('detailed') };
   }
-
-  /** Samples are taken since this object exists. */
-  begin(): void {}
 
   async objects(
     kind: ObjectKind,
@@ -74,9 +71,11 @@ export class ClusterStatistics implements StatisticsOperations {
     };
   }
 
-  /** Objects do not count with whom they exchange messages. */
-  traffic(): Promise<TrafficParts> {
-    return Promise.resolve({ incoming: [], outgoing: [], silentNodes: [] });
+  async reset(node: string | null): Promise<{ readonly silentNodes: readonly string[] }> {
+    const { questions } = this.ask(null);
+    const members = node === null ? questions.members() : [memberNamed(questions, node)];
+    const answers = await Promise.all(members.map((member) => questions.askRaw(member, { of: 'reset' })));
+    return { silentNodes: members.filter((_, i) => answers[i] === null).map(({ name }) => name) };
   }
 
   async nodes(history: History | null): Promise<readonly NodeStatistics[]> {
@@ -99,9 +98,7 @@ export class ClusterStatistics implements StatisticsOperations {
 
   async memory(node: string): Promise<MemoryBreakdown | null> {
     const { questions } = this.ask(null);
-    const member = questions.members().find(({ name }) => name === node);
-    if (member === undefined) throw new AdminRefusal('no-node', `there is no node '${node}' in the cluster`);
-    const answer = await questions.askRaw(member, { of: 'memory' });
+    const answer = await questions.askRaw(memberNamed(questions, node), { of: 'memory' });
     return (answer?.['memory'] ?? null) as MemoryBreakdown | null;
   }
 
@@ -132,6 +129,12 @@ export class ClusterStatistics implements StatisticsOperations {
     for (const { vhost } of view.rows('exchanges')) if (wanted.has(vhost)) exchanges++;
     return { queues: vhosts.reduce((total, vhost) => total + view.queueCount(vhost), 0), exchanges };
   }
+}
+
+function memberNamed(questions: ClusterQuestions, node: string): NodeDefinition {
+  const member = questions.members().find(({ name }) => name === node);
+  if (member === undefined) throw new AdminRefusal('no-node', `there is no node '${node}' in the cluster`);
+  return member;
 }
 
 function clientsOf({ values }: Measured) {

@@ -3,6 +3,7 @@
  */
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { connectionOf, selectConnections } from '../../admin/connection-operations.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import type { ClientConnection } from '../../broker/front-end.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
@@ -75,12 +76,12 @@ export class LocalStatistics {
   ): Generator<readonly [number, MeasuredObject]> {
     const wanted = keys === null ? null : new Set(keys);
     const isViewed = keys !== null && areViewed(keys, times);
-    for (const connection of [...this.broker.connections.all()]) {
+    const names = kind === 'channels' ? keys?.map(connectionOf) : keys;
+    for (const connection of selectConnections(this.broker.connections, names)) {
       const number = numberOf(connection);
       if (number <= after) continue;
       const { connectionName } = connection.identity;
       if (kind === 'connections') {
-        if (wanted?.has(connectionName) === false) continue;
         yield [number, [connectionName, this.ofConnection(connection, times, isViewed)]];
         continue;
       }

@@ -26,10 +26,13 @@ export interface Samples {
 
 /** @param samples null: it has none, since its counters were always 0 */
 export function measure(layout: Layout, current: Row, samples: Samples | null, times: HistoryTimes): Measured {
-  const width = layout.columns.length;
-  const row = new Float64Array(width);
+  const row = new Float64Array(current.length);
   samples?.readRates(row);
-  const measured: Measured = { values: [...current], rates: [...row], samples: layout.columns.map(() => []) };
+  const measured: Measured = {
+    values: numbersOf(current),
+    rates: numbersOf(row),
+    samples: layout.columns.map(() => []),
+  };
   for (const range of ['lengths', 'messageRates', 'dataRates', 'nodeStats'] as const) {
     const wanted = times[range];
     const columns = layout.ranges[range];
@@ -41,6 +44,13 @@ export function measure(layout: Layout, current: Row, samples: Samples | null, t
     }
   }
   return measured;
+}
+
+/** A loop is several times as fast as spreading a typed array. */
+function numbersOf(row: Row): number[] {
+  const numbers: number[] = [];
+  for (let i = 0; i < row.length; i++) numbers.push(row[i]!);
+  return numbers;
 }
 
 /** Adds what another node says of the same object. */

@@ -10,7 +10,8 @@ import { getHeapCodeStatistics } from 'node:v8';
 import type { NodeStatus } from '../../admin/operations.ts';
 import type { MemoryBreakdown } from '../../admin/statistics-operations.ts';
 import type { Churn } from '../../broker/churn.ts';
-import { exchangeTypes } from '../../broker/exchange/registry.ts';
+import type { Plugins } from '../../plugins/plugins.ts';
+import { contextObjects, exchangeTypeObjects } from '../objects/node-objects.ts';
 import type { HistoryTimes } from './history-times.ts';
 import { layouts } from './layouts.ts';
 import type { Row } from './live-objects.ts';
@@ -25,6 +26,8 @@ export interface FiguresParts {
   readonly churn: Churn;
   readonly samples: TieredSamples;
   readonly ratesMode: string;
+  readonly authMechanisms: readonly string[];
+  readonly plugins: Pick<Plugins, 'enabled' | 'isEnabled' | 'subscribe'>;
   status(): NodeStatus;
   /** Memory of all samples. */
   sampleBytes(): number;
@@ -74,11 +77,11 @@ export class NodeFigures implements AnsweringFigures {
       uptime: Math.floor(process.uptime() * 1000),
       run_queue: this.eventLoop.waiting,
       processors: availableParallelism(),
-      exchange_types: [...exchangeTypes.keys()].map((name) => ({
-        name,
-        description: `Warren's ${name} exchange`,
-        enabled: true,
-      })),
+      exchange_types: exchangeTypeObjects(),
+      auth_mechanisms: this.parts.authMechanisms.map((name) => ({ name, description: `SASL ${name}`, enabled: true })),
+      enabled_plugins: this.parts.plugins.enabled(),
+      contexts: contextObjects(status.nodeName, status.listeners),
+      warnings: status.warnings,
       applications: [{ name: 'warren', description: 'Warren', version: status.warrenVersion }],
       log_files: ['<stdout>'],
       db_dir: status.dataDirectory,

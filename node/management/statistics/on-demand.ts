@@ -1,6 +1,6 @@
 /**
- * Statistics that exist from the first question on, or from `begin`: until then, none of their code is loaded and no
- * sample is taken.
+ * Starts the statistics when the management plugin is enabled, or with the first question. Until then, none of their
+ * code is loaded and no sample is taken.
  */
 import type { MemoryBreakdown, StatisticsOperations } from '../../admin/statistics-operations.ts';
 import type { RunningStatistics, RunningStatisticsParts } from './running-statistics.ts';
@@ -8,10 +8,13 @@ import type { RunningStatistics, RunningStatisticsParts } from './running-statis
 export class OnDemandStatistics implements StatisticsOperations {
   private readonly parts: RunningStatisticsParts;
   private running: Promise<RunningStatistics> | null = null;
+  private readonly unsubscribe: () => void;
   private isStopped = false;
 
   constructor(parts: RunningStatisticsParts) {
     this.parts = parts;
+    this.unsubscribe = parts.plugins.subscribe(() => this.followPlugin());
+    this.followPlugin();
   }
 
   get ratesMode(): StatisticsOperations['ratesMode'] {
@@ -24,18 +27,20 @@ export class OnDemandStatistics implements StatisticsOperations {
     return { global: ages(global), basic: ages(basic), detailed: ages(detailed) };
   }
 
-  begin(): void {
-    void this.load();
-  }
-
   async stop(): Promise<void> {
     this.isStopped = true;
+    this.unsubscribe();
     (await this.running)?.stop();
   }
 
   /** Answers another node, as JSON. */
   async answer(question: Readonly<Record<string, unknown>>): Promise<string> {
-    return JSON.stringify((await this.load()).answer(question));
+    const running = await this.load();
+    try {
+      return JSON.stringify(running.answer(question) ?? null);
+    } catch {
+      return 'null'; // a question in a form that this release does not know; the asking node reports no answer
+    }
   }
 
   async objects(...question: Parameters<StatisticsOperations['objects']>) {
@@ -46,8 +51,8 @@ export class OnDemandStatistics implements StatisticsOperations {
     return await (await this.load()).operations.totals(...question);
   }
 
-  async traffic(...question: Parameters<StatisticsOperations['traffic']>) {
-    return await (await this.load()).operations.traffic(...question);
+  async reset(node: string | null) {
+    return await (await this.load()).operations.reset(node);
   }
 
   async nodes(...question: Parameters<StatisticsOperations['nodes']>) {
@@ -58,9 +63,20 @@ export class OnDemandStatistics implements StatisticsOperations {
     return await (await this.load()).operations.memory(node);
   }
 
+  /** Totals include closed channels only if they were sampled, so sampling can't wait for the first request. */
+  private followPlugin(): void {
+    if (this.parts.plugins.isEnabled('rabbitmq_management')) void this.load();
+  }
+
+  private restart(former: RunningStatistics): void {
+    former.stop();
+    this.running = null;
+    void this.load();
+  }
+
   private load(): Promise<RunningStatistics> {
     this.running ??= import('./running-statistics.ts').then(({ RunningStatistics }) => {
-      const running = new RunningStatistics(this.parts);
+      const running: RunningStatistics = new RunningStatistics(this.parts, () => this.restart(running));
       if (!this.isStopped) running.start();
       return running;
     });

@@ -20,8 +20,11 @@ const INTERVAL_MS_MIN = 1000;
 export interface RunningStatisticsParts
   extends Omit<AskedCluster, 'answer'>,
     Pick<StatisticsParts, 'clock'>,
-    Pick<FiguresParts, 'churn' | 'status'> {
-  readonly values: Pick<NodeConfig, 'ratesMode' | 'sampleRetention' | 'statisticsIntervalMs' | 'isCollectorDisabled'>;
+    Pick<FiguresParts, 'churn' | 'status' | 'plugins'> {
+  readonly values: Pick<
+    NodeConfig,
+    'ratesMode' | 'sampleRetention' | 'statisticsIntervalMs' | 'isCollectorDisabled' | 'authMechanisms'
+  >;
   readonly broker: SampledBroker & { readonly connections: Pick<BrokerConnectionRegistry, 'endedCounters'> };
 }
 
@@ -32,8 +35,12 @@ export class RunningStatistics {
   private readonly local: LocalStatistics;
   private readonly figures: NodeFigures;
   private readonly sampling: Sampling;
+  private readonly restart: () => void;
+  private isStopped = false;
 
-  constructor(parts: RunningStatisticsParts) {
+  /** @param restart replaces this object by one without samples */
+  constructor(parts: RunningStatisticsParts, restart: () => void) {
+    this.restart = restart;
     const { broker, view, values, clock, churn, status } = parts;
     const intervalMs = Math.max(INTERVAL_MS_MIN, values.statisticsIntervalMs);
     const retention = values.sampleRetention.global;
@@ -47,7 +54,9 @@ export class RunningStatistics {
     this.figures = new NodeFigures({
       churn,
       status,
+      plugins: parts.plugins,
       ratesMode: values.ratesMode,
+      authMechanisms: values.authMechanisms,
       sampleBytes: () => this.sampler.bytes,
       samples: new TieredSamples(tiersOf(layouts.nodes, retention, intervalMs)),
     });
@@ -62,6 +71,7 @@ export class RunningStatistics {
   }
 
   stop(): void {
+    this.isStopped = true;
     this.parts.broker.connections.endedCounters = null;
     this.sampling.stop();
     this.figures.stop();
@@ -69,7 +79,9 @@ export class RunningStatistics {
 
   answer(question: Readonly<Record<string, unknown>> | StatisticsQuestion): object {
     // As `ClusterQuestions` of this or another node made it.
-    return answerStatistics(question as StatisticsQuestion, this.local, this.figures);
+    return answerStatistics(question as StatisticsQuestion, this.local, this.figures, () => {
+      if (!this.isStopped) this.restart();
+    });
   }
 
   private *pass(nowMs: number): Generator<void> {

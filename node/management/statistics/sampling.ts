@@ -42,7 +42,9 @@ export class Sampling {
   }
 
   private waitForNext(): void {
-    const delayMs = this.intervalMs - (this.clock.wallMs() % this.intervalMs);
+    const restMs = this.intervalMs - (this.clock.wallMs() % this.intervalMs);
+    // A timer may fire early. Two samples that are a moment apart would give a meaningless rate.
+    const delayMs = restMs < this.intervalMs / 10 ? restMs + this.intervalMs : restMs;
     this.timer = setTimeout(() => this.run(), delayMs);
     this.timer.unref();
   }

@@ -6,6 +6,7 @@
  *   {about: 'statistics', of: 'totals', vhosts, times}                            -> {columns, rows: [['', measured]]}
  *   {about: 'statistics', of: 'node', times}                                      -> the same, and `facts`
  *   {about: 'statistics', of: 'memory'}                                           -> {memory}
+ *   {about: 'statistics', of: 'reset'}                                            -> no rows; drops all samples
  *
  * The asking node gives no more than `KEYS_MAX` keys. Clients are answered by connection: `after` is the number of the
  * last one, to go on with, and null at the end. A node of an earlier release answers nothing.
@@ -31,7 +32,7 @@ export type StatisticsQuestion =
     }
   | { readonly of: 'totals'; readonly vhosts: readonly string[] | null; readonly times: HistoryTimes }
   | { readonly of: 'node'; readonly times: HistoryTimes }
-  | { readonly of: 'memory' };
+  | { readonly of: 'memory' | 'reset' };
 
 export interface StatisticsAnswer {
   readonly columns: readonly string[];
@@ -57,6 +58,7 @@ export function answerStatistics(
   question: StatisticsQuestion,
   local: LocalStatistics,
   figures: AnsweringFigures,
+  reset: () => void,
 ): StatisticsAnswer | NodeAnswer | { readonly memory: MemoryBreakdown } {
   switch (question.of) {
     case 'queues':
@@ -70,6 +72,9 @@ export function answerStatistics(
       return answer('vhosts', [['', local.totals(question.vhosts, question.times)]]);
     case 'node':
       return { ...answer('nodes', [['', figures.measure(question.times)]]), facts: figures.facts() };
+    case 'reset':
+      reset();
+      return answer('nodes', []);
     case 'memory':
       return { memory: figures.memory() };
   }

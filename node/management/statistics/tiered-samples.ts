@@ -8,6 +8,9 @@ import type { Samples } from './measured.ts';
 import { SampleRing } from './sample-ring.ts';
 import { SampleStore } from './sample-store.ts';
 
+/** A sample that is taken this much before an interval begins belongs to that interval. */
+const EARLY_MS_MAX = 100;
+
 /** Samples are kept for `ageSeconds`, one every `intervalSeconds`. */
 export interface Retention {
   readonly ageSeconds: number;
@@ -38,8 +41,8 @@ export class TieredSamples implements Samples {
 
   push(timeMs: number, row: Row): void {
     for (const { intervalMs, ring } of this.tiers) {
-      // Samples come a little early or late.
-      const isDue = ring.count === 0 || Math.abs(timeMs - ring.newestMs) >= 0.9 * intervalMs;
+      const intervalOf = (ms: number): number => Math.floor((ms + EARLY_MS_MAX) / intervalMs);
+      const isDue = ring.count === 0 || intervalOf(timeMs) !== intervalOf(ring.newestMs);
       if (isDue) ring.push(timeMs, row);
     }
   }

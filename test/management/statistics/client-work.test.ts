@@ -15,7 +15,6 @@ test('queues, exchanges, channels, connections, vhosts and the cluster count wha
   const node = await startNode({ testing: { onOperable: (given) => (operable = given) } });
   context.after(() => node.stop());
   const { statistics } = (operable as Operable | null)!.admin;
-  statistics.begin();
   const connection = await connect(`amqp://guest:guest@127.0.0.1:${node.ports.amqp}`);
   const channel = await connection.createConfirmChannel();
   await channel.assertQueue('work');

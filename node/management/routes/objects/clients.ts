@@ -2,6 +2,7 @@
  * Routes for connections and channels. Users see and close their own connections. The tag `monitoring` sees all of
  * them, and `administrator` may close all of them.
  */
+import { connectionOf } from '../../../admin/connection-operations.ts';
 import { Slices } from '../../../admin/objects/slices.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { listAnswer, objectAnswer, objectList, valueAt, wantedOf, withSilentNodes } from '../../list-query.ts';
@@ -10,7 +11,6 @@ import {
   type ClientKind,
   channelObjects,
   connectionObjects,
-  connectionOf,
   consumerObjects,
   findClients,
   withoutNulls,

@@ -1,0 +1,38 @@
+/** Listeners and exchange types, as the overview and the list of nodes show them. */
+import type { ListenerStatus } from '../../admin/operations.ts';
+import { exchangeTypes } from '../../broker/exchange/registry.ts';
+import type { JsonObject } from '../json-input.ts';
+
+export function exchangeTypeObjects(): readonly JsonObject[] {
+  return [...exchangeTypes.keys()].map((name) => ({ name, description: `${name} exchange`, enabled: true }));
+}
+
+export function listenerObjects(node: string, listeners: readonly ListenerStatus[]): readonly JsonObject[] {
+  return listeners.map((listener) => ({
+    node,
+    protocol: listener.protocol,
+    ip_address: addressOf(listener),
+    port: listener.port,
+    socket_opts: {},
+  }));
+}
+
+/** A context is RabbitMQ's word for an HTTP listener. */
+export function contextObjects(node: string, listeners: readonly ListenerStatus[]): readonly JsonObject[] {
+  return listeners
+    .filter(({ protocol }) => protocol.startsWith('http'))
+    .map((listener) => ({
+      node,
+      description: listener.protocol.endsWith('prometheus') ? 'RabbitMQ Prometheus' : 'RabbitMQ Management',
+      path: '/',
+      cowboy_opts: '[]',
+      ip: addressOf(listener),
+      port: String(listener.port),
+      ssl_opts: [],
+    }));
+}
+
+/** Without the brackets of an IPv6 address. */
+function addressOf(listener: ListenerStatus): string {
+  return listener.interface.replace(/^\[(.*)\]$/, '$1');
+}
