@@ -39,7 +39,7 @@ export const statisticsSettings = {
     key: 'management.rates_mode',
     type: oneOf('basic', 'detailed', 'none'),
     default: 'basic',
-    doc: 'Which message rates the management API shows. `detailed` adds, for each channel, queue and exchange, how many messages it has exchanged with each other object. `none` shows no message rates.',
+    doc: 'Which message rates the management API shows. `detailed` is accepted and shows the same as `basic`. `none` shows no message rates.',
   }),
   sampleRetention: family<RetentionPolicies>({
     key: 'management.sample_retention_policies.*',
