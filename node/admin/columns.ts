@@ -75,6 +75,11 @@ const members =
     return (replicas?.rows ?? [alone]).filter(isMeant).map((member) => member.nodeName);
   };
 
+/** @param monotonicMs 0 if the queue is active, or if the time is unknown */
+function idleSince(monotonicMs: number): string | null {
+  return monotonicMs === 0 ? null : new Date(performance.timeOrigin + monotonicMs).toISOString().replace('Z', '+00:00');
+}
+
 function pidOf(nodeName: string, { id }: QueueDefinition): string {
   return `<${nodeName}.${id}>`;
 }
@@ -128,6 +133,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     mirror_pids: slavePids,
     synchronised_mirror_pids: synchronisedSlavePids,
     state: stateOf,
+    idle_since: ({ status }) => idleSince(status?.idleSinceMs ?? 0),
     type: (row) => row.definition.type,
     leader: (row) => (row.definition.type === 'quorum' ? row.nodeName : null),
     members: members(() => true),

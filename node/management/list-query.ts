@@ -214,7 +214,7 @@ async function filtered<T>(source: ListSource<T>, all: readonly T[], query: URLS
 
 function patternFilter(text: string): (name: string) => boolean {
   const invalid = (problem: string): ApiError => badRequest(`Pagination parameters are invalid: name: ${problem}`);
-  const pattern = compilePattern(text);
+  const pattern = compilePattern(`(?i)${text}`);
   if (pattern.type === 'error') throw invalid(pattern.message);
   return (name) => {
     const outcome = pattern.test(name);

@@ -2,7 +2,10 @@
  * Keeps answers for a short time, so that many dashboards that ask for the same cost as much as one. A request that
  * arrives while the answer is being made waits for it.
  */
-const LIFETIME_MS = 1000;
+/** An answer is kept 100 times as long as it took to make, within these limits. */
+const LIFETIME_FACTOR = 100;
+const LIFETIME_MS_MIN = 1000;
+const LIFETIME_MS_MAX = 5000;
 const BYTES_MAX = 16 * 1024 * 1024;
 const ENTRIES_MAX = 200;
 
@@ -14,7 +17,7 @@ export interface CompleteAnswer {
 
 interface Entry {
   readonly answer: Promise<CompleteAnswer>;
-  /** What was changed so far when it was asked for. */
+  /** The generation at the time of the request. */
   readonly generation: number;
   endsMs: number;
   bytes: number;
@@ -44,13 +47,15 @@ export class SharedAnswers {
     entry.answer.then(
       ({ body }) => {
         if (this.entries.get(key) !== entry) return;
-        entry.endsMs = this.nowMs() + LIFETIME_MS;
+        const madeMs = this.nowMs();
+        entry.endsMs =
+          madeMs + Math.min(LIFETIME_MS_MAX, Math.max(LIFETIME_MS_MIN, (madeMs - nowMs) * LIFETIME_FACTOR));
         entry.bytes = body.length;
         this.bytes += body.length;
         this.makeRoom();
       },
       () => {
-        if (this.entries.get(key) === entry) this.drop(key); // each of those who wait reports the error
+        if (this.entries.get(key) === entry) this.drop(key); // each waiting request reports the error
       },
     );
     return entry.answer;

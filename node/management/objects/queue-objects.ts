@@ -98,7 +98,7 @@ export async function queueObjects(
     defined('node', (queue) => survey.nodeOf(queue)),
     ...(hasStatistics || hasQueueTotals ? TOTAL_KEYS : []),
     ...(hasStatistics ? [...STATISTICS_KEYS, ...constants(REDUCTIONS)] : []),
-    ...(hasStatistics && form === 'detailed' ? constants(GARBAGE_COLLECTION) : []),
+    ...(hasStatistics && form === 'detailed' ? [reported('idle_since'), ...constants(GARBAGE_COLLECTION)] : []),
   ].filter(({ name }) => isWanted(wanted, name));
   const [rows, counters] = await Promise.all([
     survey.queues(queues, [...new Set(keys.flatMap(({ columns }) => columns))]),

@@ -35,6 +35,7 @@ export async function changeAsUser(
   { objects }: BrokerOperations,
   change: (declarations: UserDeclarations) => Promise<void>,
 ): Promise<void> {
+  if (objects.declared.get('vhosts', vhost) === null) throw new ApiError(404, 'not_found', 'vhost_not_found');
   try {
     await change(objects.asUser(user, vhost));
   } catch (error) {

@@ -2,16 +2,26 @@
  * Health checks for load balancers and monitoring: status 200, or 503 with a reason. They check the node that is asked,
  * unless they say otherwise.
  */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { Fields } from '../../admin/objects/cluster-survey.ts';
+import { Slices } from '../../admin/objects/slices.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
+import { resourceText } from '../../broker/declare/names.ts';
 import type { JsonObject } from '../json-input.ts';
-import { type Answer, badRequest, json, type Route } from '../route.ts';
+import { withSilentNodes } from '../list-query.ts';
+import { listedVhosts } from '../objects/requests.ts';
+import { type Answer, badRequest, json, notFound, type Route } from '../route.ts';
 
 const OK: JsonObject = { status: 'ok' };
 
 export const healthRoutes: readonly Route[] = [
   check('/api/health/checks/alarms', 'Checks that no node of the cluster has a memory or disk alarm.', async (all) => {
     const { members } = await all.cluster.status();
-    return alarmAnswer(members.map(({ name, report }) => ({ node: name, alarms: report?.alarms ?? [] })));
+    const answer = alarmAnswer(members.map(({ name, report }) => ({ node: name, alarms: report?.alarms ?? [] })));
+    return withSilentNodes(
+      answer,
+      members.filter(({ report }) => report === null).map(({ name }) => name),
+    );
   }),
   check('/api/health/checks/local-alarms', 'Checks that this node has no memory or disk alarm.', ({ node }) =>
     alarmAnswer([{ node: node.name, alarms: node.status().alarms }]),
@@ -19,6 +29,17 @@ export const healthRoutes: readonly Route[] = [
   check('/api/healthchecks/node', 'Checks that this node works and has no alarm.', ({ node }) =>
     alarmAnswer([{ node: node.name, alarms: node.status().alarms }]),
   ),
+  check(
+    '/api/healthchecks/node/:node',
+    'Checks that a member answers and has no alarm.',
+    async ({ cluster }, params) => {
+      const member = (await cluster.status()).members.find(({ name }) => name === params['node']);
+      if (member === undefined) throw notFound();
+      if (member.report === null) return json({ status: 'failed', reason: `${member.name} does not answer` }, 503);
+      return alarmAnswer([{ node: member.name, alarms: member.report.alarms }]);
+    },
+  ),
+  // A virtual host has no process or database of its own, so it runs whenever the node does.
   check('/api/health/checks/virtual-hosts', 'Checks that all virtual hosts of this node run.', () => json(OK)),
   check(
     '/api/health/checks/port-listener/:port',
@@ -40,32 +61,27 @@ export const healthRoutes: readonly Route[] = [
       return json({ status: 'failed', reason: 'No active listener', missing: protocol, protocols }, 503);
     },
   ),
-  check(
+  criticalCheck(
     '/api/health/checks/node-is-quorum-critical',
     'Checks that quorum queues keep a majority if this node stops.',
-    async ({ node, tables, cluster }) => {
-      if ((await cluster.status()).members.length === 1) return json({ ...OK, reason: 'single node cluster' });
-      return criticalAnswer(
-        'There are quorum queues that would lose their quorum if the target node is shut down',
-        await queuesWhere(tables, ['type', 'members', 'online'], ([type, members, online]) => {
-          if (type !== 'quorum' || !Array.isArray(members) || !Array.isArray(online)) return false;
-          return online.includes(node.name) && online.length - 1 <= members.length / 2;
-        }),
-      );
+    {
+      reason: 'There are quorum queues that would lose their quorum if the target node is shut down',
+      columns: ['members', 'online'],
+      isCritical: ({ members, online }, node) =>
+        Array.isArray(members) &&
+        Array.isArray(online) &&
+        online.includes(node) &&
+        online.length - 1 <= members.length / 2,
     },
   ),
-  check(
+  criticalCheck(
     '/api/health/checks/node-is-mirror-sync-critical',
-    'Checks that mirrored queues have a synchronised mirror on another node.',
-    async ({ node, tables, cluster }) => {
-      if ((await cluster.status()).members.length === 1) return json({ ...OK, reason: 'single node cluster' });
-      return criticalAnswer(
-        'There are classic mirrored queues without online synchronised mirrors',
-        await queuesWhere(tables, ['pid', 'slave_pids', 'synchronised_slave_pids'], ([pid, mirrors, synchronised]) => {
-          if (typeof pid !== 'string' || !Array.isArray(mirrors) || !Array.isArray(synchronised)) return false;
-          return pid.startsWith(`<${node.name}.`) && synchronised.length === 0;
-        }),
-      );
+    'Checks that the mirrored queues which this node leads have a synchronised mirror.',
+    {
+      reason: 'There are classic mirrored queues without online synchronised mirrors',
+      columns: ['synchronised_slave_pids'],
+      isCritical: ({ synchronised_slave_pids: mirrors }, node, leader) =>
+        leader === node && Array.isArray(mirrors) && mirrors.length === 0,
     },
   ),
 ];
@@ -75,7 +91,6 @@ const PROTOCOL_NAMES: ReadonlyMap<string, string> = new Map([
   ['amqp091', 'amqp'],
   ['amqp0-9-1', 'amqp'],
   ['amqps', 'amqp/ssl'],
-  ['https', 'https'],
   ['prometheus', 'http/prometheus'],
 ]);
 
@@ -99,27 +114,38 @@ function alarmAnswer(nodes: readonly { readonly node: string; readonly alarms: r
   return json({ status: 'failed', reason: 'There are alarms in effect in the cluster', alarms }, 503);
 }
 
-function criticalAnswer(reason: string, queues: readonly JsonObject[]): Answer {
-  return queues.length === 0 ? json(OK) : json({ status: 'failed', reason, queues: [...queues] }, 503);
+/** Finds the queues that need this node. */
+interface CriticalRule {
+  readonly reason: string;
+  readonly columns: readonly string[];
+  isCritical(row: Fields, node: string, leader: string): boolean;
 }
 
-/** More queues are not named in an answer. */
 const QUEUES_NAMED_MAX = 100;
 
-async function queuesWhere(
-  tables: BrokerOperations['tables'],
-  columns: readonly string[],
-  isMeant: (cells: readonly unknown[]) => boolean,
-): Promise<readonly JsonObject[]> {
-  const found: JsonObject[] = [];
-  const vhosts: string[] = [];
-  for await (const [vhost] of tables.list('vhosts', '', ['name'], 'all').rows) vhosts.push(String(vhost));
-  for (const vhost of vhosts) {
-    for await (const [name, ...cells] of tables.list('queues', vhost, ['name', ...columns], 'all').rows) {
-      if (!isMeant(cells)) continue;
-      found.push({ name: String(name), virtual_host: vhost });
-      if (found.length === QUEUES_NAMED_MAX) return found;
+/** The status covers all queues. The response names only queues that the user may see. */
+function criticalCheck(path: string, summary: string, { reason, columns, isCritical }: CriticalRule): Route {
+  const handle: Route['handle'] = async (request, operations) => {
+    const { objects, node } = operations;
+    if (objects.declared.size('nodes') === 1) return json({ ...OK, reason: 'single node cluster' });
+    const survey = objects.survey();
+    const critical: QueueDefinition[] = [];
+    for await (const batch of new Slices().batches(await objects.sortedQueues())) {
+      const rows = await survey.queues(batch, columns);
+      critical.push(...batch.filter((queue, i) => isCritical(rows[i]!, node.name, survey.nodeOf(queue))));
     }
-  }
-  return found;
+    if (critical.length === 0) return json(OK);
+    const visible = new Set(await listedVhosts(request, operations));
+    const queues = critical
+      .filter(({ vhost }) => visible.has(vhost))
+      .slice(0, QUEUES_NAMED_MAX)
+      .map(({ name, vhost, type }) => ({
+        name,
+        readable_name: resourceText('queue', name, vhost),
+        virtual_host: vhost,
+        type,
+      }));
+    return json({ status: 'failed', reason, queues }, 503);
+  };
+  return { method: 'GET', path, tag: 'management', summary, handle };
 }

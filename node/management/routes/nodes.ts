@@ -1,9 +1,10 @@
-/** `GET /api/nodes`: the members of the cluster, their resources and memory. */
+/** Routes for the members of the cluster: their resources, their memory, and the reset of their statistics. */
 import type { NodeStatistics } from '../../admin/statistics-operations.ts';
 import type { JsonObject, JsonValue } from '../json-input.ts';
-import { objectList } from '../list-query.ts';
-import { json, notFound, type Route } from '../route.ts';
-import { counterFields, historyOf } from '../statistics-json.ts';
+import { flagOf, objectAnswer, objectList, withoutPaging, withSilentNodes } from '../list-query.ts';
+import { asJson } from '../objects/object-reader.ts';
+import { json, NO_CONTENT, notFound, type Route } from '../route.ts';
+import { counterFields, historyOf, historyParameters } from '../statistics-json.ts';
 
 export const nodeRoutes: readonly Route[] = [
   {
@@ -11,10 +12,11 @@ export const nodeRoutes: readonly Route[] = [
     path: '/api/nodes',
     tag: 'monitoring',
     summary: 'Lists the members of the cluster with their resources.',
+    query: historyParameters('node_stats'),
     isShared: true,
     handle: async ({ query }, { statistics }) => {
       const nodes = await statistics.nodes(historyOf(query));
-      return objectList(nodes.map(nodeFields), query);
+      return objectList(nodes.map(nodeFields), withoutPaging(query), silentOf(nodes));
     },
   },
   {
@@ -22,11 +24,15 @@ export const nodeRoutes: readonly Route[] = [
     path: '/api/nodes/:node',
     tag: 'monitoring',
     summary: 'Returns one member of the cluster with its resources.',
+    query: { memory: 'true adds what the memory is used for.', ...historyParameters('node_stats') },
     isShared: true,
     handle: async ({ params, query }, { statistics }) => {
       const found = (await statistics.nodes(historyOf(query))).find(({ name }) => name === params['node']);
       if (found === undefined) throw notFound();
-      return json(nodeFields(found));
+      const memory = flagOf(query, 'memory')
+        ? { memory: (await statistics.memory(found.name)) ?? 'not_available' }
+        : {};
+      return objectAnswer({ ...nodeFields(found), ...asJson(memory) }, query, silentOf([found]));
     },
   },
   {
@@ -36,7 +42,7 @@ export const nodeRoutes: readonly Route[] = [
     summary: 'Returns what a node uses its memory for, in bytes.',
     handle: async ({ params }, { statistics }) => {
       const memory = await statistics.memory(params['node'] ?? '');
-      return json({ memory: memory === null ? 'not_available' : toJson(memory) });
+      return json({ memory: memory === null ? 'not_available' : asJson(memory) });
     },
   },
   {
@@ -49,15 +55,23 @@ export const nodeRoutes: readonly Route[] = [
       return json({ memory: memory === null ? 'not_available' : relative(memory) });
     },
   },
+  resetRoute('/api/reset', 'Drops the rates and histories of all members.'),
+  resetRoute('/api/reset/:node', 'Drops the rates and histories of one member.'),
 ];
 
 function nodeFields({ name, type, isRunning, isDrained, facts, counters }: NodeStatistics): JsonObject {
   const general = { name, type, running: isRunning, being_drained: isDrained, cluster_links: [] };
-  return facts === null ? general : { ...toJson(facts), ...counterFields(counters), ...general };
+  return facts === null ? general : { ...asJson(facts), ...counterFields(counters), ...general };
 }
 
-function toJson(facts: Readonly<Record<string, unknown>>): JsonObject {
-  return facts as JsonObject; // they come as JSON from other nodes
+function silentOf(nodes: readonly NodeStatistics[]): readonly string[] {
+  return nodes.filter(({ facts }) => facts === null).map(({ name }) => name);
+}
+
+function resetRoute(path: string, summary: string): Route {
+  const handle: Route['handle'] = async ({ params: { node = null } }, { statistics }) =>
+    withSilentNodes(NO_CONTENT, (await statistics.reset(node)).silentNodes);
+  return { method: 'DELETE', path, tag: 'administrator', summary, handle };
 }
 
 function relative(memory: Readonly<Record<string, unknown>>): JsonObject {

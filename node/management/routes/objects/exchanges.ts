@@ -41,6 +41,7 @@ export const exchangeRoutes: readonly Route[] = [
     method: 'PUT',
     path: EXCHANGE,
     tag: 'management',
+    takesAnyVhost: true,
     summary: 'Declares an exchange. Needs the configure permission.',
     body: {
       type: { type: 'string', text: 'One of the exchange_types of the overview. Default: direct.' },

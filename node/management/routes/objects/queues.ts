@@ -39,6 +39,7 @@ export const queueRoutes: readonly Route[] = [
     method: 'PUT',
     path: QUEUE,
     tag: 'management',
+    takesAnyVhost: true,
     summary: 'Declares a queue. Needs the configure permission.',
     body: {
       durable: { type: 'boolean', text: 'The queue survives a restart. Default: true.' },
