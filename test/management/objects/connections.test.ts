@@ -1,0 +1,50 @@
+/** Who sees and closes connections, and what the closed client is told. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startApiNode } from '../support/api.ts';
+import { amqpClient, eventually, PASSWORD, startWithUsers, valuesOf } from './support.ts';
+
+test('users see and close their own connections; monitoring sees all; administrators close all', async (context) => {
+  const { api, node } = await startWithUsers(context);
+  const [plain, monitor] = [api.as('plain', PASSWORD), api.as('monitor', PASSWORD)];
+  const guest = await amqpClient(node.ports.amqp, 'other');
+  await guest.channel.consume((await guest.channel.assertQueue('q')).queue, () => {});
+  const own = [await amqpClient(node.ports.amqp, 'v', 'plain'), await amqpClient(node.ports.amqp, 'v', 'plain')];
+  for (const kind of ['connections', 'channels']) {
+    assert.deepEqual(valuesOf(await plain.ok('GET', `/api/${kind}`), 'user'), ['plain', 'plain']);
+    assert.deepEqual(valuesOf(await monitor.ok('GET', `/api/${kind}`), 'user'), ['guest', 'plain', 'plain']);
+    assert.deepEqual(valuesOf(await api.ok('GET', `/api/vhosts/other/${kind}`), 'user'), ['guest']);
+  }
+  assert.deepEqual(await plain.ok('GET', '/api/consumers'), []);
+  const name = encodeURIComponent((await api.ok('GET', '/api/connections/username/guest'))[0].name);
+  for (const path of [`connections/${name}`, `connections/${name}/channels`, `channels/${name}%20(1)`]) {
+    assert.equal((await plain.request('GET', `/api/${path}`)).status, 401);
+    await monitor.ok('GET', `/api/${path}`);
+  }
+  assert.equal((await monitor.request('DELETE', `/api/connections/${name}`)).status, 401);
+  await plain.ok('DELETE', '/api/connections/username/plain');
+  for (const { closed } of own) assert.match(await closed, /320 .*Closed via management plugin/);
+
+  // The reason is longer than the 255 bytes that AMQP has for it.
+  const reason = Buffer.from(`Wartung für %0d%0a${'ü'.repeat(300)}`).toString('latin1');
+  assert.equal(
+    (await api.request('DELETE', `/api/connections/${name}`, undefined, { 'x-reason': reason })).status,
+    204,
+  );
+  assert.match(await guest.closed, /320 .*Wartung für %0d%0aüü/);
+});
+
+test('health checks and the list of nodes show a memory alarm', async (context) => {
+  const { api } = await startApiNode(context, { config: { 'vm_memory_high_watermark.absolute': 1 } });
+  await eventually(() => api.ok('GET', '/api/nodes?columns=mem_alarm'), [{ mem_alarm: true }]);
+  const { node } = await api.ok('GET', '/api/overview');
+  for (const path of [
+    'health/checks/alarms',
+    'health/checks/local-alarms',
+    'healthchecks/node',
+    `healthchecks/node/${node}`,
+  ]) {
+    const { status, json } = await api.request('GET', `/api/${path}`);
+    assert.deepEqual([status, json.alarms], [503, [{ node, resource: 'memory' }]]);
+  }
+});
