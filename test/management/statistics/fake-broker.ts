@@ -1,5 +1,7 @@
 /** The objects that statistics sample, with counters that the test sets. */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { noRights } from '../../../node/access/access.ts';
 import { Churn } from '../../../node/broker/churn.ts';
 import { BrokerConnectionRegistry } from '../../../node/broker/connection-registry.ts';
 import { type Exchange, ExchangeCounters } from '../../../node/broker/exchange/exchange.ts';
@@ -54,7 +56,14 @@ export class FakeBroker {
     this.vhost(vhost);
     const number = ++this.lastNumber;
     const channels = new Map<number, OpenChannel>();
-    const identity = { user: 'u', tags: [], vhost, connectionId: `n.1.${number}`, connectionName: `client ${number}` };
+    const identity = {
+      user: 'u',
+      tags: [],
+      rights: noRights,
+      vhost,
+      connectionId: `n.1.${number}`,
+      connectionName: `client ${number}`,
+    };
     const connection: FakeConnection = {
       identity,
       counters: new ConnectionCounters(),
