@@ -97,7 +97,7 @@ export class BrokerSession implements Session {
   }
 
   get isTraced(): boolean {
-    return this.vhost.definition.isTracing;
+    return this.vhost.isTraced;
   }
 
   traceDelivery(channelNumber: number, queueName: string, message: Message, isRedelivered: boolean): void {

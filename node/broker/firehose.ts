@@ -44,6 +44,23 @@ const propertyNames: Readonly<Record<Exclude<keyof Properties, 'headers'>, strin
   clusterId: 'cluster_id',
 };
 
+export interface TracedMessage {
+  readonly type: 'published' | 'received';
+  /** `publish.EXCHANGE` or `deliver.QUEUE`. */
+  readonly key: string;
+  readonly identity: Identity;
+  readonly channelNumber: number;
+  readonly message: Message;
+  /** The queues to which the message was routed, or the one that delivered it. */
+  readonly queues: readonly string[];
+}
+
+/** Gets the traced messages of a vhost directly, without the trace exchange. */
+export interface FirehoseTap {
+  /** The bytes of the message are valid only during the call. */
+  onMessage(traced: TracedMessage): void;
+}
+
 export class Firehose implements PublisherSink {
   private readonly router: Router;
   private readonly feeder: Feeder;
@@ -69,7 +86,8 @@ export class Firehose implements PublisherSink {
       ...whoseHeaders(identity, channelNumber),
       ['routed_queues', { t: 'A', v: queues.map(longString) }],
     ];
-    this.send(vhost, `publish.${message.address.exchange}`, message, extra);
+    const key = `publish.${message.address.exchange}`;
+    this.trace(vhost, { type: 'published', key, identity, channelNumber, message, queues }, extra);
   }
 
   onDelivered(
@@ -84,17 +102,24 @@ export class Firehose implements PublisherSink {
       ['redelivered', { t: 'I', v: isRedelivered ? 1 : 0 }],
       ...whoseHeaders(identity, channelNumber),
     ];
-    this.send(vhost, `deliver.${queueName}`, message, extra);
+    const key = `deliver.${queueName}`;
+    this.trace(vhost, { type: 'received', key, identity, channelNumber, message, queues: [queueName] }, extra);
   }
 
   onPublishDone(): void {}
 
   onPublisherFlow(): void {}
 
+  private trace(vhost: Vhost, traced: TracedMessage, extra: FieldTable): void {
+    // Tracing the delivery of a copy, or a delivery that a copy causes, would never end.
+    if (this.isTracing || traced.message.address.exchange === TRACE_EXCHANGE) return;
+    for (const tap of vhost.taps) tap.onMessage(traced);
+    if (vhost.definition.isTracing) this.send(vhost, traced.key, traced.message, extra);
+  }
+
   private send(vhost: Vhost, routingKey: string, message: Message, extra: FieldTable): void {
     const exchange = vhost.exchanges.get(TRACE_EXCHANGE);
-    // Deliveries of copies are not traced, nor what a delivery of the trace causes in turn.
-    if (exchange === undefined || this.isTracing || message.address.exchange === TRACE_EXCHANGE) return;
+    if (exchange === undefined) return;
     if (Buffer.byteLength(routingKey) > SHORT_STRING_BYTES_MAX) return;
     this.isTracing = true;
     const copy = this.copyOf(message, routingKey, extra);
@@ -168,7 +193,8 @@ function whoseHeaders(identity: Identity, channelNumber: number): FieldTable {
   ];
 }
 
-function propertiesTable(message: Message): FieldTable {
+/** Returns the properties of a message as a table with RabbitMQ's names. */
+export function propertiesTable(message: Message): FieldTable {
   const properties = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
   const table: (readonly [string, FieldValue])[] = [];
   if (properties.headers !== null) table.push(['headers', { t: 'F', v: properties.headers }]);

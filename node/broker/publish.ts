@@ -104,7 +104,7 @@ export class BrokerPublisher implements Publisher {
     if (topicDenied !== null) return topicDenied;
     const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null);
     // Whether a vhost is traced is part of the generation: the route is asked for again when that changes.
-    const isPerMessage = matches.isPerMessage || vhost.definition.isTracing;
+    const isPerMessage = matches.isPerMessage || vhost.isTraced;
     const lanes = isPerMessage ? [] : matches.queues.map((queue) => this.feeder.lane(queue));
     const address = addressOf(lanes, exchangeName, routingKey);
     return new PublisherRoute(topology.generation, address, vhost, exchange, lanes, isPerMessage);
@@ -158,7 +158,7 @@ export class BrokerPublisher implements Publisher {
     const replies = matches.replies.length;
     route.exchange.counters.publishOut += lanes.length + replies;
     for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
-    if (route.vhost.definition.isTracing) this.trace(route.vhost, message, lanes);
+    if (route.vhost.isTraced) this.trace(route.vhost, message, lanes);
     if (lanes.length > 0) return this.feeder.feed(lanes, message, token);
     return replies > 0 ? PublishResult.accepted : PublishResult.unroutable;
   }

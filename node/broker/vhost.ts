@@ -7,6 +7,7 @@ import { LazySet } from '../../proto/base/lazy-map.ts';
 import type { Address } from '../../proto/entry/address.ts';
 import type { Binding } from './exchange/binding.ts';
 import type { Exchange } from './exchange/exchange.ts';
+import type { FirehoseTap } from './firehose.ts';
 import type { LiveQueue } from './queue/live-queue.ts';
 
 /** A queue's place in routing. Publishers keep this object: when the queue gets another leader, `queue` is replaced. */
@@ -37,9 +38,16 @@ export class Vhost {
   readonly bindings = new Map<string, Binding>();
   /** Bindings whose exchange or queue is missing: only in damaged metadata. By the same key. */
   readonly danglingBindings = new Map<string, BindingDefinition>();
+  /** Readers of the firehose on this node. Call `Topology.expireRoutes` after a change. */
+  taps: readonly FirehoseTap[] = [];
 
   constructor(definition: VhostDefinition) {
     this.definition = definition;
+  }
+
+  /** True if publishes and deliveries must be reported to the firehose. */
+  get isTraced(): boolean {
+    return this.definition.isTracing || this.taps.length > 0;
   }
 
   get name(): string {

@@ -1,10 +1,10 @@
 /**
- * Declares the settings of events, the log exchange and message interceptors. The names are RabbitMQ's.
+ * Declares the settings of events, the log exchange, trace files and message interceptors. The names are RabbitMQ's.
  */
 
 import { scalar } from './setting.ts';
 import { type LogLevel, levelByWord } from './settings-node.ts';
-import { boolean, filledText, oneOf, type ValueType } from './values.ts';
+import { boolean, byteSize, filledText, oneOf, type ValueType } from './values.ts';
 
 const severity: ValueType<LogLevel> = {
   expected: `one of ${Object.keys(levelByWord).join(', ')}`,
@@ -37,6 +37,20 @@ export const eventSettings = {
     type: severity,
     default: 'info',
     doc: 'Lowest severity that is published to the log exchange.',
+  }),
+  traceDirectory: scalar({
+    key: 'tracing.dir',
+    type: filledText,
+    default: null,
+    defaultText: 'traces in the data directory',
+    doc: 'Directory for [trace files](events-and-tracing.md#trace-files). Administrators can read and delete every `.log` file in it.',
+  }),
+  traceBytesMax: scalar({
+    key: 'warren.tracing.max_size',
+    type: byteSize,
+    default: 256 * 1024 * 1024,
+    unit: 'bytes',
+    doc: 'Maximum size of all trace files of a node together. At this size, traces omit messages until a file is deleted.',
   }),
   stampsTime: scalar({
     ...interceptor,

@@ -1,0 +1,78 @@
+/**
+ * Selects and formats the records of a trace file. Pure.
+ *
+ * Source: files of RabbitMQ 3.13.7 with the plugin rabbitmq_tracing.
+ */
+import { formatField } from '../../../proto/amqp091/erlang-field.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { plainTable } from '../../admin/plain-table.ts';
+import { propertiesTable, type TracedMessage } from '../../broker/firehose.ts';
+import type { Trace } from './trace.ts';
+
+const NEW_LINE = Buffer.from('\n');
+
+/** Matches as a topic exchange does, in a time proportional to the product of the two word counts. */
+export function matchesTopic(pattern: string, key: string): boolean {
+  const words = key.split('.');
+  // reached[n]: the parts of the pattern so far can match exactly the first n words.
+  let reached = [true, ...words.map(() => false)];
+  for (const part of pattern.split('.')) {
+    const first = reached.indexOf(true);
+    if (first === -1) return false;
+    reached = reached.map((_, n, before) =>
+      part === '#' ? n >= first : n > 0 && before[n - 1] === true && (part === '*' || part === words[n - 1]),
+    );
+  }
+  return reached[words.length] === true;
+}
+
+/** Returns a record. It shares no memory with the message. */
+export function formatRecord(trace: Trace, traced: TracedMessage, node: string, wallMs: number): Buffer {
+  const { type, identity, channelNumber, message, queues } = traced;
+  const timestamp = new Date(wallMs).toISOString().replace('Z', '+00:00');
+  const routingKeys = [message.address.routingKey, ...message.extraRoutingKeys];
+  const properties = propertiesTable(message);
+  const payload = payloadOf(message, trace.payloadBytesMax);
+  if (trace.format === 'json') {
+    const record = {
+      timestamp,
+      type,
+      node,
+      connection: identity.connectionName,
+      vhost: identity.vhost,
+      user: identity.user,
+      channel: channelNumber,
+      exchange: message.address.exchange,
+      queue: type === 'received' ? queues[0] : 'none',
+      routed_queues: type === 'published' ? queues : 'none',
+      routing_keys: routingKeys,
+      properties: plainTable(properties),
+      payload: payload.toString('base64'),
+    };
+    return Buffer.from(`${JSON.stringify(record)}\n`);
+  }
+  const lines = [
+    `\n${'='.repeat(80)}`,
+    `${timestamp}: Message ${type}\n`,
+    `Node:         ${node}`,
+    `Connection:   ${identity.connectionName}`,
+    `Virtual host: ${identity.vhost}`,
+    `User:         ${identity.user}`,
+    `Channel:      ${channelNumber}`,
+    `Exchange:     ${message.address.exchange}`,
+    `Routing keys: ${erlangList(routingKeys)}`,
+    type === 'published' ? `Routed queues: ${erlangList(queues)}` : `Queue:        ${queues[0]}`,
+    `Properties:   ${formatField({ t: 'F', v: properties })}`,
+    'Payload: \n',
+  ];
+  return Buffer.concat([Buffer.from(lines.join('\n')), payload, NEW_LINE]);
+}
+
+/** Copies the beginning of the body only, because a body can have hundreds of megabytes. */
+function payloadOf({ bytes, bodyStart, bodyEnd, bodyTail, bodyBytes }: Message, bytesMax: number): Buffer {
+  return Buffer.concat([bytes.subarray(bodyStart, bodyEnd), ...bodyTail], Math.min(bodyBytes, bytesMax));
+}
+
+function erlangList(texts: readonly string[]): string {
+  return `[${texts.map((text) => formatField({ t: 'S', v: text })).join(',')}]`;
+}
