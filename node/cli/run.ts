@@ -27,6 +27,7 @@ import { CommandFailure, ExitCode } from './exit-code.ts';
 import { createTableSink, isForPeople } from './formatters.ts';
 import { type CliOptions, flagOfOwnOption, type ParsedLine, parseLine, UsageMistake } from './options.ts';
 import { pluginCommands } from './plugins/commands-plugins.ts';
+import { traceCommands } from './plugins/commands-traces.ts';
 
 export const cliCommands: readonly CliCommand[] = [
   ...nodeCommands,
@@ -35,6 +36,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...clusterCommands,
   ...podCommands,
   ...pluginCommands,
+  ...traceCommands,
   ...membershipCommands,
   ...replicaCommands,
   ...memberCommands,

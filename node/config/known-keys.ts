@@ -59,6 +59,10 @@ export const knownKeys: readonly KnownKeys[] = [
     ],
   },
   {
+    reason: 'traces need no connection and no login',
+    patterns: ['tracing.**'],
+  },
+  {
     reason: 'OpenSSL decides this',
     patterns: [
       'ssl_options.honor_ecc_order',
@@ -122,7 +126,7 @@ export const knownKeys: readonly KnownKeys[] = [
       'management_agent.**',
       'prometheus.**',
       'collect_statistics',
-      'tracing.**',
+
       'shovel.**',
       'federation.**',
     ],

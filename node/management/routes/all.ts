@@ -7,12 +7,14 @@ import { healthRoutes } from './health.ts';
 import { nodeRoutes } from './nodes.ts';
 import { objectRoutes } from './objects/all.ts';
 import { overviewRoutes } from './overview.ts';
+import { traceRoutes } from './traces.ts';
 
 export const apiRoutes: readonly Route[] = [
   ...overviewRoutes,
   ...administrationRoutes,
   ...authRoutes,
   ...cliRoutes,
+  ...traceRoutes,
   ...nodeRoutes,
   ...healthRoutes,
   ...objectRoutes,
