@@ -2,7 +2,7 @@
  * Publishes messages of the broker itself, such as events and log lines, to exchanges.
  *
  * They are published at the end of the turn, so they can be announced from anywhere, and a limited number in each
- * turn. Nobody waits for them: if there are too many, or the queues do not keep up, they are dropped and counted.
+ * turn. Nobody waits for them: if there are too many, or the queues do not keep up, they are dropped, and the log says so.
  */
 import { encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
@@ -38,8 +38,10 @@ export interface Announcement {
 export class Announcer implements PublisherSink, Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
-  /** Since the node started. */
-  droppedCount = 0;
+  private droppedCount = 0;
+  /** Drops are logged when their count reaches 1, 10, 100 and so on. */
+  private nextLoggedCount = 1;
+  private readonly onNote: (text: string) => void;
   private readonly context: FeederContext;
   private readonly topology: Pick<Topology, 'vhosts'>;
   private readonly router: Router;
@@ -48,7 +50,13 @@ export class Announcer implements PublisherSink, Flushable {
   private lastToken = 0;
   private isOpen = true;
 
-  constructor(context: FeederContext, topology: Pick<Topology, 'vhosts'>, router: Router) {
+  constructor(
+    context: FeederContext,
+    topology: Pick<Topology, 'vhosts'>,
+    router: Router,
+    onNote: (text: string) => void,
+  ) {
+    this.onNote = onNote;
     this.context = context;
     this.topology = topology;
     this.router = router;
@@ -62,7 +70,7 @@ export class Announcer implements PublisherSink, Flushable {
 
   announce(announcement: Announcement): void {
     if (this.waiting.length >= WAITING_MAX) {
-      this.droppedCount++;
+      this.countDrop(announcement.exchange);
       return;
     }
     this.waiting.push(announcement);
@@ -84,6 +92,12 @@ export class Announcer implements PublisherSink, Flushable {
     this.isOpen = isOpen;
   }
 
+  private countDrop(exchange: string): void {
+    if (++this.droppedCount < this.nextLoggedCount) return;
+    this.nextLoggedCount *= 10;
+    this.onNote(`exchange '${exchange}' can't keep up; messages dropped so far: ${this.droppedCount}`);
+  }
+
   private publishAll({ vhost: vhostName, exchange: name, messages }: Announcement): void {
     const vhost = this.topology.vhosts.get(vhostName);
     const exchange = vhost?.exchanges.get(name);
@@ -93,7 +107,7 @@ export class Announcer implements PublisherSink, Flushable {
 
   private publish(vhost: Vhost, exchange: Exchange, { routingKey, properties, body }: AnnouncedMessage): void {
     if (!this.isOpen || Buffer.byteLength(routingKey) > SHORT_STRING_BYTES_MAX) {
-      this.droppedCount++;
+      this.countDrop(exchange.definition.name);
       return;
     }
     const message = messageOf(new Address(exchange.definition.name, routingKey), properties, body);

@@ -276,7 +276,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
 
   /** For messages of the broker itself. Each has its own limits. */
   createAnnouncer(): Announcer {
-    return new Announcer(this.session, this.topology, this.session.router);
+    return new Announcer(this.session, this.topology, this.session.router, this.parts.onNote);
   }
 
   /** Publishes messages that a replica here holds to their queue again. Resolves with their number. @throws Refusal */

@@ -11,7 +11,7 @@
  *
  * Source: RabbitMQ firehose documentation, rabbit_trace.
  */
-import { AmqpError } from '../../proto/amqp091/errors.ts';
+
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties, encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
@@ -19,6 +19,7 @@ import { Message, NO_KEYS } from '../../proto/entry/message.ts';
 import type { Matches } from './exchange/matches.ts';
 import type { Router } from './exchange/router.ts';
 import { Feeder, type FeederContext } from './feeder.ts';
+import { isReadable } from './readable-properties.ts';
 import type { Identity, PublisherSink } from './session.ts';
 import type { Vhost } from './vhost.ts';
 
@@ -167,16 +168,6 @@ function propertiesOf(headers: FieldTable): Buffer {
   return isReadable(whole)
     ? whole
     : encodeProperties({ headers: headers.map(([name, value]) => [name, short(value)]) });
-}
-
-function isReadable(properties: Buffer): boolean {
-  try {
-    decodeProperties(properties, 0, properties.length);
-    return true;
-  } catch (error) {
-    if (error instanceof AmqpError) return false; // expected: too many values, or too deep
-    throw error;
-  }
 }
 
 function short(value: FieldValue): FieldValue {

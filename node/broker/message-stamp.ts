@@ -5,7 +5,9 @@
  * Source: message_interceptors.incoming of RabbitMQ 3.13.7.
  */
 import { type FieldTable, type FieldValue, findField } from '../../proto/amqp091/field-table.ts';
+import { TABLE_VALUES_MAX } from '../../proto/amqp091/field-table-codec.ts';
 import { decodeProperties, rewriteProperties } from '../../proto/amqp091/properties.ts';
+import { isReadable } from './readable-properties.ts';
 
 const TIME_HEADER = 'timestamp_in_ms';
 const NODE_HEADER = 'x-routed-by';
@@ -38,7 +40,15 @@ export class MessageStamp {
       if (timestamp === null || this.time === 'overwrite') changes.timestamp = Math.floor(nowMs / 1000);
     }
     if (this.node !== null) headers = withHeader(headers, NODE_HEADER, { t: 'S', v: this.nodeName }, this.node);
-    return rewriteProperties(bytes, start, end, { ...changes, headers });
+    const stamped = rewriteProperties(bytes, start, end, { ...changes, headers });
+    // Each value takes at least one byte, so short properties can't have too many.
+    if (stamped.length < TABLE_VALUES_MAX || isReadable(stamped)) return stamped;
+    // The table is full: existing headers are still overwritten, but none is added.
+    const ownNames = new Set(own?.map(([name]) => name));
+    return rewriteProperties(bytes, start, end, {
+      ...changes,
+      headers: headers.filter(([name]) => ownNames.has(name)),
+    });
   }
 }
 

@@ -17,7 +17,8 @@ export const eventSettings = {
   eventVhost: scalar({
     key: 'event_exchange.vhost',
     type: filledText,
-    default: '/',
+    default: null,
+    defaultText: 'the value of default_vhost',
     doc: 'Virtual host of the [event exchange](events-and-tracing.md) `amq.rabbitmq.event`.',
   }),
   eventProtocol: scalar({

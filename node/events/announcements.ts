@@ -1,6 +1,6 @@
 /**
  * Opens the event exchange while the plugin `rabbitmq_event_exchange` is enabled, and the log exchange if it is
- * configured.
+ * configured. Creates each exchange as soon as its vhost exists.
  */
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { NodeAlarms } from '../alarms/node-alarms.ts';
@@ -11,7 +11,6 @@ import { EVENT_EXCHANGE, EventExchange } from './event-exchange.ts';
 import { LOG_EXCHANGE, LogExchange } from './log-exchange.ts';
 
 const EVENT_PLUGIN = 'rabbitmq_event_exchange';
-const DEFAULT_VHOST = '/';
 
 export interface AnnouncementParts {
   readonly options: NodeOptions;
@@ -25,16 +24,19 @@ export interface AnnouncementParts {
 export class Announcements {
   private readonly parts: AnnouncementParts;
   private readonly events: EventExchange;
+  private readonly eventVhost: string;
+  private isStopped = false;
   private isEventsOn = false;
   private unsubscribe: () => void = () => {};
 
   private constructor(parts: AnnouncementParts) {
     const { options, nodeId, nodeName, metadata, broker, alarms } = parts;
     this.parts = parts;
+    this.eventVhost = options.config.values.eventVhost ?? options.config.values.defaultVhost;
     this.events = new EventExchange({
       nodeId,
       nodeName,
-      vhost: options.config.values.eventVhost,
+      vhost: this.eventVhost,
       view: metadata.view,
       announcer: broker.createAnnouncer(),
       clients: broker.events,
@@ -52,6 +54,7 @@ export class Announcements {
 
   stop(): void {
     const { log } = this.parts.options;
+    this.isStopped = true;
     this.unsubscribe();
     if (log instanceof LogExchange) log.connect(null);
     if (this.isEventsOn) this.events.stop();
@@ -61,43 +64,47 @@ export class Announcements {
   private async open(): Promise<void> {
     const { options, metadata, broker, nodeName } = this.parts;
     const { log, clock, plugins } = options;
+    const { defaultVhost } = options.config.values;
     metadata.subscribe({
       onChanges: (changes) => {
         if (this.isEventsOn) this.events.onChanges(changes);
+        for (const { table, key, before } of changes) {
+          if (table !== 'vhosts' || before !== null || (key !== defaultVhost && key !== this.eventVhost)) continue;
+          // Deferred, so that nothing is proposed while the metadata applies a command.
+          queueMicrotask(() => void this.createExchanges());
+        }
       },
     });
+    if (log instanceof LogExchange) {
+      log.connect({ announcer: broker.createAnnouncer(), nodeName, vhost: defaultVhost, nowMs: () => clock.wallMs() });
+    }
     this.unsubscribe = plugins.subscribe(() => this.followPlugin());
     await this.followPlugin();
-    if (!(log instanceof LogExchange) || !(await this.create(DEFAULT_VHOST, LOG_EXCHANGE))) return;
-    log.connect({
-      announcer: broker.createAnnouncer(),
-      nodeName,
-      vhost: DEFAULT_VHOST,
-      nowMs: () => clock.wallMs(),
-    });
   }
 
-  /** Never fails: without the exchange, the node works as usual. */
-  private async followPlugin(): Promise<void> {
-    const { plugins, config } = this.parts.options;
-    const isWanted = plugins.isEnabled(EVENT_PLUGIN);
-    if (isWanted && !this.isEventsOn && (await this.create(config.values.eventVhost, EVENT_EXCHANGE))) {
-      if (!this.isEventsOn && plugins.isEnabled(EVENT_PLUGIN)) this.events.start();
-      this.isEventsOn = plugins.isEnabled(EVENT_PLUGIN);
-    } else if (!isWanted && this.isEventsOn) {
-      this.events.stop();
-      this.isEventsOn = false;
-    }
+  private followPlugin(): Promise<void> {
+    const isWanted = this.parts.options.plugins.isEnabled(EVENT_PLUGIN) && !this.isStopped;
+    if (isWanted && !this.isEventsOn) this.events.start();
+    if (!isWanted && this.isEventsOn) this.events.stop();
+    this.isEventsOn = isWanted;
+    return this.createExchanges();
   }
 
-  private async create(vhost: string, name: string): Promise<boolean> {
+  /** Never rejects: the node also works without these exchanges. */
+  private async createExchanges(): Promise<void> {
+    const { hasLogExchange, defaultVhost } = this.parts.options.config.values;
+    if (this.isEventsOn) await this.create(this.eventVhost, EVENT_EXCHANGE);
+    if (hasLogExchange && !this.isStopped) await this.create(defaultVhost, LOG_EXCHANGE);
+  }
+
+  private async create(vhost: string, name: string): Promise<void> {
     const { metadata, options } = this.parts;
     try {
-      if (await createBrokerExchange(metadata, vhost, name)) return true;
-      options.log.warn(`exchange '${name}' is not available: vhost '${vhost}' does not exist`);
+      if (await createBrokerExchange(metadata, vhost, name)) return;
+      options.log.warn(`exchange '${name}' is not available until vhost '${vhost}' is created`);
     } catch (error) {
+      // A fault: the cluster has no majority, or the disk is full.
       options.log.warn(`exchange '${name}' could not be created`, { error });
     }
-    return false;
   }
 }

@@ -12,6 +12,8 @@ import type {
   VhostDefinition,
 } from '../../cluster/metadata/definitions.ts';
 import { namedUserLimits, namedVhostLimits } from '../admin/limits.ts';
+import { withoutCredentials } from '../admin/parameters/stored-parameters.ts';
+import { storedJson } from '../admin/records.ts';
 import { argumentsOf, type BrokerEvent, event, plain, texts } from './event.ts';
 
 const LIMITS = 'limits';
@@ -105,7 +107,7 @@ function userEvents(before: UserDefinition | null, after: UserDefinition | null)
   return events;
 }
 
-/** A queue's record also changes with its leader and replicas, which are no events. */
+/** A queue's record also changes with its leader and replicas, which causes no event. */
 function queueEvents(before: QueueDefinition | null, after: QueueDefinition | null): readonly BrokerEvent[] {
   if (before?.id === after?.id) return [];
   const events: BrokerEvent[] = [];
@@ -157,7 +159,6 @@ function parameterEvents(
   const { component, vhost, name } = row;
   const common = { component, name, ...(vhost === '' ? {} : { vhost }) };
   if (after === null) return [event('parameter.cleared', common)];
-  // Shovels and upstreams have URIs with passwords.
-  const value = component === 'shovel' || component === 'federation-upstream' ? {} : { value: plain(after.value) };
-  return [event('parameter.set', { ...common, ...value })];
+  const { value } = withoutCredentials({ name, value: storedJson(after.value) });
+  return [event('parameter.set', { ...common, value: plain(value) })];
 }

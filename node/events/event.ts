@@ -6,7 +6,12 @@
  */
 import { formatField } from '../../proto/amqp091/erlang-field.ts';
 import { type FieldTable, type FieldValue, fieldTypeName } from '../../proto/amqp091/field-table.ts';
+import { encodeProperties } from '../../proto/amqp091/properties.ts';
 import { fieldTable } from '../admin/plain-table.ts';
+import { isReadable } from '../broker/readable-properties.ts';
+
+/** Maximum size of one header. It keeps an event within a usual frame, and below `TABLE_VALUES_MAX` values. */
+const HEADER_BYTES_MAX = 16_000;
 
 export interface BrokerEvent {
   readonly key: string;
@@ -16,8 +21,22 @@ export interface BrokerEvent {
 /** Null is sent as an empty text, which is how the plugin sends values that are not set. */
 export type EventValue = string | number | boolean | null | FieldValue;
 
+/** Creates an event. Values come from clients and operators, so those that don't fit into a header are omitted. */
 export function event(key: string, values: Readonly<Record<string, EventValue>>): BrokerEvent {
-  return { key, headers: Object.entries(values).map(([name, value]) => [name, fieldOf(value)] as const) };
+  const headers = Object.entries(values).map(([name, value]) => [name, fieldOf(value)] as const);
+  return { key, headers: headers.filter(([, value]) => fitsIntoHeader(value)) };
+}
+
+function fitsIntoHeader(value: FieldValue): boolean {
+  if (value.t === 'S') return Buffer.byteLength(value.v) <= HEADER_BYTES_MAX;
+  if (value.t !== 'A' && value.t !== 'F') return true;
+  try {
+    const encoded = encodeProperties({ headers: [['', value]] });
+    return encoded.length <= HEADER_BYTES_MAX && isReadable(encoded);
+  } catch (error) {
+    if (error instanceof RangeError) return false; // expected: a name of more than 255 bytes
+    throw error;
+  }
 }
 
 function fieldOf(value: EventValue): FieldValue {

@@ -3,9 +3,15 @@
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { type Channel, type ChannelModel, type ConsumeMessage, connect } from 'amqplib';
 import type { BrokerOperations } from '../../node/admin/operations.ts';
+import { WAITING_MAX } from '../../node/broker/announcer.ts';
 import { type StartNodeOptions, startNode } from '../../node/index.ts';
+import { silentLog } from '../../node/log.ts';
+import { TABLE_VALUES_MAX } from '../../proto/amqp091/field-table-codec.ts';
+import { eventually } from '../clustered/support/local-cluster.ts';
+import { startApiNode } from '../management/support/api.ts';
 
 /** Headers of each event in RabbitMQ, without those that it sends for its own internals. */
 const recorded: Readonly<Record<string, readonly string[]>> = {
@@ -256,4 +262,81 @@ test('message interceptors add the time and the node, and replace or keep what t
   assert.ok(Number(headers?.['timestamp_in_ms']) > 1e12);
   assert.equal(timestamp, Math.floor(Number(headers?.['timestamp_in_ms']) / 1000));
   assert.match(String(second.properties.headers?.['x-routed-by']), /^rabbit@/);
+});
+
+test('the exchanges are in the default vhost, and return when it is created again', async (context) => {
+  const config = { default_vhost: 'shop', 'log.exchange': true };
+  const operables: BrokerOperations[] = [];
+  const testing = { onOperable: ({ admin }: { admin: BrokerOperations }) => operables.push(admin) };
+  const node = await startNode({ plugins: ['rabbitmq_event_exchange'], config, testing });
+  context.after(() => node.stop());
+  const { tables, vhosts } = operables[0]!;
+  const found = async () => {
+    await setImmediate();
+    const names: string[] = [];
+    for await (const [name] of tables.list('exchanges', 'shop', ['name'], 'all').rows) names.push(String(name));
+    return names
+      .filter((name) => /event|log/.test(name))
+      .sort()
+      .join();
+  };
+  assert.equal(await found(), 'amq.rabbitmq.event,amq.rabbitmq.log');
+  await vhosts.delete('shop');
+  await vhosts.add({ name: 'shop', description: '', tags: [], defaultQueueType: null });
+  await eventually('amq.rabbitmq.event,amq.rabbitmq.log', found);
+});
+
+test('events omit passwords, and values that do not fit into headers', async (context) => {
+  const { api, amqpUrl } = await startApiNode(context, { plugins: ['rabbitmq_event_exchange'] });
+  const connection = await connect(amqpUrl);
+  connection.on('error', () => {}); // the node stops first
+  const { until } = await listen(await connection.createChannel(), 'amq.rabbitmq.event');
+  const values = [{ uri: 'amqp://user:planted@host' }, { ['k'.repeat(256)]: 1 }, Array(17_000).fill(0)];
+  for (const value of values) await api.ok('PUT', '/api/global-parameters/p', { value });
+  await api.ok('DELETE', '/api/global-parameters/p');
+  const events = (await until('parameter.cleared')).filter(({ fields }) => fields.routingKey === 'parameter.set');
+  assert.deepEqual(
+    events.map(({ properties }) => 'value' in properties.headers!),
+    [true, false, false],
+  );
+  assert.doesNotMatch(JSON.stringify(events), /planted/);
+});
+
+test('the log exchange omits lines below its level, and passwords', async (context) => {
+  const { channel, client } = await start(context, {
+    config: { 'log.exchange': true, 'log.exchange.level': 'warning' },
+  });
+  const { until } = await listen(channel, 'amq.rabbitmq.log');
+  await client();
+  await assert.rejects(client('guest:planted'));
+  for (const { fields, content } of await until('warning')) {
+    assert.equal(fields.routingKey, 'warning');
+    assert.doesNotMatch(content.toString(), /planted/);
+  }
+});
+
+test('message interceptors keep large bodies, and accept headers that have no room for another value', async (context) => {
+  const config = { 'message_interceptors.incoming.set_header_timestamp.overwrite': false };
+  const { channel } = await start(context, { config });
+  await channel.assertQueue('q');
+  const body = Buffer.alloc(2_000_000, '0123456');
+  channel.sendToQueue('q', body, { timestamp: 7 });
+  channel.sendToQueue('q', Buffer.from(''), { headers: { full: Array(TABLE_VALUES_MAX - 1).fill(null) } });
+  const [large, full] = [await channel.get('q'), await channel.get('q')];
+  assert.ok(large !== false && full !== false);
+  assert.ok(large.content.equals(body));
+  assert.deepEqual([large.properties.timestamp, Object.keys(large.properties.headers!)], [7, ['timestamp_in_ms']]);
+  assert.deepEqual(Object.keys(full.properties.headers!), ['full']);
+});
+
+test('events beyond the limit are dropped, and the log says so', async (context) => {
+  const lines: string[] = [];
+  const log = { ...silentLog, info: (text: string) => void lines.push(text) };
+  const { channel, setAlarm } = await start(context, { plugins: ['rabbitmq_event_exchange'], log });
+  await channel.assertQueue('q');
+  await channel.bindQueue('q', 'amq.rabbitmq.event', 'alarm.*');
+  await channel.checkQueue('q'); // the event of the binding is published by now
+  for (let i = 0; i < WAITING_MAX + 2; i++) setAlarm(i % 2 === 0);
+  assert.equal(lines.filter((line) => line.includes('messages dropped so far')).length, 1);
+  await eventually(String(WAITING_MAX), async () => String((await channel.checkQueue('q')).messageCount));
 });
