@@ -103,7 +103,7 @@ function statusJson(status: Fields): Record<string, unknown> {
     node_name: textOf(status, 'nodeName'),
     cluster_name: textOf(status, 'clusterName'),
     erlang_version: textOf(status, 'runtime'),
-    active_plugins: [],
+    active_plugins: textsOf(status, 'plugins'),
     data_directory: textOf(status, 'dataDirectory'),
     config_files: textsOf(status, 'configFiles'),
     alarms: textsOf(status, 'alarms'),
@@ -146,6 +146,7 @@ function statusText(status: Fields): string {
   const gigabytes = (name: string): string => `${Number((numberOf(status, name) / 1e9).toFixed(4))} gb`;
   const countOf = (name: string): string => (numberOf(status, name) < 0 ? 'unknown' : String(numberOf(status, name)));
   const files = textsOf(status, 'configFiles').map((file) => ` * ${file}`);
+  const plugins = textsOf(status, 'plugins').map((name) => ` * ${name}`);
   const alarms = textsOf(status, 'alarms');
   const warnings = textsOf(status, 'warnings');
   const listeners = messagesOf(status, 'listeners').map(listenerLine);
@@ -164,6 +165,7 @@ function statusText(status: Fields): string {
         `Runtime: ${textOf(status, 'runtime')}`,
       ],
     ],
+    ['Plugins', plugins.length === 0 ? ['(none)'] : plugins],
     ['Data directory', [`Node data directory: ${textOf(status, 'dataDirectory')}`]],
     ['Config files', files.length === 0 ? ['(none)'] : files],
     ['Alarms', alarms.length === 0 ? ['(none)'] : alarms],

@@ -35,7 +35,8 @@ test('rabbitmq-plugins opens and closes ports, fails for a port in use, and its 
   assert.match(refused.stderr, /prometheus\.tcp\.port/);
 
   assert.match(tool('rabbitmq-plugins', 'enable rabbitmq_management').stdout, /\nstarted 3 plugins\.\n$/);
-  await new ApiClient(Number(httpPort())).ok('GET', '/api/whoami');
+  await new ApiClient(Number(httpPort())).ok('GET', '/cli/rabbitmqadmin');
+  assert.match(tool('rabbitmqctl', 'status').stdout, /^ \* rabbitmq_management$/m);
 
   await node.stop();
   assert.match(node.output, /plugin rabbitmq_sharding is not available/);
