@@ -1,0 +1,78 @@
+/**
+ * Measurements of a whole broker since its start: histograms, and counters that outlive their queues.
+ *
+ * The data plane calls these methods for each message, so they only add to numbers. `node/metrics` reads the numbers.
+ */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { Histogram } from '../../../proto/base/histogram.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { DeathReason } from '../queue/context.ts';
+import { type Queue, QueueCounters } from '../queue/queue.ts';
+import { addCounters, sumsOf } from './counter-sums.ts';
+import type { MessageObserver } from './message-observer.ts';
+
+/** The buckets that RabbitMQ's Overview dashboard expects. */
+const BODY_BOUNDS_BYTES = [100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 50_000_000, 100_000_000];
+// biome-ignore format: a list of numbers
+const WAIT_BOUNDS_MS = [
+  1, 2, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000, 300_000, 900_000, 3_600_000, 86_400_000,
+];
+
+export class BrokerMeters {
+  /** Body sizes of the messages that clients published. */
+  readonly bodyBytes = new Histogram(BODY_BOUNDS_BYTES);
+  /** Published messages, counted once for each queue that they were routed to. */
+  routed = 0;
+  readonly queueTypes: Readonly<Record<QueueDefinition['type'], QueueTypeMeters>> = {
+    classic: new QueueTypeMeters(this),
+    quorum: new QueueTypeMeters(this),
+  };
+  /** Null unless spans are exported. */
+  observer: MessageObserver | null = null;
+
+  onPublish(vhost: string, message: Message, queueCount: number): void {
+    this.bodyBytes.observe(message.bodyBytes);
+    this.routed += queueCount;
+    this.observer?.onPublish(vhost, message, queueCount);
+  }
+}
+
+/** Shared by the queues of one type that this node leads. */
+export class QueueTypeMeters {
+  /** Time from the arrival of a message to its first delivery. */
+  readonly waitMs = new Histogram(WAIT_BOUNDS_MS);
+  /** Messages that died in queues with a dead-letter exchange. */
+  readonly deadLettered = noDeaths();
+  /** Messages that died in queues without a dead-letter exchange. */
+  readonly discarded = noDeaths();
+  /** The counters of queues that were deleted, or that another node took over. */
+  readonly ended = sumsOf(new QueueCounters());
+  private readonly broker: BrokerMeters;
+
+  constructor(broker: BrokerMeters) {
+    this.broker = broker;
+  }
+
+  onDelivery(queue: Queue, item: QueuedMessage, waitedMs: number): void {
+    if (item.deliveryCount === 0) {
+      this.waitMs.observe(waitedMs);
+      queue.counters.waitMs?.observe(waitedMs);
+    }
+    this.broker.observer?.onDelivery(queue.definition, item.message!, waitedMs, item.isRedelivered);
+  }
+
+  /** @param message null if its content is only on disk */
+  onDeath(queue: Queue, message: Message | null, waitedMs: number, reason: DeathReason, isDeadLettered: boolean): void {
+    (isDeadLettered ? this.deadLettered : this.discarded)[reason]++;
+    if (message !== null) this.broker.observer?.onDeath(queue.definition, message, waitedMs, reason);
+  }
+
+  onQueueEnd(queue: Queue): void {
+    addCounters(this.ended, queue.counters);
+  }
+}
+
+function noDeaths(): Record<DeathReason, number> {
+  return { rejected: 0, expired: 0, maxlen: 0, delivery_limit: 0 };
+}
