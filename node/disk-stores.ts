@@ -117,6 +117,7 @@ async function openIn(
     replicas,
     raft,
     stalls: new StallWatch([messages.database, raft.database]),
+    messageCommits: messages.database,
     tellRaftFaults: (events) => {
       raftListener = events;
     },

@@ -3,8 +3,10 @@
  *
  * LevelDB is loaded on demand, so that an ephemeral broker starts faster and uses less memory.
  */
+
 import { randomBytes } from 'node:crypto';
 import type { TurnQueue } from '../proto/base/turn-queue.ts';
+import type { CommitMeters } from '../storage/database/database.ts';
 import { DamageError, type Remedy } from '../storage/database/key-value.ts';
 import { StallWatch } from '../storage/database/stall-watch.ts';
 import { NO_TIME_NOTES, type TimeNotes } from '../storage/directory/time-notes.ts';
@@ -54,6 +56,8 @@ export interface NodeStores {
   readonly raft: RaftStore;
   /** Detects a disk that does not complete its writes. */
   readonly stalls: StallWatch;
+  /** Null if messages are kept in memory only. */
+  readonly messageCommits: CommitMeters | null;
   /** Sets the listener for faults of the metadata store. */
   tellRaftFaults(events: RaftStoreEvents): void;
   tellSpace(listener: SpaceListener): void;
@@ -107,6 +111,7 @@ export function memoryStores(turn: TurnQueue): NodeStores {
     replicas: new MemoryReplicaStore(turn, messages),
     raft: new MemoryRaftStore(turn),
     stalls: new StallWatch([]),
+    messageCommits: null,
     tellRaftFaults: () => {},
     tellSpace: () => {},
     close: () => Promise.resolve(),

@@ -6,6 +6,7 @@
  * Make it when the metadata holds this process's own incarnation (what belonged
  * to the former one is gone then), `load` it, then let front-ends in.
  */
+
 import type { Change, QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
@@ -29,6 +30,7 @@ import { Firehose } from './firehose.ts';
 import type { BrokerForFrontEnds } from './front-end.ts';
 import { LedQueues } from './led/led-queues.ts';
 import type { MessageStamp } from './message-stamp.ts';
+import { BrokerMeters } from './meters/broker-meters.ts';
 import { Policies, type PolicySource } from './policies.ts';
 import { ClassicQueue } from './queue/classic-queue.ts';
 import type { QueueContext, QueueMemoryLimits } from './queue/context.ts';
@@ -84,6 +86,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly turn: TurnQueue;
   readonly alarms = new BrokerAlarmBoard();
   readonly churn = new Churn();
+  readonly meters = new BrokerMeters();
   readonly events = new ClientEvents();
   readonly connections = new BrokerConnectionRegistry(this.churn, this.events);
   readonly topology: Topology;
@@ -126,6 +129,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       owner: new MetadataQueueOwner(metadata, ended, parts.onNote),
       deadlines,
       firstReads: new FirstReads(),
+      meters: this.meters,
       limits: parts.limits,
     };
     this.led = parts.remote === null ? null : this.createLedQueues(parts.remote, queueContext);
@@ -144,6 +148,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       channelLimits: new ChannelLimits(metadata.view),
       ended,
       churn: this.churn,
+      meters: this.meters,
       events: this.events,
       stamp: parts.stamp ?? null,
       nextPublisherId: () => this.nextPublisherId(),

@@ -5,7 +5,15 @@
  */
 import type { Churn } from './churn.ts';
 import { ClientEvents } from './client-events.ts';
-import type { ClientConnection, ConnectionRegistry, EndedCounters, OpenChannel } from './front-end.ts';
+import {
+  ChannelCounters,
+  type ClientConnection,
+  ConnectionCounters,
+  type ConnectionRegistry,
+  type EndedCounters,
+  type OpenChannel,
+} from './front-end.ts';
+import { addCounters, sumsOf } from './meters/counter-sums.ts';
 
 export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly connections = new Set<ClientConnection>();
@@ -17,6 +25,9 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly events: ClientEvents;
   /** Null while there are no statistics. */
   endedCounters: EndedCounters | null = null;
+  /** The sums of the counters of closed connections and channels, for metrics. */
+  readonly closedConnections = sumsOf(new ConnectionCounters());
+  readonly closedChannels = sumsOf(new ChannelCounters());
 
   constructor(churn: Churn, events = new ClientEvents()) {
     this.churn = churn;
@@ -47,10 +58,14 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   }
 
   removeChannel(connection: ClientConnection, { counters }: OpenChannel): void {
-    if (this.connections.has(connection)) this.endedCounters?.onChannelEnd(connection.identity.vhost, counters);
+    if (!this.connections.has(connection)) return;
+    addCounters(this.closedChannels, counters);
+    this.endedCounters?.onChannelEnd(connection.identity.vhost, counters);
   }
 
   private endCounters(connection: ClientConnection): void {
+    addCounters(this.closedConnections, connection.counters);
+    for (const { counters } of connection.channels()) addCounters(this.closedChannels, counters);
     if (this.endedCounters === null) return;
     const { vhost } = connection.identity;
     this.endedCounters.onConnectionEnd(vhost, connection.counters);

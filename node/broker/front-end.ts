@@ -46,6 +46,8 @@ export class ConnectionCounters {
 
 export class ChannelCounters {
   publish = 0;
+  /** Published in confirm mode. */
+  publishToConfirm = 0;
   confirm = 0;
   /** Published with `mandatory`, and no queue took it. */
   returned = 0;

@@ -9,6 +9,7 @@
  * reply addresses) is walked again for each, and so is every route of a traced
  * vhost, whose messages the firehose sees. Knows no protocol.
  */
+
 import { invariant } from '../../proto/base/invariant.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { type Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
@@ -20,6 +21,7 @@ import type { Router } from './exchange/router.ts';
 import { unknownTypeRefusal } from './exchange/unknown-type.ts';
 import { Feeder, type FeederContext } from './feeder.ts';
 import type { Firehose } from './firehose.ts';
+import type { BrokerMeters } from './meters/broker-meters.ts';
 import type { PublishLane } from './publish-lane.ts';
 import { Refusal } from './refusal.ts';
 import type { Identity, Publisher, PublisherSink, Route } from './session.ts';
@@ -31,6 +33,7 @@ export interface PublisherContext extends FeederContext {
   readonly topology: Topology;
   readonly router: Router;
   readonly firehose: Firehose;
+  readonly meters: BrokerMeters;
 }
 
 class PublisherRoute implements Route {
@@ -124,6 +127,7 @@ export class BrokerPublisher implements Publisher {
     const lanes = route.lanes;
     if (lanes.length > 1) message.lentParts = NO_PARTS;
     counters.publishOut += lanes.length;
+    this.context.meters.onPublish(this.identity.vhost, message, lanes.length);
     return lanes.length === 0 ? PublishResult.unroutable : this.feeder.feed(lanes, message, token);
   }
 
@@ -157,6 +161,7 @@ export class BrokerPublisher implements Publisher {
     for (let i = 0; i < matches.queues.length; i++) lanes.push(this.feeder.lane(matches.queues[i]!));
     const replies = matches.replies.length;
     route.exchange.counters.publishOut += lanes.length + replies;
+    this.context.meters.onPublish(this.identity.vhost, message, lanes.length + replies);
     for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
     if (route.vhost.isTraced) this.trace(route.vhost, message, lanes);
     if (lanes.length > 0) return this.feeder.feed(lanes, message, token);

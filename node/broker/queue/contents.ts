@@ -11,11 +11,13 @@
  * A queue with a record of its replicas gets its positions from the log. What is
  * not sure to be committed is ready only when the log has passed it (`uncommitted`).
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { PART_LANE } from '../../../proto/entry/part-entry.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { LogPositions, QueueLog, QueueLogListener } from '../../../storage/messages/message-store.ts';
+import type { QueueTypeMeters } from '../meters/broker-meters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { AwaitingStore } from './awaiting-store.ts';
 import type { DeathReason, QueueContext } from './context.ts';
@@ -43,6 +45,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   readonly eviction: Eviction;
   readonly flow: QueueFlow;
   readonly log: QueueLog;
+  readonly meters: QueueTypeMeters;
   settings: QueueSettings;
   persistentCount = 0;
   persistentBytes = 0;
@@ -73,6 +76,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue = queue;
     this.context = context;
     this.returns = returns;
+    this.meters = context.meters.queueTypes[definition.type];
     this.epoch = definition.epoch;
     this.isStoring = definition.isDurable;
     this.settings = effectiveSettings(definition, policy);
@@ -93,6 +97,11 @@ export class Contents implements QueueLogListener, DyingOwner {
       this.persistentBytes += lane.bodyBytes;
     }
     this.limit(this.settings);
+  }
+
+  /** Returns the time since the message arrived in this queue. */
+  waitedMs(item: QueuedMessage): number {
+    return Math.max(0, this.timeMs - item.arrivedAtMs);
   }
 
   get nextPosition(): number {
@@ -215,7 +224,9 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   die(item: QueuedMessage, reason: DeathReason): void {
     this.isDyingOff = true;
-    if (this.settings.deadLetterExchange === null) {
+    const isDeadLettered = this.settings.deadLetterExchange !== null;
+    this.meters.onDeath(this.queue, item.message, this.waitedMs(item), reason, isDeadLettered);
+    if (!isDeadLettered) {
       this.finish(item);
       return;
     }

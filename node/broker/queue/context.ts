@@ -2,11 +2,13 @@
  * What a live queue is given by the broker. The queue knows no socket, no
  * timer and no metadata log: it asks through these.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Clock, MessageTime } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { LogPositions, MessageStore } from '../../../storage/messages/message-store.ts';
+import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { FirstReads } from './first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
 
@@ -84,6 +86,7 @@ export interface QueueContext {
   readonly owner: QueueOwner;
   readonly deadlines: Deadlines;
   readonly firstReads: FirstReads;
+  readonly meters: BrokerMeters;
   readonly limits: QueueMemoryLimits;
 }
 

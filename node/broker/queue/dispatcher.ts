@@ -67,6 +67,7 @@ export class Dispatcher {
     const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
     this.contents.eviction.expire(); // those that have come to the head by this are not counted
     const ready = this.queue.readyCount;
+    this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
     if (isRedelivered) this.counters.redeliver++;
     if (isAutoAck) this.counters.getNoAck++;
     else this.counters.get++;
@@ -135,6 +136,7 @@ export class Dispatcher {
     const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
     const { holder, isAutoAck } = consumer.request;
     this.contents.flow.drain(message.memoryBytes);
+    this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
     if (isRedelivered) this.counters.redeliver++;
     if (isAutoAck) {
       this.counters.deliverNoAck++;

@@ -68,6 +68,7 @@ export class Eviction {
       this.contents.settings.deadLetterExchange !== null
     ) {
       this.queue.counters.deadLettered++;
+      this.contents.meters.onDeath(this.queue, message, 0, 'maxlen', true);
       this.deadLetters.publish(this.queue, message, 'maxlen', message.isRepeated, null, 0);
     }
     return PublishOutcome.rejected;

@@ -14,6 +14,7 @@
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Refusal } from '../refusal.ts';
 
@@ -152,6 +153,8 @@ export class QueueCounters {
   dropped = 0;
   diskReads = 0;
   diskWrites = 0;
+  /** Time until the first delivery. Null unless metrics have asked for the percentiles of this queue. */
+  waitMs: Histogram | null = null;
 }
 
 /** What operators see of a queue; read by list_queues and the HTTP API. Counts are exact at the time of the call. */

@@ -224,6 +224,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   }
 
   private noteForConfirm(confirms: Confirms, result: PublishResult): void {
+    this.channel.counters.publishToConfirm++;
     if (result === PublishResult.pending) confirms.expect();
     else if (result === PublishResult.rejected) confirms.reject();
     else if (result === PublishResult.unroutable) confirms.acceptAlone();

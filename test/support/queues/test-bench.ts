@@ -2,7 +2,9 @@
  * Everything that surrounds a live queue, controlled by the test: clock, turn, deadlines, store, dead letters
  * and owner, and sinks that record their calls. No real time and no I/O.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { BrokerMeters } from '../../../node/broker/meters/broker-meters.ts';
 import type {
   DeadLetterSink,
   DeadLetters,
@@ -248,6 +250,7 @@ export class TestBench {
       deadLetters: this.deadLetters,
       owner: this.owner,
       deadlines: this.deadlines,
+      meters: new BrokerMeters(),
       firstReads,
       limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 1_000_000, ...this.options.limits },
     };
