@@ -21,6 +21,8 @@ export interface HttpRequest {
   readonly url: URL;
   /** Of a form; null for none. */
   readonly body: string | null;
+  /** Replaces the headers of a form. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 export interface HttpAnswer {
@@ -52,9 +54,10 @@ export class HttpClient {
     return this.exchange(request, (isSecure ? this.secureAgent : null) ?? this.plainAgent, isSecure);
   }
 
-  private exchange({ method, url, body }: HttpRequest, agent: http.Agent, isSecure: boolean): Promise<HttpAnswer> {
+  private exchange(request: HttpRequest, agent: http.Agent, isSecure: boolean): Promise<HttpAnswer> {
     const { connectionTimeoutMs, requestTimeoutMs, bytesMax } = this.limits;
-    const headers = body === null ? {} : { 'content-type': 'application/x-www-form-urlencoded' };
+    const { method, url, body } = request;
+    const headers = request.headers ?? (body === null ? {} : { 'content-type': 'application/x-www-form-urlencoded' });
     return new Promise((resolve, reject) => {
       const open = isSecure ? https.request : http.request;
       const sent = open(url, { method, agent, headers }, (response) => {
