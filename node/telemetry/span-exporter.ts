@@ -1,0 +1,126 @@
+/**
+ * Buffers spans and sends them in batches, one request at a time. A slow or failed collector never slows the broker
+ * down: when the buffer is full, new spans are dropped and counted.
+ *
+ * Source of the rules for retries: OTLP/HTTP, "Retryable Response Codes".
+ */
+import type { Warnings } from '../alarms/warnings.ts';
+import type { TimerHandle, Timers } from '../protocols/timers.ts';
+import type { Span } from './otlp.ts';
+
+/** Spans in one request. It keeps the encoding of a batch short. */
+export const BATCH_SPANS_MAX = 256;
+const BATCH_DELAY_MS = 1000;
+const RETRY_DELAY_MS_MAX = 30_000;
+const STOP_MS_MAX = 2000;
+const RETRYABLE_STATUSES = [429, 502, 503, 504];
+const WARNING = 'span-export';
+
+export interface SpanCounts {
+  readonly exported: number;
+  /** The buffer was full, or the collector refused them. */
+  readonly dropped: number;
+}
+
+export interface ExporterParts {
+  readonly timers: Timers;
+  readonly warnings: Pick<Warnings, 'raise' | 'clear'>;
+  readonly spansMax: number;
+  /** Resolves with the HTTP status. Rejects if the collector does not answer. */
+  send(spans: readonly Span[]): Promise<number>;
+}
+
+export class SpanExporter implements SpanCounts {
+  exported = 0;
+  dropped = 0;
+  private readonly parts: ExporterParts;
+  private readonly batchSize: number;
+  /** Includes the batch that is being sent. */
+  private readonly buffer: Span[] = [];
+  private timer: TimerHandle | null = null;
+  private sending: Promise<void> | null = null;
+  /** 0 unless the last request has to be repeated. */
+  private retryDelayMs = 0;
+  private isStopped = false;
+
+  constructor(parts: ExporterParts) {
+    this.parts = parts;
+    this.batchSize = Math.min(BATCH_SPANS_MAX, parts.spansMax);
+  }
+
+  /** Call it before creating a span. If the buffer is full, it counts the span as dropped and returns false. */
+  admit(): boolean {
+    if (this.buffer.length < this.parts.spansMax) return true;
+    this.dropped++;
+    return false;
+  }
+
+  add(span: Span): void {
+    const count = this.buffer.push(span);
+    if (this.sending === null && this.retryDelayMs === 0 && (count === 1 || count === this.batchSize)) this.schedule();
+  }
+
+  /** Sends the remaining spans, unless a request fails or `STOP_MS_MAX` passes. */
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    this.timer?.cancel();
+    const timeout = new Promise<void>((resolve) => {
+      this.timer = this.parts.timers.after(STOP_MS_MAX, resolve);
+    });
+    await Promise.race([this.sendRemaining(), timeout]);
+    this.timer?.cancel();
+    this.buffer.length = 0;
+  }
+
+  private async sendRemaining(): Promise<void> {
+    await this.sending;
+    while (this.buffer.length > 0) {
+      await this.sendBatch();
+      if (this.retryDelayMs > 0) return;
+    }
+  }
+
+  private schedule(): void {
+    if (this.isStopped || this.buffer.length === 0) return;
+    const batchDelayMs = this.buffer.length < this.batchSize ? BATCH_DELAY_MS : 0;
+    this.timer?.cancel();
+    this.timer = this.parts.timers.after(Math.max(batchDelayMs, this.retryDelayMs), () => {
+      this.sending = this.sendBatch().then(() => {
+        this.sending = null;
+        this.schedule();
+      });
+    });
+  }
+
+  private async sendBatch(): Promise<void> {
+    const batch = this.buffer.slice(0, this.batchSize);
+    const failure = await this.trySend(batch);
+    const { warnings } = this.parts;
+    if (failure === null) warnings.clear(WARNING);
+    else
+      warnings.raise(WARNING, `OpenTelemetry spans are not exported: ${failure.reason}. Check warren.otel.endpoint.`);
+    if (failure?.isTemporary === true) {
+      this.retryDelayMs = Math.min(RETRY_DELAY_MS_MAX, Math.max(BATCH_DELAY_MS, 2 * this.retryDelayMs));
+      return;
+    }
+    this.retryDelayMs = 0;
+    this.buffer.splice(0, batch.length);
+    if (failure === null) this.exported += batch.length;
+    else this.dropped += batch.length;
+  }
+
+  /** Sends the batch. Returns null if the collector accepted it. */
+  private async trySend(batch: readonly Span[]): Promise<{ reason: string; isTemporary: boolean } | null> {
+    try {
+      const status = await this.parts.send(batch);
+      if (status >= 200 && status < 300) return null;
+      return {
+        reason: `the collector answers with status ${status}`,
+        isTemporary: RETRYABLE_STATUSES.includes(status),
+      };
+    } catch (error) {
+      // A fault of the network or of the collector.
+      return { reason: error instanceof Error ? error.message : String(error), isTemporary: true };
+    }
+  }
+}
