@@ -5,6 +5,7 @@ import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { NodeStores } from '../stores.ts';
+import type { SpanCounts } from '../telemetry/span-exporter.ts';
 
 export interface MetricSources {
   readonly options: Pick<NodeOptions, 'config' | 'log'>;
@@ -14,4 +15,6 @@ export interface MetricSources {
   readonly operations: BrokerOperations;
   /** Null if this node is not in a cluster. */
   readonly peers: ClusterPeers | null;
+  /** Null unless spans are exported. */
+  readonly spans: SpanCounts | null;
 }
