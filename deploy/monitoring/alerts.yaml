@@ -1,0 +1,129 @@
+# Prometheus alert rules for Warren. They need only /metrics. See docs/monitoring.md.
+groups:
+  - name: warren
+    rules:
+      - alert: WarrenNodeDown
+        expr: up == 0 and on (job, instance) max_over_time(warren_build_info[1d])
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus cannot scrape {{ $labels.instance }}.
+          description: Check the process and its log.
+
+      - alert: WarrenMemberUnreachable
+        expr: rabbitmq_unreachable_cluster_peers_count > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} cannot reach all members of its cluster.
+          description: Run warrenctl cluster_status.
+
+      - alert: WarrenNoMetadataLeader
+        expr: warren_metadata_has_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Declarations and failover do not work on {{ $labels.instance }}.
+          description: Start a majority of the disc nodes, or repair the network between them.
+
+      - alert: WarrenQueuesUnavailable
+        expr: warren_unavailable_queues > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} cannot reach the leaders of some queues.
+          description: Run warrenctl list_queues name state, and start the missing nodes.
+
+      - alert: WarrenQueuesUnderReplicated
+        expr: warren_queue_under_replicated > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Queues on {{ $labels.instance }} have replicas that are not in sync.
+          description: Start the missing nodes, or run warrenctl sync_queue.
+
+      - alert: WarrenMemoryAlarm
+        expr: rabbitmq_alarms_memory_used_watermark == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A memory alarm blocks the publishers of {{ $labels.instance }}.
+          description: Run warrenctl list_queues name memory, or raise vm_memory_high_watermark.
+
+      - alert: WarrenDiskAlarm
+        expr: rabbitmq_alarms_free_disk_space_watermark == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A disk alarm blocks the publishers of {{ $labels.instance }}.
+          description: Free disk space, or consume or purge long queues.
+
+      - alert: WarrenDiskFillsUp
+        expr: predict_linear(rabbitmq_disk_space_available_bytes[1h], 4 * 3600) < rabbitmq_disk_space_available_limit_bytes
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} will reach its limit within four hours.
+          description: Run warrenctl list_queues name message_bytes.
+
+      - alert: WarrenFileDescriptorsLow
+        expr: rabbitmq_process_open_fds / rabbitmq_process_max_fds > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} uses more than 80 % of its file descriptors.
+          description: Look for clients that leak connections, or raise the limit of the process.
+
+      - alert: WarrenEventLoopSaturated
+        expr: rate(warren_event_loop_busy_seconds_total[5m]) > 0.9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The event loop of {{ $labels.instance }} is busy more than 90 % of the time.
+          description: Spread queue leaders and clients over more nodes.
+
+      - alert: WarrenSlowDisk
+        expr: histogram_quantile(0.99, rate(warren_commit_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Commits on {{ $labels.instance }} take more than 0.5 s and delay confirms.
+          description: Check the disk and the other programs that use it.
+
+      - alert: WarrenPublishersThrottled
+        expr: warren_throttled_publishers{reason="flow"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Flow control pauses publishers on {{ $labels.instance }}.
+          description: Run warrenctl explain connection NAME.
+
+      - alert: WarrenUnroutableMessages
+        expr: increase(rabbitmq_global_messages_unroutable_dropped_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} drops messages that match no queue.
+          description: Check the bindings with warrenctl explain route.
+
+      - alert: WarrenDeadLettersLost
+        expr: increase(warren_queue_dead_letters_lost_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Dead letters on {{ $labels.instance }} reach no queue.
+          description: Run warrenctl list_queues name total_dead_letters_lost.
+
+      - alert: WarrenLoginsRefused
+        expr: rate(rabbitmq_auth_attempts_failed_total[5m]) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} refuses many logins.
+          description: Find the users and addresses in the log.
+
+      - alert: WarrenWarning
+        expr: warren_warnings > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} has a warning, such as a certificate that expires soon.
+          description: Run warrenctl status.
