@@ -6,6 +6,7 @@
  *
  * Knows no command line and no process: see `node/main.ts` and `node/index.ts`.
  */
+
 import { randomBytes } from 'node:crypto';
 import { type Founding, MetadataDriver } from '../cluster/drivers/metadata-driver.ts';
 import type { NodeDefinition } from '../cluster/metadata/definitions.ts';
@@ -43,6 +44,7 @@ import { NodeMetrics } from './metrics/node-metrics.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
 import { SystemTimers } from './protocols/timers.ts';
 import { type NodeStores, nameOf, openStores } from './stores.ts';
+import { startSpanExport } from './telemetry/span-export.ts';
 import { NodeTls } from './tls/node-tls.ts';
 import { warrenVersion } from './version.ts';
 
@@ -157,6 +159,8 @@ export class WarrenNode implements RunningNode {
       if (broker.leaderships !== null) agreement.replicate(broker.leaderships);
       brokerClock.start(broker);
       stopParts.push(() => brokerClock.stop());
+      const spans = await startSpanExport(options, name, broker.meters, warnings);
+      stopParts.push(() => spans?.stop());
 
       const alarms = await NodeAlarms.start(options, stores, broker.alarms);
       stopParts.push(() => alarms.stop());
@@ -215,7 +219,7 @@ export class WarrenNode implements RunningNode {
         peers,
         atStop: (stop) => void stopParts.push(stop),
       });
-      const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers });
+      const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers, spans });
       stopParts.push(() => metrics.stop());
       const http = await HttpServices.start({
         options,

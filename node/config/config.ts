@@ -5,6 +5,7 @@
  * In: texts. Out: typed values and warnings (one per key without effect), or a ConfigError that contains
  * every mistake with its place. Reads no files itself: see `node/config/load-files.ts`.
  */
+
 import { nearest } from './did-you-mean.ts';
 import { knownKeys, reasonForIgnoring } from './known-keys.ts';
 import { type Entry, Layer, type Problem, type Setting } from './setting.ts';
@@ -17,6 +18,7 @@ import { networkSettings } from './settings-network.ts';
 import { nodeSettings } from './settings-node.ts';
 import { prometheusSettings } from './settings-prometheus.ts';
 import { statisticsSettings } from './settings-statistics.ts';
+import { telemetrySettings } from './settings-telemetry.ts';
 import { tlsSettings } from './settings-tls.ts';
 import { userSettings } from './settings-users.ts';
 
@@ -30,6 +32,7 @@ export const settings = {
   ...limitSettings,
   ...managementSettings,
   ...prometheusSettings,
+  ...telemetrySettings,
   ...nodeSettings,
   ...statisticsSettings,
   ...eventSettings,
