@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises';
 import type { MetadataClient } from '../cluster/metadata-client.ts';
 import type { QueuePlacement } from '../cluster/replicas/queue-placement.ts';
 import { newPasswordHash } from './access/password-hash.ts';
-import { MetadataDefinitionOperations } from './admin/definitions.ts';
-import { usersIn } from './admin/definitions-reader.ts';
+import { MetadataDefinitionOperations } from './admin/definitions/definition-operations.ts';
+import { usersIn } from './admin/definitions/reader.ts';
 import type { NodeConfig } from './config/config.ts';
 import { StartError } from './node-options.ts';
 

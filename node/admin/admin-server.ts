@@ -284,10 +284,12 @@ async function* pagesOf(table: Table): AsyncGenerator<Fields> {
   if (rows.length > 0 || columns.length > 0 || notes.length > 0) yield { columns, rows, notes };
 }
 
-function* partsOf(json: string): Generator<Fields> {
-  const bytes = Buffer.from(json);
-  for (let at = 0; at < bytes.length; at += definitionsPartBytes) {
-    yield { json: bytes.subarray(at, at + definitionsPartBytes) };
+function* partsOf(pieces: Iterable<string>): Generator<Fields> {
+  for (const piece of pieces) {
+    const bytes = Buffer.from(piece);
+    for (let at = 0; at < bytes.length; at += definitionsPartBytes) {
+      yield { json: bytes.subarray(at, at + definitionsPartBytes) };
+    }
   }
 }
 

@@ -14,8 +14,8 @@ export function parseOperatorJson(json: string, kind: AdminRefusalKind): unknown
   try {
     return JSON.parse(json);
   } catch (error) {
-    // A refusal: the text is not valid JSON.
-    const reason = error instanceof Error ? error.message : String(error);
+    // A refusal: the text is not valid JSON. V8 may quote a part of it, which may contain a password.
+    const reason = error instanceof Error ? error.message.replace(/, (\.{3})?".*/s, '') : String(error);
     throw new AdminRefusal(kind, `JSON decoding error. Reason: ${reason}`);
   }
 }

@@ -66,6 +66,8 @@ const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--queue-pattern <pattern>', 'queuePattern'],
   ['--errors-only', 'errorsOnly'],
   ['--skip-if-unchanged', 'skipIfUnchanged'],
+  ['--dry-run', 'dryRun'],
+  ['--used', 'used'],
   ['--idempotent', 'idempotent'],
   ['--disc', 'disc'],
   ['--ram', 'ram'],

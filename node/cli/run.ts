@@ -12,6 +12,7 @@ import type { AdminLink } from './admin-link.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
 import type { CliCommand, CliWorld, CommandContext } from './command.ts';
 import { accessCommands } from './commands-access.ts';
+import { administrationCommands } from './commands-administration.ts';
 import { changeCommands } from './commands-change.ts';
 import { clusterCommands } from './commands-cluster.ts';
 import { explainCommands } from './commands-explain.ts';
@@ -44,6 +45,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...accessCommands,
   ...limitCommands,
   ...changeCommands,
+  ...administrationCommands,
 ];
 
 const usageHead = 'warrenctl [--node <node>] [--address <host:port>] [--timeout <timeout>] [--quiet]';
@@ -309,7 +311,13 @@ function mistakeOf(command: CliCommand, args: readonly string[], options: CliOpt
   return `Invalid options for this command:\n${lines.join('\n')}`;
 }
 
-const secretCommands = new Set(['add_user', 'change_password']);
+const secretCommands = new Set([
+  'add_user',
+  'change_password',
+  'hash_password',
+  'set_parameter',
+  'set_global_parameter',
+]);
 
 /** Returns the words of the command line without passwords. */
 function shownWords(words: readonly string[], command: CliCommand | null): string {

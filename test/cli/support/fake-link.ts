@@ -29,7 +29,7 @@ export function createFakeLink(operations: AdminOperations): AdminLink {
 
 async function* stream(operations: AdminOperations, method: string, request: Fields): AsyncGenerator<Fields> {
   const entry = adminMethods[method];
-  if (entry?.kind === 'export') yield { json: Buffer.from(entry.handle(operations)) };
+  if (entry?.kind === 'export') for (const piece of entry.handle(operations)) yield { json: Buffer.from(piece) };
   if (entry?.kind !== 'table') return;
   const table = await translated(async () => entry.handle(operations, withDefaults(request)));
   const rows: Fields[] = [];
