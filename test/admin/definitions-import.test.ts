@@ -50,7 +50,7 @@ test('an export of RabbitMQ 3.10 is imported, and bindings of missing exchanges 
     "bindings[3] 'inner' in vhost 'team': exchange 'inner' does not exist",
     "bindings[4] 'open' in vhost 'team': exchange 'inner' does not exist",
   ]);
-  const exported: Record<string, readonly Record<string, unknown>[]> = JSON.parse(definitions.export());
+  const exported: Record<string, readonly Record<string, unknown>[]> = JSON.parse([...definitions.export()].join(''));
   const team = exported['vhosts']?.find(({ name }) => name === 'team');
   assert.deepEqual(team?.['limits'], [
     { name: 'max-connections', value: 7 },
@@ -76,5 +76,5 @@ test('an export of RabbitMQ 3.10 is imported, and bindings of missing exchanges 
     'amq.topic -> kept',
     'open -> kept',
   ]);
-  assert.deepEqual(await definitions.import(definitions.export()), [], 'what was exported goes in again');
+  assert.deepEqual(await definitions.import([...definitions.export()].join('')), [], 'what was exported goes in again');
 });

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readDefinitions, usersIn } from '../../node/admin/definitions-reader.ts';
+import { readDefinitions, usersIn } from '../../node/admin/definitions/reader.ts';
+import { runAtOnce } from '../../node/admin/definitions/steps.ts';
 
 const NODE = {
   nodeId: 'node-1',
@@ -44,7 +45,7 @@ const exported = {
 };
 
 test('an export of RabbitMQ is read in dependency order', () => {
-  const { items, mistakes } = readDefinitions(JSON.stringify(exported), NODE);
+  const { items, mistakes } = runAtOnce(readDefinitions(JSON.stringify(exported), NODE));
   assert.deepEqual(mistakes, []);
   assert.deepEqual(
     items.map((item) => item.command.type),
@@ -61,19 +62,21 @@ test('an export of RabbitMQ is read in dependency order', () => {
 });
 
 test("a vhost's own export gives its items that vhost", () => {
-  const { items } = readDefinitions(JSON.stringify({ vhost: 'v', queues: [{ name: 'q' }] }), NODE);
+  const { items } = runAtOnce(readDefinitions(JSON.stringify({ vhost: 'v', queues: [{ name: 'q' }] }), NODE));
   assert.ok(items[0]?.command.type === 'declare-queue' && items[0].command.queue.vhost === 'v');
 });
 
 test('every mistake is named with its item', () => {
-  const { mistakes } = readDefinitions(
-    JSON.stringify({
-      users: [{ password_hash: 5 }],
-      queues: [{ name: 'q', vhost: '/', durable: 'yes' }, { name: 's', vhost: '/', type: 'stream' }, 7],
-      bindings: [{ source: 'e', vhost: '/', destination: 'q', destination_type: 'topic' }],
-      exchanges: {},
-    }),
-    NODE,
+  const { mistakes } = runAtOnce(
+    readDefinitions(
+      JSON.stringify({
+        users: [{ password_hash: 5 }],
+        queues: [{ name: 'q', vhost: '/', durable: 'yes' }, { name: 's', vhost: '/', type: 'stream' }, 7],
+        bindings: [{ source: 'e', vhost: '/', destination: 'q', destination_type: 'topic' }],
+        exchanges: {},
+      }),
+      NODE,
+    ),
   );
   assert.deepEqual(mistakes, [
     "users[0] '': name: expected a text, found nothing",
@@ -92,7 +95,7 @@ test('a password in the file is hashed, unless there is a hash', () => {
     { name: 'b', password: 'winter', password_hash: 'aGFzaA==' },
     { name: 'c' },
   ];
-  const { items } = readDefinitions(JSON.stringify({ users }), NODE);
+  const { items } = runAtOnce(readDefinitions(JSON.stringify({ users }), NODE));
   const hashes = items.map(({ command }) => (command.type === 'put-user' ? command.user.passwordHash : null));
   assert.deepEqual(hashes, ['hash of winter', 'aGFzaA==', '']);
   assert.deepEqual(usersIn(JSON.stringify({ users })), ['a', 'b', 'c']);
@@ -106,19 +109,19 @@ test('a byte order mark and comments are passed over', () => {
     `{ // the only one\n "vhosts": [${JSON.stringify(vhost)}] /* more\n later */ }`,
   ];
   for (const text of texts) {
-    const { items, mistakes } = readDefinitions(text, NODE);
+    const { items, mistakes } = runAtOnce(readDefinitions(text, NODE));
     assert.deepEqual(mistakes, []);
     const [command] = items.map((item) => item.command);
     assert.ok(command?.type === 'put-vhost');
     assert.deepEqual([command.vhost.name, command.vhost.description], [vhost.name, vhost.description]);
   }
-  const unfinished = readDefinitions('{ // never closed', NODE);
+  const unfinished = runAtOnce(readDefinitions('{ // never closed', NODE));
   assert.equal(unfinished.mistakes.length, 1);
 });
 
 test('a file that is not a JSON object is refused', () => {
   for (const text of ['', '{', '[]', '5', 'null']) {
-    const { items, mistakes } = readDefinitions(text, NODE);
+    const { items, mistakes } = runAtOnce(readDefinitions(text, NODE));
     assert.deepEqual(items, []);
     assert.equal(mistakes.length, 1, text);
   }
@@ -132,7 +135,7 @@ test('objects that override built-in methods and deeply nested values are report
       `{"queues":[{"name":"q","vhost":"/","type":${odd}}]}`,
       `{"policies":[{"name":"p","vhost":"/","pattern":${odd},"definition":{}}]}`,
     ]) {
-      const { items, mistakes } = readDefinitions(text, NODE);
+      const { items, mistakes } = runAtOnce(readDefinitions(text, NODE));
       assert.deepEqual(items, [], text);
       assert.ok(mistakes.length > 0, text);
     }
@@ -143,7 +146,7 @@ test('objects that override built-in methods and deeply nested values are report
     `{"queues":[{"name":"q","vhost":"/","arguments":{"x":${value}}}]}`,
     `{"parameters":[{"component":"c","vhost":"/","name":"n","value":${value}}]}`,
   ]) {
-    const { mistakes } = readDefinitions(text, NODE);
+    const { mistakes } = runAtOnce(readDefinitions(text, NODE));
     assert.deepEqual(mistakes, ['expected at most 64 lists and objects within each other']);
   }
 });

@@ -65,7 +65,7 @@ test('definitions that could not be used are refused with item and reason', asyn
   const node = await startNode({ testing: { onOperable: (operable) => operables.push(operable) } });
   t.after(() => node.stop());
   const { definitions } = operables[0]!.admin;
-  const before = definitions.export();
+  const before = [...definitions.export()].join('');
   for (const [section, item, mistake] of cases) {
     const text = JSON.stringify({ vhosts: [{ name: '/' }, { name: 'new' }], [section]: [item] });
     await assert.rejects(definitions.import(text), (error: Error) => {
@@ -73,7 +73,7 @@ test('definitions that could not be used are refused with item and reason', asyn
       return true;
     });
   }
-  assert.equal(definitions.export(), before);
+  assert.equal([...definitions.export()].join(''), before);
 });
 
 test("policies of RabbitMQ's streams and plugins are imported, without effect", async (t) => {

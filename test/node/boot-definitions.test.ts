@@ -60,10 +60,10 @@ test('a new node whose definitions have users has no default user', async (t) =>
   assert.deepEqual(await users(booted), ['lena']);
   assert.equal(await booted.mayLogIn('lena', 'winter'), true);
   assert.deepEqual(booted.admin.node.status().warnings, []);
-  const exported = booted.admin.definitions.export();
+  const exported = [...booted.admin.definitions.export()].join('');
   await booted.node.stop();
   const again = await place.boot({ ...OWN_ADMIN, permissions: PERMISSIONS });
-  assert.equal(again.admin.definitions.export(), exported, 'the hash of the same password stays');
+  assert.equal([...again.admin.definitions.export()].join(''), exported, 'the hash of the same password stays');
   await again.node.stop();
 });
 

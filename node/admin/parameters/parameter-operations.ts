@@ -28,6 +28,8 @@ import {
 
 /** The cluster name is sent to every client in the first frame, which may have only 4096 bytes. */
 const CLUSTER_NAME_BYTES_MAX = 255;
+/** Leaves room for the levels around a value in a definitions file, so that an export can be imported. */
+const VALUE_DEPTH_MAX = 32;
 
 /** Lists never contain the credentials of URIs. */
 export interface ParameterOperations {
@@ -98,6 +100,9 @@ export class MetadataParameterOperations implements ParameterOperations {
     if (name === '') throw new AdminRefusal('invalid', 'parameter name cannot be empty');
     if (name === CLUSTER_ID) throw new AdminRefusal('invalid', `${name} cannot be changed`);
     const value = parseOperatorJson(json, 'invalid');
+    if (isDeeperThan(VALUE_DEPTH_MAX, value)) {
+      throw new AdminRefusal('invalid', `value: expected at most ${VALUE_DEPTH_MAX} levels of lists and objects`);
+    }
     if (name === CLUSTER_NAME) {
       await propose(this.metadata, { type: 'set-cluster-name', name: clusterNameOf(value) });
       return false;
@@ -120,6 +125,11 @@ export class MetadataParameterOperations implements ParameterOperations {
   private checkVhost(vhost: string): void {
     if (this.metadata.view.get('vhosts', vhost) === null) throw noVhost(vhost);
   }
+}
+
+function isDeeperThan(levels: number, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return levels === 0 || Object.values(value).some((member) => isDeeperThan(levels - 1, member));
 }
 
 function clusterNameOf(value: unknown): string {

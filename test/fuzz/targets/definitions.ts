@@ -5,8 +5,9 @@ import { whatIsWrong } from '../../../cluster/metadata/command-shape.ts';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { toJson } from '../../../cluster/metadata/json-text.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
-import { readDefinitions } from '../../../node/admin/definitions-reader.ts';
-import { writeDefinitions } from '../../../node/admin/definitions-writer.ts';
+import { readDefinitions } from '../../../node/admin/definitions/reader.ts';
+import { runAtOnce } from '../../../node/admin/definitions/steps.ts';
+import { writeDefinitions } from '../../../node/admin/definitions/writer.ts';
 import * as build from '../../cluster/builders.ts';
 import { mutatedJson } from '../core/json.ts';
 import type { Material } from '../core/mutate.ts';
@@ -28,7 +29,9 @@ function stateWith(commands: readonly Command[]): MetadataState {
   return state;
 }
 
-const EXPORTED = writeDefinitions(
+const exportOf = (state: MetadataState): string => [...writeDefinitions(state)].join('');
+
+const EXPORTED = exportOf(
   stateWith([
     { type: 'put-user', user: build.user({ tags: ['administrator'] }), mode: 'put' },
     { type: 'put-permission', permission: { user: 'guest', vhost: '/', configure: '.*', write: '.*', read: '.*' } },
@@ -66,13 +69,13 @@ const CORPUS = [EXPORTED, OLD, OF_ONE_VHOST, '{}'];
 const MATERIAL: Material = { ...RAW, corpus: CORPUS.map((text) => Buffer.from(text)) };
 
 function check(input: Buffer): number {
-  const { items, mistakes } = readDefinitions(input.toString(), NODE);
+  const { items, mistakes } = runAtOnce(readDefinitions(input.toString(), NODE));
   for (const { command, place } of items) {
     assert.equal(whatIsWrong(command), null, `${place} is a command that the metadata knows`);
   }
   const state = stateWith(items.map(({ command }) => command));
-  const exported = writeDefinitions(state);
-  const again = readDefinitions(exported, NODE);
+  const exported = exportOf(state);
+  const again = runAtOnce(readDefinitions(exported, NODE));
   const isNested = items.some(({ command }) => toJson(command).includes('[[[[[[[[['));
   if (!isNested) assert.deepEqual(again.mistakes, [], 'what was imported is exported without a mistake');
   for (const mistake of mistakes) assert.ok(mistake.length <= 1000, `a mistake is told in a line: ${mistake.length}`);

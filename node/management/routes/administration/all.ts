@@ -1,6 +1,7 @@
 /** The routes that administer the cluster: users, virtual hosts, permissions, policies, parameters and definitions. */
 import type { Route } from '../../route.ts';
 import { clusterRoutes } from './cluster.ts';
+import { definitionRoutes } from './definitions.ts';
 import { limitRoutes } from './limits.ts';
 import { parameterRoutes } from './parameters.ts';
 import { permissionRoutes } from './permissions.ts';
@@ -16,4 +17,5 @@ export const administrationRoutes: readonly Route[] = [
   ...policyRoutes,
   ...limitRoutes,
   ...parameterRoutes,
+  ...definitionRoutes,
 ];

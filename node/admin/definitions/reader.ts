@@ -1,16 +1,17 @@
 /**
- * Reads RabbitMQ's definitions.json into metadata commands, in an order in
- * which each finds what it needs (vhosts before queues before bindings).
+ * Converts RabbitMQ's definitions.json into metadata commands. They are ordered so that each object comes after the
+ * objects that it needs: virtual hosts before queues, queues before bindings.
  *
- * In: text. Out: commands with the item each came from, or every mistake by
- * item. Proposes nothing.
+ * Checks the types of all fields. Does not know the metadata.
  */
-import type { Command } from '../../cluster/metadata/commands.ts';
-import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
-import type { FieldTable } from '../../proto/amqp091/field-table.ts';
-import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../access/password-hash.ts';
-import { parseCommentedJson } from './commented-json.ts';
-import { fieldTable } from './plain-table.ts';
+import type { Command } from '../../../cluster/metadata/commands.ts';
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
+import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../../access/password-hash.ts';
+import { CLUSTER_NAME, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
+import { fieldTable } from '../plain-table.ts';
+import { type DefinitionsDocument, isObject, type Json, parseDocument, UnreadableDocument } from './document.ts';
+import { runAtOnce, type Steps } from './steps.ts';
 
 export interface DefinitionItem {
   readonly command: Command;
@@ -23,97 +24,107 @@ export interface ReadDefinitions {
   readonly mistakes: readonly string[];
 }
 
-type Json = { readonly [name: string]: unknown };
+/** Reading stops after this number of mistakes. */
+export const MISTAKES_MAX = 1000;
 
-/** What goes through the values calls itself: arguments of queues are nested as deep as tables of clients may be. */
-const NESTING_MAX = 64;
-
-/** The node that leads the queues that are new; transient ones end with it. */
+/** The node that imports. New transient queues belong to it. */
 export interface ImportingNode {
   readonly nodeId: string;
   readonly incarnation: number;
-  /** For users whose password is in the file itself. */
+  /** Called for users with a plain password in the file. */
   hashPassword(user: string, password: string): PasswordHash;
 }
 
-export function readDefinitions(text: string, node: ImportingNode): ReadDefinitions {
-  let root: unknown;
+/** @param target the virtual host that gets all objects; users, permissions and other global sections are then ignored */
+export function* readDefinitions(
+  text: string,
+  node: ImportingNode,
+  target: string | null = null,
+): Steps<ReadDefinitions> {
   try {
-    root = parseCommentedJson(text);
+    const reader = new DefinitionsReader(yield* parseDocument(text), node, target);
+    yield* reader.readAll();
+    return reader;
   } catch (error) {
-    // A refusal: the operator's file.
-    return { items: [], mistakes: [`not JSON: ${error instanceof Error ? error.message : String(error)}`] };
+    if (error instanceof UnreadableDocument) return { items: [], mistakes: [error.message] };
+    throw error;
   }
-  if (!isObject(root)) return { items: [], mistakes: ['expected a JSON object with users, vhosts, queues, ...'] };
-  if (isNestedTooDeep(root)) {
-    return { items: [], mistakes: [`expected at most ${NESTING_MAX} lists and objects within each other`] };
-  }
-  const reader = new DefinitionsReader(root, node);
-  reader.readAll();
-  return reader;
 }
 
-/** The users that the file names; none when it cannot be read, which the import reports. */
+/** Returns the names of the users in a file. Returns none for an unreadable file, which the import reports. */
 export function usersIn(text: string): readonly string[] {
   try {
-    const root = parseCommentedJson(text);
-    const users = isObject(root) && Array.isArray(root['users']) ? root['users'].filter(isObject) : [];
+    const users = [...runAtOnce(parseDocument(text)).items('users')].filter(isObject);
     return users.flatMap(({ name }) => (typeof name === 'string' ? [name] : []));
-  } catch {
-    return []; // expected: not JSON
+  } catch (error) {
+    if (error instanceof UnreadableDocument) return [];
+    throw error;
   }
 }
 
 class DefinitionsReader implements ReadDefinitions {
   readonly items: DefinitionItem[] = [];
   readonly mistakes: string[] = [];
-  private readonly root: Json;
+  private readonly document: DefinitionsDocument;
   private readonly node: ImportingNode;
-  /** A vhost's own export names no vhost in its items. */
-  private readonly vhostOfAll: string | null;
+  private readonly target: string | null;
+  private readonly vhostsInFile = new Set<unknown>();
+  /** Values of the `vhost-limits` parameters. Some exports have the limits of a virtual host only there. */
+  private readonly limitsByVhost = new Map<unknown, unknown>();
   private place = '';
   private hasMistake = false;
 
-  constructor(root: Json, node: ImportingNode) {
-    this.root = root;
+  constructor(document: DefinitionsDocument, node: ImportingNode, target: string | null) {
+    this.document = document;
     this.node = node;
-    this.vhostOfAll = typeof root['vhost'] === 'string' ? root['vhost'] : null;
+    this.target = target;
   }
 
-  readAll(): void {
-    this.each('vhosts', 'name', (json) => this.vhost(json));
-    this.each('users', 'name', (json) => this.user(json));
-    this.each('permissions', 'user', (json) => this.permission(json));
-    this.each('topic_permissions', 'user', (json) => this.topicPermission(json));
-    this.each('parameters', 'name', (json) => this.parameter(json, this.vhostOf(json)));
-    this.each('global_parameters', 'name', (json) => this.globalParameter(json));
-    this.each('policies', 'name', (json) => this.policy(json));
-    this.each('exchanges', 'name', (json) => this.exchange(json));
-    this.each('queues', 'name', (json) => this.queue(json));
-    this.each('bindings', 'source', (json) => this.binding(json));
-  }
-
-  private each(section: string, label: string, read: (json: Json) => Command | null): void {
-    const list = this.root[section];
-    if (list === undefined || list === null) return;
-    if (!Array.isArray(list)) {
-      this.mistakes.push(`${section}: expected a list, found ${typeof list}`);
-      return;
+  *readAll(): Steps<void> {
+    if (this.target === null) {
+      yield* this.collectLimits();
+      yield* this.each('vhosts', 'name', (json) => this.vhost(json));
+      yield* this.each('users', 'name', (json) => this.user(json));
+      yield* this.each('permissions', 'user', (json) => this.permission(json));
+      yield* this.each('topic_permissions', 'user', (json) => this.topicPermission(json));
+      yield* this.each('global_parameters', 'name', (json) => this.globalParameter(json));
     }
-    for (const [index, json] of list.entries()) {
-      this.place = `${section}[${index}]`;
+    yield* this.each('parameters', 'name', (json) => this.parameter(json, this.vhostOf(json)));
+    yield* this.each('policies', 'name', (json) => this.policyOf(json, false));
+    yield* this.each('exchanges', 'name', (json) => this.exchange(json));
+    yield* this.each('queues', 'name', (json) => this.queue(json));
+    yield* this.each('bindings', 'source', (json) => this.binding(json));
+  }
+
+  private *collectLimits(): Steps<void> {
+    for (const json of this.document.items('parameters')) {
+      if (isObject(json) && json['component'] === VHOST_LIMITS)
+        this.limitsByVhost.set(this.givenVhost(json), json['value']);
+      yield;
+    }
+  }
+
+  private *each(section: string, label: string, read: (json: Json) => Command | null): Steps<void> {
+    const list = this.document.root[section] ?? [];
+    if (!Array.isArray(list)) this.mistakes.push(`${section}: expected a list, found ${typeof list}`);
+    let index = 0;
+    for (const json of this.document.items(section)) {
+      if (this.mistakes.length >= MISTAKES_MAX) return;
+      yield;
+      this.place = `${section}[${index++}]`;
       this.hasMistake = false;
       if (!isObject(json)) {
         this.mistake('expected an object');
         continue;
       }
-      this.place += placeText(json[label], json['vhost'] ?? this.vhostOfAll);
+      this.place += placeText(json[label], this.givenVhost(json));
       const command = read(json);
       if (command !== null && !this.hasMistake) this.items.push({ command, place: this.place });
     }
   }
 
   private vhost(json: Json): Command {
+    this.vhostsInFile.add(json['name']);
     const metadata = isObject(json['metadata']) ? json['metadata'] : {};
     const type = json['default_queue_type'] ?? metadata['default_queue_type'];
     const isKnownType = type === 'classic' || type === 'quorum';
@@ -129,19 +140,9 @@ class DefinitionsReader implements ReadDefinitions {
         tags: this.tags(json['tags'] ?? metadata['tags']),
         defaultQueueType: isKnownType ? type : null,
         isTracing: this.flag(json, 'tracing', false),
-        ...this.vhostLimits(json['limits'], this.limitParameterOf(json['name'])),
+        ...this.vhostLimits(json['limits'], this.limitsByVhost.get(json['name'])),
       },
     };
-  }
-
-  /** Exports have the limits of a vhost in a parameter, too; old ones only there. */
-  private limitParameterOf(vhost: unknown): unknown {
-    const parameters = this.root['parameters'];
-    if (!Array.isArray(parameters)) return undefined;
-    const found = parameters
-      .filter(isObject)
-      .find((json) => json['component'] === 'vhost-limits' && (json['vhost'] ?? this.vhostOfAll) === vhost);
-    return found?.['value'];
   }
 
   private vhostLimits(...sources: readonly unknown[]): { readonly maxConnections: number; readonly maxQueues: number } {
@@ -206,32 +207,25 @@ class DefinitionsReader implements ReadDefinitions {
   private parameter(json: Json, vhost: string): Command | null {
     const component = this.text(json, 'component');
     const value = json['value'] ?? null;
-    if (component === 'vhost-limits') return this.limitsOfKnownVhost(vhost);
-    if (component === 'operator_policy') return this.operatorPolicy(json, vhost, namedValues(value));
+    if (component === VHOST_LIMITS) return this.limitParameter(vhost, value);
+    if (component === OPERATOR_POLICY) return this.operatorPolicy(json, vhost, namedValues(value));
     return { type: 'put-parameter', parameter: { component, vhost, name: this.text(json, 'name'), value } };
   }
 
   private globalParameter(json: Json): Command {
     const name = this.text(json, 'name');
     const value = json['value'] ?? null;
-    if (name === 'cluster_name' && typeof value === 'string') return { type: 'set-cluster-name', name: value };
+    if (name === CLUSTER_NAME && typeof value === 'string') return { type: 'set-cluster-name', name: value };
     return { type: 'put-parameter', parameter: { component: '', vhost: '', name, value } };
   }
 
-  /** Part of the vhost itself here, which has to be in the same file. */
-  private limitsOfKnownVhost(vhost: string): null {
-    const vhosts = this.root['vhosts'];
-    const isThere = Array.isArray(vhosts) && vhosts.filter(isObject).some((json) => json['name'] === vhost);
-    if (!isThere) this.mistake(`limits of a vhost: expected '${vhost}' among the vhosts of the same file`);
-    return null;
+  /** The command for a virtual host in the same file already contains its limits. */
+  private limitParameter(name: string, value: unknown): Command | null {
+    return this.vhostsInFile.has(name) ? null : { type: 'change-vhost', name, changes: this.vhostLimits(value) };
   }
 
   private operatorPolicy(json: Json, vhost: string, value: Json): Command {
     return this.policyOf({ ...value, name: json['name'], vhost }, true);
-  }
-
-  private policy(json: Json): Command {
-    return this.policyOf(json, false);
   }
 
   private policyOf(json: Json, isOperator: boolean): Command {
@@ -321,8 +315,12 @@ class DefinitionsReader implements ReadDefinitions {
   }
 
   private vhostOf(json: Json): string {
-    if (json['vhost'] === undefined && this.vhostOfAll !== null) return this.vhostOfAll;
-    return this.text(json, 'vhost');
+    return this.text({ vhost: this.givenVhost(json) }, 'vhost');
+  }
+
+  /** A file may name the virtual host once, instead of in each item. */
+  private givenVhost(json: Json): unknown {
+    return this.target ?? json['vhost'] ?? this.document.root['vhost'];
   }
 
   private text(json: Json, name: string, fallback: string | null = null): string {
@@ -377,7 +375,7 @@ class DefinitionsReader implements ReadDefinitions {
   }
 }
 
-/** An object; or what RabbitMQ 3.10 writes for one at times: a list of {name, value} or of [name, value]. */
+/** Reads an object. RabbitMQ sometimes writes one as a list of {name, value} or of [name, value]. */
 function namedValues(value: unknown): Json {
   if (!Array.isArray(value)) return isObject(value) ? value : {};
   return Object.fromEntries(
@@ -392,23 +390,13 @@ function asPair(item: unknown): readonly unknown[] {
   return Array.isArray(item) && item.length === 2 ? item : [];
 }
 
-/** Without calling itself, unlike everything after it. */
-function isNestedTooDeep(root: unknown): boolean {
-  let level: readonly unknown[] = [root];
-  for (let depth = 0; level.length > 0; depth++) {
-    if (depth > NESTING_MAX) return true;
-    level = level.flatMap((value) => (typeof value === 'object' && value !== null ? Object.values(value) : []));
-  }
-  return false;
-}
-
-/** What tells an item from the others: ` 'orders' in vhost '/'`. */
+/** Identifies an item in a message: ` 'orders' in vhost '/'`. */
 function placeText(label: unknown, vhost: unknown): string {
   const name = typeof label === 'string' ? label : '';
   return ` '${shortened(name)}'${typeof vhost === 'string' ? ` in vhost '${shortened(vhost)}'` : ''}`;
 }
 
-/** A value of the file within a sentence: not an object's inside, which may be nested beyond the stack. */
+/** Describes a value for a message, without the contents of lists and objects. */
 function found(value: unknown): string {
   if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'an object';
   return shortened(JSON.stringify(value) ?? 'nothing');
@@ -418,8 +406,4 @@ const SHOWN_CHARS_MAX = 300;
 
 function shortened(text: string): string {
   return text.length > SHOWN_CHARS_MAX ? `${text.slice(0, SHOWN_CHARS_MAX)}...` : text;
-}
-
-function isObject(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

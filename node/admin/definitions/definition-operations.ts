@@ -1,0 +1,147 @@
+/**
+ * Imports and exports definitions.json. An import is one batch of the metadata log, which is applied completely or not
+ * at all. All work is done in slices, so that clients are served meanwhile.
+ */
+import { randomUUID } from 'node:crypto';
+import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
+import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
+import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
+import type { NewQueuePlacement } from '../../broker/session-context.ts';
+import { AdminRefusal } from '../operations.ts';
+import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
+import { type DefinitionChange, previewChanges } from './preview.ts';
+import { type DefinitionItem, readDefinitions } from './reader.ts';
+import { runInSlices, type Steps } from './steps.ts';
+import { type ExportOptions, writeDefinitions } from './writer.ts';
+
+/** Size of one part of a batch. Every node parses and checks a part without a pause. */
+const PART_CHARS_MAX = 64 * 1024;
+
+export interface ImportPreview {
+  readonly changes: readonly DefinitionChange[];
+  readonly skipped: readonly string[];
+}
+
+export interface DefinitionOperations {
+  /** Returns RabbitMQ's definitions.json in pieces. The caller should let the event loop run between two pieces. */
+  export(options?: ExportOptions): Iterable<string>;
+  /**
+   * Imports everything or nothing. Bindings with a missing end and parameters with hidden credentials are skipped.
+   *
+   * @param vhost imports only queues, exchanges, bindings, policies and parameters, all into this virtual host
+   * @returns one line for each skipped item
+   * @throws AdminRefusal bad-definitions with one line for each mistake, unavailable
+   */
+  import(json: string, vhost?: string): Promise<readonly string[]>;
+  /** Returns what `import` would change, or throws what it would throw. */
+  preview(json: string, vhost?: string): Promise<ImportPreview>;
+}
+
+export class MetadataDefinitionOperations implements DefinitionOperations {
+  private readonly metadata: MetadataClient;
+  private readonly nodeId: string;
+  private readonly placement: NewQueuePlacement | null;
+  private readonly hashPassword: (password: string) => PasswordHash;
+
+  /** @param placement chooses the replicas of new queues; null on a single node */
+  constructor(
+    metadata: MetadataClient,
+    nodeId: string,
+    placement: NewQueuePlacement | null,
+    hashPassword: (password: string) => PasswordHash,
+  ) {
+    this.metadata = metadata;
+    this.hashPassword = hashPassword;
+    this.nodeId = nodeId;
+    this.placement = placement;
+  }
+
+  export(options?: ExportOptions): Iterable<string> {
+    return writeDefinitions(this.metadata.view, options);
+  }
+
+  async import(json: string, vhost?: string): Promise<readonly string[]> {
+    const { items, skipped } = await runInSlices(this.plan(json, vhost ?? null));
+    if (items.length > 0) await this.apply(items);
+    return skipped;
+  }
+
+  async preview(json: string, vhost?: string): Promise<ImportPreview> {
+    const { items, skipped } = await runInSlices(this.plan(json, vhost ?? null));
+    return { changes: await runInSlices(previewChanges(this.metadata.view, items)), skipped };
+  }
+
+  private *plan(json: string, vhost: string | null): Steps<ImportPlan> {
+    const { view } = this.metadata;
+    const node = {
+      nodeId: this.nodeId,
+      incarnation: view.get('nodes', this.nodeId)?.incarnation ?? 0,
+      hashPassword: (user: string, password: string) => this.hashOf(user, password),
+    };
+    return yield* planImport(view, yield* readDefinitions(json, node, vhost));
+  }
+
+  /** Keeps the stored hash if it matches the password, so that importing a file again changes nothing. */
+  private hashOf(user: string, password: string): PasswordHash {
+    const present = this.metadata.view.get('users', user);
+    const isSame = present !== null && isPasswordOf(password, present.passwordHash, present.hashingAlgorithm);
+    if (!isSame) return this.hashPassword(password);
+    return { passwordHash: present.passwordHash, hashingAlgorithm: present.hashingAlgorithm };
+  }
+
+  private async apply(items: readonly DefinitionItem[]): Promise<void> {
+    const parts = await runInSlices(this.partsOf(items));
+    if (parts.length === 1) {
+      this.check(await this.propose({ type: 'batch', commands: parts[0]! }), items);
+      return;
+    }
+    const batchId = `${this.nodeId}/${randomUUID()}`;
+    try {
+      for (const [part, list] of parts.entries()) {
+        this.check(await this.propose({ type: 'batch-part', batchId, part, commands: list }), items);
+      }
+    } catch (error) {
+      await this.metadata.propose({ type: 'batch-abort', batchId }).catch(() => {}); // report the first error
+      throw error;
+    }
+    this.check(await this.propose({ type: 'batch-commit', batchId, parts: parts.length }), items);
+  }
+
+  private *partsOf(items: readonly DefinitionItem[]): Steps<readonly (readonly Command[])[]> {
+    const parts: Command[][] = [];
+    let chars = 0;
+    for (const item of items) {
+      const command = this.placed(item.command);
+      const { length } = JSON.stringify(command);
+      if (parts.length === 0 || chars + length > PART_CHARS_MAX) {
+        parts.push([]);
+        chars = 0;
+      }
+      parts.at(-1)!.push(command);
+      chars += length;
+      yield;
+    }
+    return parts;
+  }
+
+  /** Places a queue by the current policies. The cluster adjusts its replicas to imported policies afterwards. */
+  private placed(command: Command): Command {
+    if (command.type !== 'declare-queue' || this.placement === null) return command;
+    return { ...command, placement: this.placement.ofNew(command.queue, this.nodeId) };
+  }
+
+  private async propose(command: Command): Promise<CommandReply> {
+    try {
+      return await this.metadata.propose(command);
+    } catch (error) {
+      if (error instanceof MetadataUnavailable) throw new AdminRefusal('unavailable', error.message);
+      throw error;
+    }
+  }
+
+  private check(reply: CommandReply, items: readonly DefinitionItem[]): void {
+    if (reply.type === 'refused') refuseIfAny([reply.reason]);
+    if (reply.type === 'batch-refused')
+      refuseIfAny([`${items[reply.at]?.place ?? 'an item'}: ${reasonOf(reply.reply)}`]);
+  }
+}

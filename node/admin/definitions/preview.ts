@@ -1,0 +1,98 @@
+/**
+ * Finds the changes that an import would make. It applies the commands to a copy of the metadata with the code that
+ * applies a real import, so it also finds the same errors, such as a missing user or an exceeded limit.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { apply } from '../../../cluster/metadata/apply.ts';
+import type { Change, TableName } from '../../../cluster/metadata/definitions.ts';
+import { keyOfRow, TABLE_NAMES } from '../../../cluster/metadata/keys.ts';
+import { MetadataState } from '../../../cluster/metadata/state.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { reasonOf, refuseIfAny } from './plan.ts';
+import type { DefinitionItem } from './reader.ts';
+import type { Steps } from './steps.ts';
+
+/** Contains no values of fields, because they may be secret. */
+export type DefinitionChange = {
+  readonly action: 'create' | 'update';
+  /** queue, exchange, binding, user, vhost, permission, topic_permission, policy, operator_policy, parameter or cluster. */
+  readonly kind: string;
+  /** Null for objects of the whole cluster. */
+  readonly vhost: string | null;
+  readonly name: string;
+  /** The fields that an update changes. */
+  readonly fields: readonly string[];
+};
+
+const KINDS: Readonly<Record<TableName, string>> = {
+  vhosts: 'vhost',
+  users: 'user',
+  permissions: 'permission',
+  topicPermissions: 'topic_permission',
+  exchanges: 'exchange',
+  queues: 'queue',
+  bindings: 'binding',
+  policies: 'policy',
+  operatorPolicies: 'operator_policy',
+  parameters: 'parameter',
+  nodes: 'node',
+  cluster: 'cluster',
+};
+
+/** Names of fields in a definitions file, where they differ from those in the metadata. */
+const FIELD_NAMES: Readonly<Record<string, string>> = {
+  applyTo: 'apply-to',
+  defaultQueueType: 'default_queue_type',
+  hashingAlgorithm: 'hashing_algorithm',
+  isTracing: 'tracing',
+  maxChannels: 'max-channels',
+  maxConnections: 'max-connections',
+  maxQueues: 'max-queues',
+  passwordHash: 'password_hash',
+};
+
+/** @throws AdminRefusal bad-definitions if the import would fail */
+export function* previewChanges(
+  view: MetadataView,
+  items: readonly DefinitionItem[],
+): Steps<readonly DefinitionChange[]> {
+  const state = new MetadataState();
+  for (const table of TABLE_NAMES) {
+    for (const row of [...view.rows(table)]) {
+      state.restore(table, keyOfRow(table, row), row);
+      yield;
+    }
+  }
+  const found: DefinitionChange[] = [];
+  for (const [index, { command, place }] of items.entries()) {
+    const { reply, changes } = apply(state, { type: 'batch', commands: [command] }, index + 1);
+    if (reply.type !== 'ok') refuseIfAny([`${place}: ${reasonOf(reply)}`]);
+    // The first change is the object itself. A new virtual host is followed by its predeclared exchanges.
+    const [change] = changes;
+    if (change !== undefined && !isDeepStrictEqual(change.before, change.after)) found.push(describe(change));
+    yield;
+  }
+  return found;
+}
+
+function describe({ table, before, after }: Change): DefinitionChange {
+  const row = after!; // an import deletes nothing
+  const changed =
+    before === null
+      ? []
+      : Object.entries(row).filter(([name, value]) => !isDeepStrictEqual(Reflect.get(before, name), value));
+  return {
+    action: before === null ? 'create' : 'update',
+    kind: KINDS[table],
+    vhost: 'vhost' in row && row.vhost !== '' ? row.vhost : null,
+    name: nameOf(row),
+    fields: changed.map(([name]) => FIELD_NAMES[name] ?? name),
+  };
+}
+
+function nameOf(row: NonNullable<Change['after']>): string {
+  if ('source' in row) return `${row.source} -> ${row.destinationKind} ${row.destination} (${row.routingKey})`;
+  if ('component' in row && row.component !== '') return `${row.component}/${row.name}`;
+  if ('name' in row) return row.name;
+  return 'exchange' in row ? `${row.user} on ${row.exchange}` : row.user;
+}

@@ -1,0 +1,136 @@
+/**
+ * Writes the metadata as RabbitMQ's definitions.json. Transient and predeclared objects are omitted.
+ *
+ * The rows are immutable. They are collected at once and formatted in small pieces, so the result describes one moment
+ * even if the caller waits between two pieces.
+ */
+import {
+  type BindingDefinition,
+  type ExchangeDefinition,
+  groupKey,
+  type QueueDefinition,
+  type VhostDefinition,
+} from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { rabbitmqVersion } from '../../version.ts';
+import { namedVhostLimits } from '../limits.ts';
+import {
+  type GlobalParameter,
+  globalParameters,
+  vhostParameters,
+  withoutCredentials,
+} from '../parameters/stored-parameters.ts';
+import { plainTable } from '../plain-table.ts';
+import { type PlainObject, permissionJson, policyJson, topicPermissionJson, userJson, vhostJson } from '../records.ts';
+
+const ROWS_PER_PIECE = 250;
+
+export interface ExportOptions {
+  /** Exports only the objects of this virtual host, without its name. */
+  readonly vhost?: string | undefined;
+  /** Replaces the credentials in the URIs of parameters with `***`. */
+  readonly hidesCredentials?: boolean;
+}
+
+/** Returns the JSON text in pieces. A piece may be empty. */
+export function* writeDefinitions(
+  view: MetadataView,
+  { vhost, hidesCredentials = false }: ExportOptions = {},
+): Generator<string> {
+  const parameterJson = (row: GlobalParameter): PlainObject => (hidesCredentials ? withoutCredentials(row) : row);
+  const section = <Row>(name: string, rows: Iterable<Row>, format: (row: Row) => PlainObject | null) =>
+    sectionPieces(name, [...rows], vhost === undefined ? format : (row) => onlyIn(vhost, format(row)));
+  const clusterSections = () => [
+    section('users', view.rows('users'), userJson),
+    section('vhosts', view.rows('vhosts'), vhostWithLimits),
+    section('permissions', view.rows('permissions'), permissionJson),
+    section('topic_permissions', view.rows('topicPermissions'), topicPermissionJson),
+    section('global_parameters', globalParameters(view), parameterJson),
+  ];
+  const topology = new DurableTopology();
+  const sections = [
+    ...(vhost === undefined ? clusterSections() : []),
+    section('parameters', vhostParameters(view), parameterJson),
+    section('policies', view.rows('policies'), policyJson),
+    section('queues', view.rows('queues'), (row) => topology.queueJson(row)),
+    section('exchanges', view.rows('exchanges'), (row) => topology.exchangeJson(row)),
+    section('bindings', view.rows('bindings'), (row) => topology.bindingJson(row)),
+  ];
+  const product = { rabbitmq_version: rabbitmqVersion, product_name: 'RabbitMQ', product_version: rabbitmqVersion };
+  yield JSON.stringify({ rabbit_version: rabbitmqVersion, ...(vhost === undefined ? product : {}) }).slice(0, -1);
+  for (const pieces of sections) yield* pieces;
+  yield '}';
+}
+
+function* sectionPieces<Row>(
+  name: string,
+  rows: readonly Row[],
+  format: (row: Row) => PlainObject | null,
+): Generator<string> {
+  let piece = `,"${name}":[`;
+  let separator = '';
+  for (const [index, row] of rows.entries()) {
+    const json = format(row);
+    if (json !== null) {
+      piece += separator + JSON.stringify(json);
+      separator = ',';
+    }
+    if ((index + 1) % ROWS_PER_PIECE === 0) {
+      yield piece;
+      piece = '';
+    }
+  }
+  yield `${piece}]`;
+}
+
+/** Returns the object without its field `vhost`, or null if it belongs to another virtual host. */
+function onlyIn(wanted: string, json: PlainObject | null): PlainObject | null {
+  const { vhost, ...rest } = json ?? {};
+  return vhost === wanted ? rest : null;
+}
+
+function vhostWithLimits(row: VhostDefinition): PlainObject {
+  return { ...vhostJson(row), limits: Object.entries(namedVhostLimits(row)).map(([name, value]) => ({ name, value })) };
+}
+
+/** Formats durable objects and returns null for the others. Queues and exchanges must come before the bindings. */
+class DurableTopology {
+  private readonly names = { queue: new Set<string>(), exchange: new Set<string>() };
+
+  queueJson(row: QueueDefinition): PlainObject | null {
+    if (!row.isDurable || row.isExclusive) return null;
+    const { name, vhost, type } = row;
+    this.names.queue.add(groupKey(vhost, name));
+    return { name, vhost, durable: true, auto_delete: row.isAutoDelete, type, arguments: plainTable(row.arguments) };
+  }
+
+  exchangeJson(row: ExchangeDefinition): PlainObject | null {
+    const { name, vhost, type } = row;
+    if (!row.isDurable || name === '') return null;
+    this.names.exchange.add(groupKey(vhost, name));
+    if (name.startsWith('amq.')) return null;
+    return {
+      name,
+      vhost,
+      type,
+      durable: true,
+      auto_delete: row.isAutoDelete,
+      internal: row.isInternal,
+      arguments: plainTable(row.arguments),
+    };
+  }
+
+  bindingJson(row: BindingDefinition): PlainObject | null {
+    const { source, vhost, destination, destinationKind } = row;
+    if (!this.names.exchange.has(groupKey(vhost, source))) return null;
+    if (!this.names[destinationKind].has(groupKey(vhost, destination))) return null;
+    return {
+      source,
+      vhost,
+      destination,
+      destination_type: destinationKind,
+      routing_key: row.routingKey,
+      arguments: plainTable(row.arguments),
+    };
+  }
+}
