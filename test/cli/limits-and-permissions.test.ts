@@ -181,7 +181,7 @@ $ set_vhost_limits -p v1 {"max-queues":"a"}
 $ set_vhost_limits -p v1 x
   | Setting vhost limits to "x" for vhost "v1" ...
   ! Error:
-  ! JSON decoding error. Reason: Unexpected token 'x', "x" is not valid JSON
+  ! JSON decoding error. Reason: Unexpected token 'x'
   = 69
 $ set_vhost_limits -p v1 {"max-queues":-1}
   | Setting vhost limits to "{"max-queues":-1}" for vhost "v1" ...
