@@ -258,7 +258,7 @@ $ set_user_limits al {"max-channels":"q"}
 $ set_user_limits al zz
   | Setting user limits to "zz" for user "al" ...
   ! Error:
-  ! JSON decoding error. Reason: Unexpected token 'z', "zz" is not valid JSON
+  ! JSON decoding error. Reason: Unexpected token 'z'
   = 69
 $ clear_user_limits al max-channels
   | Clearing "max-channels" limit for user "al" ...
