@@ -7,9 +7,11 @@ import { healthRoutes } from './health.ts';
 import { nodeRoutes } from './nodes.ts';
 import { objectRoutes } from './objects/all.ts';
 import { overviewRoutes } from './overview.ts';
+import { referenceRoutes } from './reference.ts';
 import { traceRoutes } from './traces.ts';
 
 export const apiRoutes: readonly Route[] = [
+  ...referenceRoutes(() => apiRoutes),
   ...overviewRoutes,
   ...administrationRoutes,
   ...authRoutes,
