@@ -7,7 +7,7 @@ import { SAMPLE_DEFINITIONS } from '../management/administration/sample-definiti
 import { ApiClient } from '../management/support/api.ts';
 import { control, eventually, LocalCluster } from './support/local-cluster.ts';
 
-test('with one node down, changes on the second node are visible on the third', async (t) => {
+test('with one node down, the others share their changes and name the missing node', async (t) => {
   const cluster = new LocalCluster(t);
   const [first, second, third] = await cluster.start();
   assert.ok(first && second && third);
@@ -24,6 +24,7 @@ test('with one node down, changes on the second node are visible on the third', 
     const { json } = await reader.request('GET', '/api/vhosts/team');
     return JSON.stringify([json.description, json.tags, Object.keys(state).map((name) => json.cluster_state?.[name])]);
   });
+  assert.equal((await reader.request('GET', '/api/vhosts')).headers.get('x-silent-nodes'), third.nodeName);
   assert.deepEqual(await reader.ok('GET', '/api/definitions'), await writer.ok('GET', '/api/definitions'));
 
   const file = join(cluster.folder, 'definitions.json');

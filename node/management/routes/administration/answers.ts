@@ -1,7 +1,7 @@
 /** Responses and errors that several routes of this folder share. */
 import type { StoredRecords } from '../../../admin/records.ts';
 import type { JsonObject } from '../../json-input.ts';
-import { objectList } from '../../list-query.ts';
+import { objectList, withoutPaging } from '../../list-query.ts';
 import { type Answer, ApiError, CREATED, NO_CONTENT, notFound } from '../../route.ts';
 
 /** Returns the object. @throws ApiError 404 if it is null or undefined */
@@ -21,9 +21,7 @@ export function checkVhostExists(records: StoredRecords, vhost: string): void {
 
 /** Answers a list that supports `sort` and `columns` but ignores `page`, as most of RabbitMQ's short lists do. */
 export function unpagedList(list: readonly JsonObject[], query: URLSearchParams): Promise<Answer> {
-  const rest = new URLSearchParams(query);
-  rest.delete('page');
-  return objectList(list, rest);
+  return objectList(list, withoutPaging(query));
 }
 
 /** Returns the query with `sort=name`, unless it asks for another order. */

@@ -4,15 +4,18 @@ import type { BrokerOperations } from '../../../admin/operations.ts';
 import { vhostJson } from '../../../admin/records.ts';
 import type { VhostChanges } from '../../../admin/vhost-operations.ts';
 import type { JsonObject } from '../../json-input.ts';
-import { objectList } from '../../list-query.ts';
-import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../route.ts';
-import { counterFields, historyOf } from '../../statistics-json.ts';
+import { flagOf, type ListSource, listAnswer, objectAnswer } from '../../list-query.ts';
+import { type Answer, type ApiRequest, badRequest, NO_CONTENT, type Route } from '../../route.ts';
+import { counterFields, historyOf, historyParameters } from '../../statistics-json.ts';
 import { existing, putAnswer, sortedByName } from './answers.ts';
 import { optionalFlag, optionalTags, optionalText } from './fields.ts';
 
 /** RabbitMQ writes this for a virtual host without a default queue type, and clients send it back. */
 const NO_QUEUE_TYPE = 'undefined';
-const QUERY = { disable_stats: 'true omits the statistics.' };
+const QUERY = {
+  disable_stats: 'true omits the statistics.',
+  ...historyParameters('lengths', 'msg_rates', 'data_rates'),
+};
 
 export const vhostRoutes: readonly Route[] = [
   {
@@ -22,10 +25,7 @@ export const vhostRoutes: readonly Route[] = [
     summary: 'Lists the virtual hosts that the user may see, with their statistics.',
     query: QUERY,
     isShared: true,
-    handle: async ({ user, query }, operations) => {
-      const vhosts = [...operations.records.rows('vhosts')].filter(({ name }) => user.maySee(name));
-      return objectList(await withStatistics(vhosts, query, operations), sortedByName(query));
-    },
+    handle: listVhosts,
   },
   {
     method: 'GET',
@@ -34,8 +34,14 @@ export const vhostRoutes: readonly Route[] = [
     summary: 'Returns a virtual host with its statistics.',
     query: QUERY,
     handle: async ({ params: { vhost = '' }, query }, operations) => {
-      const [row] = await withStatistics([existing(operations.records.get('vhosts', vhost))], query, operations);
-      return json(existing(row));
+      const silent = new Set<string>();
+      const [row] = await withStatistics(
+        [existing(operations.records.get('vhosts', vhost))],
+        query,
+        operations,
+        silent,
+      );
+      return objectAnswer(existing(row), query, [...silent]);
     },
   },
   {
@@ -74,6 +80,19 @@ export const vhostRoutes: readonly Route[] = [
   },
 ];
 
+function listVhosts({ user, query }: ApiRequest, operations: BrokerOperations): Promise<Answer> {
+  const silent = new Set<string>();
+  const sortQuery = new URLSearchParams({ disable_stats: query.get('disable_stats') ?? '' });
+  const source: ListSource<VhostDefinition> = {
+    rows: [...operations.records.rows('vhosts')].filter(({ name }) => user.maySee(name)),
+    silentNodes: () => [...silent],
+    nameOf: ({ name }) => name,
+    valueOf: ({ name }, column) => (column === 'name' ? name : undefined),
+    complete: (vhosts, { hasHistory }) => withStatistics(vhosts, hasHistory ? query : sortQuery, operations, silent),
+  };
+  return listAnswer(source, sortedByName(query));
+}
+
 async function putVhost(
   { params: { vhost: name = '' }, body, user }: ApiRequest,
   { records, users, vhosts }: BrokerOperations,
@@ -105,30 +124,29 @@ function changesOf(body: JsonObject): VhostChanges {
   };
 }
 
+/** @param silent receives the names of the members that did not answer */
 async function withStatistics(
   vhosts: readonly VhostDefinition[],
   query: URLSearchParams,
   { cluster, records, statistics }: BrokerOperations,
-): Promise<Iterable<JsonObject>> {
+  silent: Set<string>,
+): Promise<readonly JsonObject[]> {
   const names = vhosts.map(({ name }) => name);
-  const result =
-    query.get('disable_stats') === 'true' ? null : await statistics.objects('vhosts', names, historyOf(query));
-  const running = cluster.runningNodes().filter((name) => result?.silentNodes.includes(name) !== true);
+  const result = flagOf(query, 'disable_stats') ? null : await statistics.objects('vhosts', names, historyOf(query));
+  for (const name of result?.silentNodes ?? []) silent.add(name);
+  const running = cluster.runningNodes().filter((name) => !silent.has(name));
   const clusterState = Object.fromEntries(
     [...records.rows('nodes')].map(({ name }) => [name, running.includes(name) ? 'running' : 'nodedown']),
   );
-  // A generator, so that a long list is formatted in slices.
-  return (function* () {
-    for (const vhost of vhosts) {
-      const { counters = {}, messageStats = null } = result?.byKey.get(vhost.name) ?? {};
-      yield {
-        ...vhostJson(vhost),
-        default_queue_type: vhost.defaultQueueType ?? NO_QUEUE_TYPE,
-        tracing: vhost.isTracing,
-        cluster_state: clusterState,
-        ...counterFields(counters),
-        ...(messageStats === null ? {} : { message_stats: counterFields(messageStats) }),
-      };
-    }
-  })();
+  return vhosts.map((vhost) => {
+    const { counters = {}, messageStats = null } = result?.byKey.get(vhost.name) ?? {};
+    return {
+      ...vhostJson(vhost),
+      default_queue_type: vhost.defaultQueueType ?? NO_QUEUE_TYPE,
+      tracing: vhost.isTracing,
+      cluster_state: clusterState,
+      ...counterFields(counters),
+      ...(messageStats === null ? {} : { message_stats: counterFields(messageStats) }),
+    };
+  });
 }
