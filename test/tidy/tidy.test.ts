@@ -129,6 +129,7 @@ test('packages are used where they belong', () => {
     [/^ldapts$/, /^node\/access\/backends\/ldap\/connection\.ts$/],
     [/^pino$/, /^node\/log-pino\.ts$/],
     [/^fastify$/, /^node\/management\/http-server\.ts$/],
+    [/^@fastify\/busboy$/, /^node\/management\/routes\/administration\/upload\.ts$/],
   ];
   check(production, (file) => {
     for (const name of file.imports) {
