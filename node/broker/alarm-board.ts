@@ -1,7 +1,6 @@
 /**
- * Which resource alarms hold publishers back, and who wants to know
- * (behaviour 150). Raised by the node's watchers of memory and disk; several
- * watchers of one resource are told apart by their source.
+ * Keeps the memory and disk alarms that block publishers, and notifies listeners (behaviour 150). Several sources can
+ * raise the alarm of one resource. It ends when all of them have cleared it.
  */
 import type { AlarmBoard, AlarmListener } from './front-end.ts';
 

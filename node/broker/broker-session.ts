@@ -1,8 +1,6 @@
 /**
- * One client connection's session: what it may ask of the broker, with its
- * identity. The work is in `declare/` and `publish`; this keeps what belongs to
- * the connection: that it may own exclusive queues, and how many channels it
- * has open.
+ * Implements `Session` for one client connection. Most calls are delegated to `declare/` and publish.ts. This class
+ * tracks the number of open channels, and whether the connection may own exclusive queues.
  */
 import type { Message } from '../../proto/entry/message.ts';
 import { whenDecided } from '../access/access.ts';
@@ -31,7 +29,7 @@ import type { Vhost } from './vhost.ts';
 export class BrokerSession implements Session {
   readonly identity: Identity;
   private readonly context: SessionContext;
-  /** The live one; a deleted vhost's connections are being closed. */
+  /** If the vhost is deleted, the connection is closed. */
   private readonly vhost: Vhost;
   private mayOwnQueues = false;
   private openChannels = 0;
@@ -60,11 +58,11 @@ export class BrokerSession implements Session {
   }
 
   async declareQueue(request: DeclareQueue, gone: Queue | null = null): Promise<Queue> {
-    // A reply address is no queue; front-ends answer for the live ones themselves (behaviour 127).
+    // A reply address is not a queue. Protocols answer for existing addresses themselves (behaviour 127).
     if (isReplyName(request.name)) throw notFound('queue', request.name, this.identity.vhost);
     if (request.isExclusive) this.mayOwnQueues = true;
     const queue = await whenDecided(() => declareQueue(this.context, this.identity, request, gone));
-    // The connection ended while this was on its way, perhaps after its queues had been removed.
+    // The connection ended during the declaration, so `close` may have missed this queue.
     if (this.isClosed && request.isExclusive) await this.context.ended.end(this.identity.connectionId);
     return queue;
   }

@@ -1,10 +1,9 @@
 /**
- * The broker of one node, put together: topology, routing, sessions, dead
- * letters, deadlines, alarms, connections. Deterministic: clock, chance, disk
- * and the metadata log come in from outside, and so does the call of `advance`.
+ * Assembles the broker of one node: topology, routing, sessions, dead-lettering, deadlines, alarms and connections. It
+ * is deterministic: clock, randomness, disk and metadata are injected, and the owner calls `advance`.
  *
- * Make it when the metadata holds this process's own incarnation (what belonged
- * to the former one is gone then), `load` it, then let front-ends in.
+ * Create it after the metadata has registered this incarnation of the node, which removes the objects of the previous
+ * one. Then run `load`, and then accept clients.
  */
 
 import type { Change, QueueDefinition } from '../../cluster/metadata/definitions.ts';
@@ -56,14 +55,14 @@ export interface BrokerParts {
   readonly store: MessageStore;
   readonly metadata: MetadataClient;
   readonly policies: PolicySource;
-  /** Where copies of new queues go; null: there is one node. */
+  /** Chooses the replicas of new queues. Null on a single node. */
   readonly placement: NewQueuePlacement | null;
-  /** `queue/registry` makes them; tests put others in their place. */
+  /** Creates local queues: the function of `queue/registry`, or a replacement in tests. */
   readonly createQueue: (definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext) => LiveQueue;
   readonly nodeId: string;
-  /** name@host, shown to those who trace. */
+  /** name@host, for traces. */
   readonly nodeName: string;
-  /** Of this process: grows at each start. */
+  /** Increases with each start of the node. */
   readonly incarnation: number;
   readonly limits: QueueMemoryLimits;
   /** The other nodes; null on a node that has none. */
@@ -72,13 +71,13 @@ export interface BrokerParts {
   readonly stamp?: MessageStamp | null;
   /** Cryptographically strong. */
   readonly random: (bytes: number) => Buffer;
-  /** Asks for `advance` at this moment, earlier than what it last answered. */
+  /** Requests a call of `advance` at an earlier time than `advance` last returned. */
   readonly wake: (atMonotonicMs: number) => void;
-  /** Something an operator wants to read; never per message. */
+  /** Writes a line to the log. Never called per message. */
   readonly onNote: (text: string) => void;
 }
 
-/** Rows made live between two yields of `load`: some 10 ms. */
+/** Rows that `load` processes between two yields, in about 10 ms. */
 const ROWS_PER_SLICE = 2000;
 
 export class Broker implements BrokerForFrontEnds, MetadataListener {
@@ -93,7 +92,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly session: SessionContext;
-  /** Where there are other nodes. */
+  /** Null on a single node. */
   private readonly led: LedQueues | null;
   private lastHolder = 0;
   private lastConnection = 0;
@@ -174,7 +173,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
   }
 
-  /** Who makes the queues that this node leads and that have replicas. Null without other nodes. */
+  /** Creates and ends the replicated queues that this node leads. Null on a single node. */
   get leaderships(): LeadershipListener | null {
     return this.led;
   }
@@ -196,7 +195,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
   }
 
-  /** A queue that this node leads, or the way to the node that does. */
+  /** Creates a local queue, or a proxy for a queue that is replicated or on another node. */
   private makeQueue(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): LiveQueue {
     const { remote } = this.parts;
     if (!Object.hasOwn(queueTypes, definition.type)) {
@@ -216,8 +215,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   }
 
   /**
-   * Makes live what the metadata holds, then has the store remove what belongs to no queue. Yields now and then: let
-   * the event loop run between two steps. No session may be opened before it is done.
+   * Creates the objects of the metadata, then removes stored data that belongs to no queue. The caller lets the event
+   * loop run at each yield, and opens no session before the end.
    */
   *load(): Generator<number> {
     yield* this.topology.load(ROWS_PER_SLICE);
@@ -279,7 +278,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     return new BrokerSession({ ...this.session, nodeId, incarnation }, identity, vhost);
   }
 
-  /** For messages of the broker itself. Each has its own limits. */
+  /** Creates a publisher for the broker's own messages. Each one has its own limits. */
   createAnnouncer(): Announcer {
     return new Announcer(this.session, this.topology, this.session.router, this.parts.onNote);
   }
@@ -301,19 +300,21 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     return `${this.parts.nodeId}.${this.parts.incarnation}.${++this.lastConnection}`;
   }
 
-  /** Incarnation (16 bits, they come round) and a counter (32 bits): 48 bits are what a message's entry has room for. */
+  /**
+   * Returns a 48-bit id, the size of the field in a stored message: the low 16 bits of the incarnation and a counter.
+   */
   private nextPublisherId(): number {
     invariant(this.lastPublisher < 0xffff_ffff, 'a process has fewer than 2^32 publishers');
     return (this.parts.incarnation & 0xffff) * 0x1_0000_0000 + ++this.lastPublisher;
   }
 
-  /** Runs what is due. @returns the monotonic moment to call again at, Infinity for none. */
+  /** Runs the due deadlines. Returns the monotonic time of the next call, or Infinity. */
   advance(monotonicMs: number): number {
     return this.deadlines.advance(monotonicMs);
   }
 }
 
-/** One number for the clients of a node in one of its lives, in 48 bits: who joined at which index never repeats. */
+/** Returns the 48-bit publisher id of one incarnation of a node. `joinedAt` is a log index, so it is unique. */
 function publisherIdOf(joinedAt: number, incarnation: number): number {
   return (joinedAt + 1) * 0x1_0000 + (incarnation & 0xffff);
 }

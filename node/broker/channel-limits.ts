@@ -25,7 +25,7 @@ export class ChannelLimits {
     this.countByUser.set(user, count + 1);
   }
 
-  /** @param channels how many of the user's end */
+  /** @param channels number of channels that have closed */
   close(user: string, channels: number): void {
     const left = this.countOf(user) - channels;
     if (left > 0) this.countByUser.set(user, left);

@@ -1,6 +1,6 @@
 /**
- * What clients of this node do, told to whoever wants to know: the event exchange. While nobody does, `listener` is
- * null, and each of these events costs one comparison. None of them happens per message.
+ * Reports logins, connections, channels and consumers of this node to the event exchange. While that is unused,
+ * `listener` is null and an event costs one comparison. There are no events per message.
  */
 import type { ClientConnection } from './front-end.ts';
 import type { SubscribeRequest } from './queue/queue.ts';

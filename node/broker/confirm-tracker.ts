@@ -1,21 +1,19 @@
 /**
- * What one publisher has pending: for each token the message and how many
- * queues have still to answer.
+ * Tracks the pending publishes of one publisher: for each token, the message and the number of missing answers.
  *
- *       head                        a ring in order of token; a token that is done
- *        v                          leaves a gap until all before it are done
+ *       head                        a ring, sorted by token. A completed token leaves
+ *        v                          a gap until all earlier tokens are completed
  *   [ .  7  8  -  10 11 .  . ]
  *
- * Parallel arrays, no object per message. Answers mostly come in order, so a
- * token is looked for at the head first, then by halving. The message is kept
- * until its token is done: a queue may answer `moved`, and is then asked again.
+ * Parallel arrays avoid an object per message. Most answers arrive in order, so a lookup checks the head before it does
+ * a binary search. The message is kept because it is published again if a queue answers `moved`.
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import type { Message } from '../../proto/entry/message.ts';
 
-/** Small: V8 keeps typed arrays of up to 64 bytes in its own heap. */
+/** Initial size of the ring. V8 keeps typed arrays of up to 64 bytes in its own heap, which is cheaper. */
 const SLOTS_MIN = 8;
-/** Of all trackers before their first `open`, never written: every channel has one, and many never publish. */
+/** Read-only arrays that all trackers share until their first `open`, because many channels never publish. */
 const NO_TOKENS = new Float64Array(0);
 const NO_COUNTS = new Int32Array(0);
 const NO_FLAGS = new Uint8Array(0);
@@ -33,31 +31,31 @@ export class ConfirmTracker {
   private span = 0;
   private lastToken = -1;
   private live = 0;
-  /** Most tokens not done at once since there were none. */
+  /** Peak number of pending tokens in the current burst. A burst ends when no token is pending. */
   private most = 0;
-  /** The same, of the time before that; more when that is more. */
+  /** Peak of the previous burst, or of the current one if that is higher. */
   private usualMost = 1;
   private liveBytes = 0;
 
-  /** Tokens not done. */
+  /** Number of pending tokens. */
   get count(): number {
     return this.live;
   }
 
   /**
-   * As many tokens are not done as there were at most since the last time that there were none, or before it. A publisher
-   * that sends more only after an answer stops just there; one that goes on without answers is seldom there.
+   * True if the number of pending tokens is at its recent peak. A publisher with a fixed confirm window is then waiting
+   * for an answer.
    */
   get isAtMost(): boolean {
     return this.live === this.usualMost;
   }
 
-  /** Memory that their messages account for. */
+  /** Memory of the pending messages. */
   get bytes(): number {
     return this.liveBytes;
   }
 
-  /** Begins to wait for `answers` answers to `token`, which is above all before. */
+  /** Adds a token that needs `answers` answers. It must be greater than all earlier tokens. */
   open(token: number, message: Message, answers: number): void {
     invariant(token > this.lastToken, 'the tokens of a publisher rise');
     if (this.span > this.mask) this.makeRoom();
@@ -74,7 +72,7 @@ export class ConfirmTracker {
     this.liveBytes += message.memoryBytes;
   }
 
-  /** One more answer to wait for. */
+  /** Increases the number of answers that a token needs. */
   expect(token: number): void {
     this.remaining[this.slotOf(token)]!++;
   }
@@ -135,7 +133,7 @@ export class ConfirmTracker {
     return -1;
   }
 
-  /** Closes the gaps; doubles when that frees less than half. */
+  /** Compacts the ring, and doubles its size if at least half of it is in use. */
   private makeRoom(): void {
     const slots = this.live * 2 > this.mask ? Math.max(SLOTS_MIN, (this.mask + 1) * 2) : this.mask + 1;
     const tokens = new Float64Array(slots);

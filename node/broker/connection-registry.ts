@@ -19,7 +19,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly connections = new Set<ClientConnection>();
   private readonly byVhost = new Map<string, Set<ClientConnection>>();
   private readonly byUser = new Map<string, Set<ClientConnection>>();
-  /** Those whose login ends at some time. */
+  /** Connections whose credentials have an expiry time. */
   private readonly expiring = new Set<ClientConnection>();
   private readonly churn: Churn;
   private readonly events: ClientEvents;
@@ -101,7 +101,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   }
 }
 
-/** A connection may take itself out of the registry while it closes. */
+/** Iterates over a copy, because closing a connection can remove it from the set. */
 function closeAll(connections: ReadonlySet<ClientConnection> | undefined, text: string): void {
   for (const connection of [...(connections ?? [])]) connection.close(text);
 }

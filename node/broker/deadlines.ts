@@ -1,16 +1,14 @@
 /**
- * One alarm clock for everything in the broker that waits for a moment: a
- * binary heap by monotonic time. Items know their place in it, so setting and
- * taking back cost the depth of the heap.
+ * All deadlines of the broker, in a binary heap ordered by monotonic time. Each item stores its index, so setting and
+ * removing a deadline take logarithmic time.
  *
- * `advance` runs what is due, a bounded number per call, and says when it wants
- * to be called next; `wake` tells the owner's timer when that moment has become
- * an earlier one.
+ * The owner needs only one timer. `advance` runs a limited number of due items and returns the time of the next call.
+ * `wake` tells the owner when it must call earlier than that.
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import type { DeadlineItem, Deadlines } from './queue/context.ts';
 
-/** Items run by one `advance`: each is bounded itself, so a call stays well below a turn's budget. */
+/** Maximum number of items that one `advance` runs, so that it does not block the event loop. */
 export const DUE_PER_ADVANCE_MAX = 256;
 
 export class DeadlineHeap implements Deadlines {
@@ -27,7 +25,7 @@ export class DeadlineHeap implements Deadlines {
     return this.items.length;
   }
 
-  /** Infinity when nothing waits. */
+  /** The earliest deadline, or Infinity if there is none. */
   get nextAtMs(): number {
     return this.items.length === 0 ? Number.POSITIVE_INFINITY : this.items[0]!.deadlineAtMs;
   }
@@ -40,7 +38,7 @@ export class DeadlineHeap implements Deadlines {
     if (!this.isAdvancing && this.nextAtMs < before) this.wake(this.nextAtMs);
   }
 
-  /** @returns when to call again: at once (`monotonicMs`) when more is due than one call runs. */
+  /** Runs due items. Returns the time of the next call, which is `monotonicMs` if more items are due. */
   advance(monotonicMs: number): number {
     this.isAdvancing = true;
     for (let run = 0; run < DUE_PER_ADVANCE_MAX && this.nextAtMs <= monotonicMs; run++) {

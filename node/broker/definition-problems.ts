@@ -1,9 +1,8 @@
 /**
- * What is wrong with a definition that the metadata holds, or that an import
- * would add: null when nothing is. Imports refuse what has a problem; what
- * earlier releases accepted is listed with it (see `alarms/metadata-warnings`).
+ * Checks stored and imported definitions. An import refuses a definition with a problem. A stored one, which an earlier
+ * release accepted, causes a warning (see `alarms/metadata-warnings`).
  *
- * In: definitions. Out: what follows "exchange 'e' in vhost '/': ". Pure.
+ * Each check returns null, or the text that follows "exchange 'e' in vhost '/': ". Pure.
  */
 import type {
   ExchangeDefinition,
@@ -51,7 +50,7 @@ export function queueProblem(queue: QueueDefinition): string | null {
     checkQueueArguments(name, vhost, type, queue, table);
     return null;
   } catch (error) {
-    // Expected: the words that a declaration is refused with.
+    // Expected: the refusal that a client would get for this declaration.
     if (error instanceof Refusal) return error.message.replace(` for queue '${name}' in vhost '${vhost}'`, '');
     throw error;
   }

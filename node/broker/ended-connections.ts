@@ -1,7 +1,6 @@
 /**
- * Has the metadata remove the exclusive queues of connections that ended
- * (behaviour 76), and goes on asking while the log takes no changes: such a
- * queue must not outlive its connection because the log was busy for a moment.
+ * Deletes the exclusive queues of closed connections (behaviour 76). Retries while the metadata is unavailable, so that
+ * no such queue is left behind.
  */
 import { type MetadataClient, MetadataUnavailable } from '../../cluster/metadata-client.ts';
 import type { Clock } from '../../proto/base/clock.ts';
@@ -17,7 +16,7 @@ export class EndedConnections implements DeadlineItem {
   private readonly metadata: MetadataClient;
   private readonly nodeId: string;
   private readonly waiting = new Set<string>();
-  /** Ended, and their queues are not deleted yet. */
+  /** Closed connections whose queues are not deleted yet. */
   private readonly ending = new Set<string>();
 
   constructor(clock: Clock, deadlines: Deadlines, metadata: MetadataClient, nodeId: string) {
@@ -27,7 +26,7 @@ export class EndedConnections implements DeadlineItem {
     this.nodeId = nodeId;
   }
 
-  /** Connections whose queues are still to be removed. */
+  /** Number of connections that wait for a retry. */
   get waitingCount(): number {
     return this.waiting.size;
   }
@@ -37,7 +36,7 @@ export class EndedConnections implements DeadlineItem {
     return this.ending.has(connectionId);
   }
 
-  /** Resolves when its queues are gone, or when the log takes no changes: then it is asked again by itself. */
+  /** Deletes the queues of a connection. If the metadata is unavailable, schedules a retry and resolves. */
   async end(connectionId: string): Promise<void> {
     this.ending.add(connectionId);
     try {

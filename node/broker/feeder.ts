@@ -1,16 +1,13 @@
 /**
- * Gives messages to queues and adds up their answers: the part of publishing
- * that clients' publishers and dead letters share. Knows no exchange.
+ * Gives each message to its queues and combines their answers into one result. Clients' publishers, dead-lettering and
+ * the broker's own messages all use it. It does no routing.
  *
- * In: messages with the lanes they go to, tokens that rise. Out: what is known
- * at once is returned, the rest comes through the sink. A queue that answers
- * `moved` is asked again at the end of the turn, after some attempts with
- * growing pauses; nothing new overtakes what it has not answered. What is
- * pending is bounded: above the limit the publisher is asked to stop.
+ * A result that is known immediately is returned; other results go to the sink. If a queue answers `moved`, the publish
+ * is retried at the end of the turn, and later with growing pauses. Newer messages never overtake it. If too many
+ * publishes are pending, the publisher is paused.
  *
- * A queue that nobody can lead now refuses what clients publish. Dead letters
- * can wait for it (`isPatient`), as long as no queue that they come from has to
- * stand still for that.
+ * If a queue has no leader, publishes of clients are rejected. A feeder with `isPatient`, as for dead letters, retries
+ * a limited number of them instead.
  *
  * Hot path: `feed` and `onPublished`.
  */
@@ -30,11 +27,11 @@ import type { PublisherSink } from './session.ts';
 import { PublishResult } from './session.ts';
 import type { QueueDestination } from './vhost.ts';
 
-/** Above these a publisher is asked to stop, below half of them to go on. Some 100 ms of a fast publisher. */
+/** Limits of pending publishes, about 100 ms of a fast publisher. It pauses above them and resumes at half of them. */
 export const PENDING_COUNT_MAX = 65_536;
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Of those that wait for a queue without a leader: with more, one source could have as many under way as it may. */
+/** Limits of dead letters that wait for a queue without a leader. More could stall the queue that they come from. */
 const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
 const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
 
@@ -83,7 +80,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     return this.lanes.size;
   }
 
-  /** The one lane to this queue. */
+  /** Returns the lane to a queue, and creates it on first use. */
   lane(destination: QueueDestination): PublishLane {
     const id = destination.queue.id;
     let lane = this.lanes.get(id);
@@ -95,14 +92,14 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     return lane;
   }
 
-  /** @param lanes at least one, each once */
+  /** Publishes a message. @param lanes at least one, without duplicates */
   feed(lanes: readonly PublishLane[], message: Message, token: number): PublishResult {
     let isPending = false;
     let isRejected = false;
     for (let i = 0; i < lanes.length; i++) {
       const outcome = this.give(lanes[i]!, message, token);
       if (outcome === PublishOutcome.pending) {
-        // One answer more than queues: this loop's own, so that none of them can be the last before its end.
+        // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
         if (isPending) this.tracker.expect(token);
         else this.tracker.open(token, message, 2);
         isPending = true;
@@ -120,13 +117,13 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     return isRejected ? PublishResult.rejected : PublishResult.accepted;
   }
 
-  /** The client may have stopped: it goes on when this is answered. */
+  /** Asks for an immediate commit, because the client is probably waiting for a confirm before it sends more. */
   private hurry(lanes: readonly PublishLane[]): void {
     this.context.store.hurry();
     for (const { destination } of lanes) destination.queue.hurry?.();
   }
 
-  /** The client is gone: it is told nothing more. What the queues have yet to answer is still seen through. */
+  /** Stops calls of the sink. Pending publishes are still completed. */
   close(): void {
     this.isClosed = true;
   }
@@ -137,7 +134,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     const told = outcome === PublishOutcome.unavailable ? this.whileAway() : outcome;
     if (told === PublishOutcome.moved) {
       const message = this.tracker.message(token);
-      if (told !== outcome) message.isRepeated = true; // the one that died may have taken it
+      if (told !== outcome) message.isRepeated = true; // the failed leader may have accepted it
       lane.hold(token, message);
       this.markMoved(lane);
     } else {
@@ -152,14 +149,14 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     if (lane !== undefined) this.setLaneFlow(lane, isOpen);
   }
 
-  /** End of turn: asks again where a leader has moved. */
+  /** Retries publishes to queues whose leader has moved. Runs at the end of the turn. */
   flush(): void {
     for (const lane of [...this.movedLanes.values()]) {
       if (lane.outstanding === 0) this.askAgain(lane);
     }
   }
 
-  /** The pause is over. */
+  /** Called when the pause before a retry has ended. */
   advance(): void {
     this.context.turn.markDirty(this);
   }
@@ -191,7 +188,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
   }
 
   private laneOf(queue: Queue): PublishLane {
-    // A deleted queue's lane is kept while something is outstanding there, so there always is one.
+    // The lane exists, because even the lane of a deleted queue is kept while it has unanswered publishes.
     const lane = this.lanes.get(queue.id)!;
     this.lastQueue = queue;
     this.lastLane = lane;
@@ -205,7 +202,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     lane.isMoved = true;
     lane.attempts++;
     this.movedLanes.add(lane);
-    // The one that had said "full" no longer speaks for the queue.
+    // Back-pressure from the former leader does not apply to the new one.
     this.setLaneFlow(lane, true);
   }
 
@@ -216,7 +213,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     }
     const pauseMs = Math.min(RETRY_MS_MIN * 2 ** (lane.attempts - ATTEMPTS_PER_TURN), RETRY_MS_MAX);
     const atMs = this.context.clock.monotonicMs() + pauseMs;
-    // One clock for all lanes: the earliest counts, and every lane is asked then.
+    // All lanes share one deadline. The earliest one wins, and all lanes are retried then.
     if (this.deadlineIndex === -1 || atMs < this.deadlineAtMs) this.context.deadlines.set(this, atMs);
   }
 
@@ -245,7 +242,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     return outcome === PublishOutcome.unavailable ? this.whileAway() : outcome;
   }
 
-  /** What becomes of a publish that nobody can take now. */
+  /** Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. */
   private whileAway(): PublishOutcome {
     const { count, bytes } = this.tracker;
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX;
@@ -279,7 +276,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     if (!this.isClosed) this.sink.onPublisherFlow(isOpen);
   }
 
-  /** Forgets lanes to deleted queues, now and then, so that a publisher to ever new queues does not grow. */
+  /** Removes idle lanes of deleted queues, so that publishing to many temporary queues does not leak memory. */
   private prune(): void {
     for (const [id, lane] of this.lanes.entries()) {
       if (lane.destination.isGone && lane.isIdle) this.lanes.delete(id);

@@ -5,8 +5,8 @@ import { bytesOfField, formatField } from '../../proto/amqp091/erlang-field.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 
 /**
- * Equal as RabbitMQ's headers exchange compares (behaviour 95): 1 is not "1", but numbers are equal whatever their width,
- * a whole float or a timestamp included, and so are a byte array and a string. Inside arrays and tables types count.
+ * Compares as RabbitMQ's headers exchange does (behaviour 95). Numbers of all types are compared by value, and strings
+ * and byte arrays by their bytes; 1 differs from "1". Inside arrays and tables, the types must be the same.
  */
 export function isEqualValue(a: FieldValue, b: FieldValue): boolean {
   if (NUMBER_TAGS.includes(a.t)) return NUMBER_TAGS.includes(b.t) && isSameNumber(a, b);
@@ -16,7 +16,7 @@ export function isEqualValue(a: FieldValue, b: FieldValue): boolean {
 
 const NUMBER_TAGS = 'bBsuIildfT';
 
-/** 64-bit numbers too large for a double come as digits. */
+/** Compares two numbers. A 64-bit integer that does not fit into a double is a string of digits. */
 function isSameNumber(a: FieldValue, b: FieldValue): boolean {
   if (!('v' in a && 'v' in b)) return false;
   if (a.v === b.v) return true;
@@ -62,12 +62,14 @@ export function valueText(value: FieldValue): string {
   return value.t === 'x' ? bytesOfField(value).toString() : formatField(value);
 }
 
-/** Whether a redeclare says the same: integers of all widths (and timestamps) are one class, floats another, strings too. */
+/**
+ * Compares arguments of a repeated declaration. Both must be integers (or timestamps), floats, strings, or of one type.
+ */
 export function isEquivalent(a: FieldValue, b: FieldValue): boolean {
   return classOf(a) === classOf(b) && isEqualValue(a, b);
 }
 
-/** What a redeclare asks for and what is there: `received '6' but current is '5'`. Void is no value. */
+/** Describes a differing argument of a repeated declaration: `received '6' but current is '5'`. */
 export function differenceText(received: FieldValue, current: FieldValue): string {
   return `received ${quoted(received)} but current is ${quoted(current)}`;
 }

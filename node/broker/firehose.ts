@@ -1,13 +1,9 @@
 /**
- * The firehose: while a vhost is traced, a copy of every message that is
- * published there and of every delivery goes to its exchange
- * amq.rabbitmq.trace, with keys `publish.EXCHANGE` and `deliver.QUEUE`
- * (behaviour 155).
+ * The firehose reports every publish and delivery of a traced vhost (behaviour 155). With `trace_on`, it publishes a
+ * copy to the exchange amq.rabbitmq.trace, with the key `publish.EXCHANGE` or `deliver.QUEUE`. Trace files get the
+ * messages through taps.
  *
- * Traced vhosts take a slower path: their routes are walked per message, and
- * each delivery asks. What is not traced pays one comparison per route and one
- * per delivery. Copies are transient; nobody waits for them, and a trace queue
- * that is full loses them. What goes to the trace exchange is not traced.
+ * Copies are transient and unconfirmed, so a full queue loses them. The copies themselves are not traced.
  *
  * Source: RabbitMQ firehose documentation, rabbit_trace.
  */
@@ -25,7 +21,7 @@ import type { Vhost } from './vhost.ts';
 
 export const TRACE_EXCHANGE = 'amq.rabbitmq.trace';
 const SHORT_STRING_BYTES_MAX = 255;
-/** Names in a list, where not everything has room. */
+/** Maximum length of a list in the headers of a copy that must be shortened. */
 const LISTED_MAX = 1000;
 
 /** Names of the properties in the header `properties`, as RabbitMQ writes them. */
@@ -75,7 +71,7 @@ export class Firehose implements PublisherSink {
     this.nodeName = nodeName;
   }
 
-  /** @param queues where it was routed to. Copied before anything else is routed: the caller's matches are used again. */
+  /** @param queues names of the queues to which the message was routed */
   onPublished(
     identity: Identity,
     channelNumber: number,
@@ -160,8 +156,8 @@ export class Firehose implements PublisherSink {
 }
 
 /**
- * With the headers of the message among them a copy can have more values, or nest deeper, than a table may, and could
- * not be read when it dies in its queue: then they are left out, and of long lists the rest.
+ * Encodes the properties of a copy. They contain the original headers, and can therefore exceed the limits of a table.
+ * In that case, the original headers are omitted and long lists are cut.
  */
 function propertiesOf(headers: FieldTable): Buffer {
   const whole = encodeProperties({ headers });

@@ -1,6 +1,6 @@
 /**
- * The broker as a protocol front-end sees it, and a front-end's connection as
- * the broker and its operators see it.
+ * The interfaces between the broker and the protocols (front-ends). `Broker` implements `BrokerForFrontEnds`. Each
+ * protocol implements `ClientConnection`, through which operators list and close its connections.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
@@ -17,26 +17,28 @@ export interface BrokerForFrontEnds {
   /** @throws Refusal not-found (no such vhost), access-refused, limit-reached: texts as in behaviours 13, 14, 146, 147. */
   openSession(identity: Identity): Session;
   nextHolderId(): HolderId;
-  /** (node id, incarnation, counter) as text. */
+  /** Returns a new `Identity.connectionId`. */
   nextConnectionId(): string;
 }
 
-/** Why publishers are held: RabbitMQ's words in connection.blocked are `low on memory`, `low on disk`, `low on memory & disk`. */
+/** The resource alarms that block publishers. */
 export interface AlarmBoard {
-  /** Null when nothing is wrong. */
+  /**
+   * The text for connection.blocked: `low on memory`, `low on disk` or `low on memory & disk`. Null without an alarm.
+   */
   readonly reason: string | null;
-  /** Hardly any memory is left: what is not made yet (queues, consumers, channels, connections) is refused. */
+  /** True if memory is so low that new queues, consumers, channels and connections are refused. */
   readonly isMemoryCritical: boolean;
   subscribe(listener: AlarmListener): void;
   unsubscribe(listener: AlarmListener): void;
 }
 
 export interface AlarmListener {
-  /** Something has changed; the reason need not have. */
+  /** Called when `reason` or `isMemoryCritical` has changed. */
   onAlarm(reason: string | null): void;
 }
 
-/** Plain number fields, raised in place. */
+/** The protocol increments these fields directly. */
 export class ConnectionCounters {
   receivedBytes = 0;
   receivedFrames = 0;
@@ -87,11 +89,11 @@ export interface ConnectionStatus {
   readonly peerHost: string;
   readonly peerPort: number;
   readonly isTls: boolean;
-  /** Read when it is asked for; null without TLS. */
+  /** Returns the TLS details, or null without TLS. */
   readonly tls: () => TlsStatus | null;
   readonly authMechanism: string;
   readonly state: 'starting' | 'running' | 'flow' | 'blocking' | 'blocked' | 'closing';
-  /** Which queue or alarm holds the publishers and since when (wall ms); null when nothing does. */
+  /** The queue or alarm that blocks publishing, and since when (wall clock). Null if publishing is not blocked. */
   readonly heldBy: { readonly what: string; readonly sinceMs: number } | null;
   readonly heartbeatSeconds: number;
   readonly frameMax: number;
@@ -133,13 +135,13 @@ export interface ClientConnection {
   readonly identity: Identity;
   readonly counters: ConnectionCounters;
   status(): ConnectionStatus;
-  /** The live ones: read them before the next turn. */
+  /** Returns the open channels. The iterator is valid in the current turn only. */
   channels(): IterableIterator<OpenChannel>;
-  /** Ends it with the protocol's "connection forced" (320) and this text, in good order. */
+  /** Closes the connection gracefully, with this text and the protocol's code for "connection forced" (320). */
   close(text: string): void;
 }
 
-/** Told of counters that nobody can read from now on. Statistics add them to their totals. */
+/** Receives the final counters of closed channels and connections, so that totals still include them. */
 export interface EndedCounters {
   onChannelEnd(vhost: string, counters: ChannelCounters): void;
   onConnectionEnd(vhost: string, counters: ConnectionCounters): void;
@@ -148,11 +150,11 @@ export interface EndedCounters {
 export interface ConnectionRegistry {
   add(connection: ClientConnection): void;
   remove(connection: ClientConnection): void;
-  /** A channel has closed. Of no effect after `remove`, which ends all channels of the connection. */
+  /** Reports a closed channel. Has no effect after `remove`, which covers all channels of the connection. */
   removeChannel(connection: ClientConnection, channel: OpenChannel): void;
   all(): IterableIterator<ClientConnection>;
   readonly count: number;
-  /** Connections of a vhost / of a user: for limits. */
+  /** Returns the number of connections on this node, for limits. */
   countOfVhost(vhost: string): number;
   countOfUser(user: string): number;
 }

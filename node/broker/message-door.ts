@@ -1,6 +1,5 @@
 /**
- * Where content becomes a Message, for every protocol: the raw properties are
- * scanned once for what the broker acts on, and what may not pass is refused.
+ * Creates a Message from published content, for every protocol. Scans the raw properties once and validates them:
  *
  *   reply_to amq.rabbitmq.reply-to -> the channel's reply address   behaviours 125, 126
  *   user_id                        -> must be the connection's user behaviour 103
@@ -8,8 +7,8 @@
  *   CC and BCC                     -> further routing keys          behaviour 104
  *   delivery_mode                  -> 1 or 2
  *
- * Hot path: most messages have none of these, and then nothing is decoded or
- * copied. What is refused is returned, not thrown. One door per channel.
+ * Hot path: most messages need no change, and then nothing is decoded or copied. A refusal is returned, not thrown.
+ * Each channel has its own instance.
  */
 import { type FieldTable, fieldTypeName, findField } from '../../proto/amqp091/field-table.ts';
 import { decodeHeaders, type Properties, rewriteProperties } from '../../proto/amqp091/properties.ts';
@@ -24,12 +23,12 @@ const PERSISTENT = 2;
 const IMPERSONATOR = 'impersonator';
 
 export class MessageDoor {
-  /** Set while the channel has a reply consumer: what its reply_to is rewritten to. */
+  /** The address that replaces reply_to. Null unless the channel has a reply consumer. */
   replyAddress: string | null = null;
   private readonly user: string;
   private readonly isImpersonator: boolean;
   private readonly stamp: MessageStamp | null;
-  /** Filled again for each message; made for the first, as many channels never publish. */
+  /** Reused for each message. Created on first use, because many channels never publish. */
   private scan: PropertyScan | null = null;
 
   /** @param stamp null: no headers are added */
@@ -40,9 +39,10 @@ export class MessageDoor {
   }
 
   /**
-   * @param bytes borrowed: the Message keeps the reference, see `Message.own`
-   * @param isFramed the ranges lie in one whole content as it came from the socket
-   * @throws AmqpError 501 when the properties are malformed: of every protocol only AMQP 0-9-1 hands in foreign ones
+   * Returns the message, or the reason why it is refused.
+   * @param bytes not copied: the Message refers to them, see `Message.own`
+   * @param isFramed true if the ranges are inside the complete content frames as they came from the socket
+   * @throws AmqpError 501 if the properties are malformed, which only an AMQP 0-9-1 client can cause
    */
   admit(
     address: Address,
@@ -150,7 +150,7 @@ function changed(properties: Partial<Properties> | null, extraRoutingKeys: reado
   return { properties, extraRoutingKeys };
 }
 
-/** The routing keys in CC, then BCC; what is no text in them is passed over, as in RabbitMQ. */
+/** Returns the routing keys in CC and BCC. Values that are not strings are ignored, as in RabbitMQ. */
 function copyKeys(headers: FieldTable): readonly string[] | Refusal {
   if (headers.length === 0) return NO_KEYS;
   const keys: string[] = [];

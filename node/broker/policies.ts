@@ -1,11 +1,8 @@
 /**
- * Which policy applies to what, and handing it out when policies change.
+ * Applies changed policies to the queues and exchanges of a vhost. `PolicySource` decides which policy matches.
  *
- * Who matches is `cluster/metadata/policy-match`, asked through PolicySource. A
- * change of policies concerns every queue and exchange of a vhost: they are gone
- * through in slices, the first at once and one per turn after it, so that a
- * vhost with many queues does not hold the event loop. A change in the middle
- * begins again from the first.
+ * The objects are updated in slices, the first immediately and then one per turn, so that a large vhost does not block
+ * the event loop. Another change during the update restarts it.
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { findField } from '../../proto/amqp091/field-table.ts';
@@ -24,10 +21,10 @@ export interface PolicyTarget {
   refreshExchange(exchange: Exchange): void;
 }
 
-/** Queues and exchanges per turn: matching a pattern is bounded in steps, a thousand of them stay near 10 ms. */
+/** Number of queues and exchanges that are updated per turn. A thousand can take about 10 ms. */
 export const REFRESHED_PER_TURN = 512;
 
-/** A vhost being gone through. */
+/** The progress of an update in one vhost. */
 interface Refresh {
   readonly target: PolicyTarget;
   readonly exchanges: Iterator<Exchange>;
@@ -54,7 +51,7 @@ export class Policies implements Flushable {
     return this.source.ofExchange(definition);
   }
 
-  /** The policies of `vhost` have changed: tells its queues and exchanges. What comes or goes meanwhile does no harm. */
+  /** Starts updating the objects of a vhost. Objects may be added and deleted during the update. */
   refresh(vhost: Vhost, target: PolicyTarget): void {
     this.refreshes.delete(vhost);
     this.refreshes.set(vhost, { target, exchanges: vhost.exchanges.values(), queues: vhost.queues.values() });
@@ -72,7 +69,7 @@ export class Policies implements Flushable {
   }
 }
 
-/** @returns how many of `left` remain: 0 when there may be more to do. */
+/** Updates up to `left` objects. Returns the unused part of `left`; with 0, more objects may remain. */
 function refreshSome(refresh: Refresh, left: number): number {
   for (; left > 0; left--) {
     const exchange = refresh.exchanges.next();
@@ -87,7 +84,7 @@ function refreshSome(refresh: Refresh, left: number): number {
   return 0;
 }
 
-/** The argument, or else what the policy says; null for none. */
+/** Returns the alternate exchange from the arguments, otherwise from the policy, otherwise null. */
 export function alternateExchangeOf(definition: ExchangeDefinition, policy: EffectivePolicy): string | null {
   const own = findField(definition.arguments, 'alternate-exchange');
   if (own !== null) return own.t === 'S' ? own.v : null;

@@ -1,10 +1,8 @@
 /**
- * One publisher's way to one queue: what it has in flight there, and what waits
- * because the queue's leader has moved.
+ * The state of one publisher for one queue: unanswered publishes, and publishes that wait for a new leader.
  *
- * After `moved` nothing new may overtake what is still unanswered: new messages
- * are held, and when the last answer of the old leader is there, everything held
- * goes out again in the order of tokens.
+ * To keep the order after the answer `moved`, new messages are buffered too. When the old leader has answered
+ * everything, the buffered messages are published again in the order of their tokens.
  */
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import type { Message } from '../../proto/entry/message.ts';
@@ -17,15 +15,15 @@ export interface HeldPublish {
 
 export class PublishLane {
   readonly destination: QueueDestination;
-  /** Given to the queue and not answered. */
+  /** Number of publishes that the queue has not answered. */
   outstanding: number;
-  /** True from the first `moved` until everything held is with the new leader. */
+  /** True from the first `moved` until all buffered messages were given to the new leader. */
   isMoved: boolean;
-  /** Times in a row that the queue answered `moved` to the first held one. */
+  /** Number of consecutive attempts that ended with `moved`. */
   attempts: number;
-  /** The queue takes more. */
+  /** False while the queue applies back-pressure. */
   isFlowOpen: boolean;
-  /** By token, rising. */
+  /** The buffered publishes, sorted by token. */
   readonly held: RingQueue<HeldPublish>;
 
   constructor(destination: QueueDestination) {
@@ -41,7 +39,7 @@ export class PublishLane {
     return this.outstanding === 0 && this.held.length === 0 && this.isFlowOpen;
   }
 
-  /** Keeps a publish for the new leader, in its place by token: mostly the last. */
+  /** Buffers a publish for the new leader. Searches from the end, where most tokens belong. */
   hold(token: number, message: Message): void {
     message.own();
     let index = this.held.length;

@@ -1,13 +1,11 @@
 /**
- * One channel's publishing: finds the way to the queues, once per exchange and
- * routing key, and gives messages to them.
+ * Implements `Publisher` for one channel, independent of the protocol.
  *
- *   route (cold: permission, exchange, bindings) -> Route with the queues' lanes, kept by the front-end
- *   publish (hot)                                -> Feeder -> queues; answers through the sink
+ *   route (cold path)   checks permissions, follows the bindings, and returns a Route that the protocol caches
+ *   publish (hot path)  gives the message to the queues of the route, through the Feeder
  *
- * A route whose answer depends on the message (headers exchange, CC and BCC,
- * reply addresses) is walked again for each, and so is every route of a traced
- * vhost, whose messages the firehose sees. Knows no protocol.
+ * Routing is repeated for each message if the result depends on the message (headers exchange, CC and BCC, reply
+ * addresses), and in a traced vhost.
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
@@ -65,9 +63,9 @@ class PublisherRoute implements Route {
 export class BrokerPublisher implements Publisher {
   private readonly context: PublisherContext;
   private readonly identity: Identity;
-  /** Goes into each message: (publisher, sequence) names it in the whole node. */
+  /** Stored in each message. Together with the sequence number, it identifies the message on this node. */
   private readonly publisherId: number;
-  /** The client's, for the firehose; 0 where its protocol has none. */
+  /** For the firehose; 0 if the protocol has no channels. */
   private readonly channelNumber: number;
   private readonly feeder: Feeder;
   private readonly laneBuffer: PublishLane[] = [];
@@ -106,7 +104,7 @@ export class BrokerPublisher implements Publisher {
     const topicDenied = isChecked ? topicRefusal(this.identity, 'write', exchange, routingKey) : null;
     if (topicDenied !== null) return topicDenied;
     const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null);
-    // Whether a vhost is traced is part of the generation: the route is asked for again when that changes.
+    // Starting or stopping a trace increases the generation, so this flag is never stale.
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
     const lanes = isPerMessage ? [] : matches.queues.map((queue) => this.feeder.lane(queue));
     const address = addressOf(lanes, exchangeName, routingKey);
@@ -155,7 +153,7 @@ export class BrokerPublisher implements Publisher {
   private publishByMessage(route: PublisherRoute, message: Message, token: number): PublishResult {
     message.lentParts = NO_PARTS; // reply consumers and the firehose may have it too
     const matches = this.walk(route, message);
-    // Copied: a queue that takes the message may dead-letter another one, and that walks again.
+    // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
     const lanes = this.laneBuffer;
     lanes.length = 0;
     for (let i = 0; i < matches.queues.length; i++) lanes.push(this.feeder.lane(matches.queues[i]!));
@@ -180,8 +178,8 @@ export class BrokerPublisher implements Publisher {
 }
 
 /**
- * One Address for all publishers of a queue that use the same words, so that its consumers keep one prepared method:
- * with a new one for every route that is not cached any more, ten thousand queues in turn cost a quarter more per message.
+ * Returns the Address for a route. Routes to a single queue with the same exchange and key share one object, because
+ * consumers cache their encoded delivery method by it.
  */
 function addressOf(lanes: readonly PublishLane[], exchange: string, routingKey: string): Address {
   const only = lanes.length === 1 ? lanes[0]!.destination : null;

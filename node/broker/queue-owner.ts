@@ -1,7 +1,6 @@
 /**
- * What a queue asks of the metadata on its own: to be deleted (queue.delete,
- * auto-delete, x-expires). By id, so that a queue declared again under the same
- * name is left alone.
+ * Lets a queue delete itself from the metadata (queue.delete, auto-delete, x-expires). The command contains the queue's
+ * id, so it never deletes a newer queue with the same name.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../cluster/metadata-client.ts';
@@ -40,11 +39,11 @@ export class MetadataQueueOwner implements QueueOwner {
   private async delete(queue: Queue, onEnd: (failure: string | null) => void): Promise<void> {
     const { vhost, name, id } = queue.definition;
     try {
-      // `not-found`: somebody else has deleted it, and the queue has been told.
+      // `not-found` is a success: the queue was already deleted.
       const reply = await this.metadata.propose({ type: 'delete-queue', vhost, name, id });
       onEnd(reply.type === 'refused' ? reply.reason : null);
     } catch (error) {
-      // Expected: the log takes no changes now. Anything else is a bug.
+      // Expected: the metadata is unavailable. Anything else is a bug.
       if (!(error instanceof MetadataUnavailable)) throw error;
       onEnd(error.message);
     }

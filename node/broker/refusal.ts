@@ -1,9 +1,8 @@
 /**
- * Why the broker declined what a client asked for, in no protocol's words.
+ * The reason why the broker refused a request, independent of the protocol.
  *
- * Front-ends translate: `access-refused` is 403 in AMQP 0-9-1,
- * `amqp:unauthorized-access` in AMQP 1.0 and reason code 0x87 in MQTT 5. The
- * reason is RabbitMQ's text without its prefix ("PRECONDITION_FAILED - ").
+ * Each protocol translates the kind: `access-refused` is 403 in AMQP 0-9-1, for example. The message is RabbitMQ's text
+ * without its prefix ("PRECONDITION_FAILED - ").
  */
 export type RefusalKind =
   | 'not-found'
@@ -17,7 +16,7 @@ export type RefusalKind =
   | 'unavailable'
   | 'internal-error';
 
-/** An expected answer, not a fault: never logged above debug, never on the publish path. */
+/** An expected answer to a client, not a fault of the node. The publish path returns it instead of throwing it. */
 export class Refusal extends Error {
   readonly kind: RefusalKind;
 

@@ -1,14 +1,10 @@
 /**
- * Direct reply-to (behaviours 124 to 127): a channel consumes from
- * `amq.rabbitmq.reply-to` and gets an address; what is published to that
- * address through the nameless exchange goes straight to the channel, with no
- * queue between.
+ * Direct reply-to (behaviours 124 to 127). A channel that consumes from `amq.rabbitmq.reply-to` gets an address.
+ * Messages that are published to this address through the default exchange go to the channel without a queue.
  *
- * Replies are delivered at most once, as in RabbitMQ. While the client takes
- * nothing they are held here, up to a limit; beyond it they are dropped, so a
- * client that does not read costs bounded memory. The address holds random
- * bytes: who was not told it cannot reach it. In a cluster it ends with the
- * node of its channel, where other nodes send what is published to it.
+ * Replies are delivered at most once, as in RabbitMQ. If the client does not read, they are buffered up to a limit and
+ * then dropped. The address contains random bytes, so other clients can't guess it. In a cluster, it ends with the id
+ * of the channel's node, to which other nodes forward replies.
  */
 
 import { RingQueue } from '../../proto/base/ring-queue.ts';
@@ -17,32 +13,32 @@ import { Message } from '../../proto/entry/message.ts';
 import type { ConsumerSink, HolderId } from './queue/queue.ts';
 import type { ReplyConsumer } from './session.ts';
 
-/** What a client consumes from and puts into reply_to. */
+/** The name from which a client consumes, and which it puts into reply_to. */
 export const REPLY_NAME = 'amq.rabbitmq.reply-to';
 const ADDRESS_PREFIX = `${REPLY_NAME}.`;
 const TOKEN_BYTES = 18;
 
-/** Replies held for a channel that takes nothing. A request-reply client waits for one at a time, rarely for many. */
+/** Limits of buffered replies per channel. Most clients wait for only one reply at a time. */
 export const HELD_REPLIES_MAX = 4096;
 export const HELD_REPLY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** True for an address, live or not. */
+/** Returns whether the name has the form of a reply address. Its consumer need not exist. */
 export function isReplyName(name: string): boolean {
   return name.startsWith(ADDRESS_PREFIX);
 }
 
 /** Where a reply goes, here or on another node. */
 export interface ReplyTarget {
-  /** Number of the router's last walk that came by. */
+  /** Number of the last routing pass that reached this target. Prevents duplicates. */
   visit: number;
   deliver(message: Message): void;
 }
 
-/** The way to other nodes. */
+/** Forwards replies to other nodes. */
 export interface DistantReplies {
-  /** This one. */
+  /** The id of this node. */
   readonly nodeId: string;
-  /** Null: there is no link to that node. The function sends a message to the reply consumer that it is addressed to. */
+  /** Returns a function that sends replies to a node, or null if there is no link to it. */
   senderTo(nodeId: string): ((message: Message) => void) | null;
 }
 
@@ -103,7 +99,7 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
   }
 }
 
-/** A reply consumer of another node, for one message. Whether it is still there only that node knows. */
+/** A reply consumer on another node, created for one message. Only that node knows whether it still exists. */
 class DistantReply implements ReplyTarget {
   visit = 0;
   private readonly address: string;
@@ -116,7 +112,7 @@ class DistantReply implements ReplyTarget {
 
   deliver(message: Message): void {
     const { exchange, routingKey } = message.address;
-    // By a CC header it has come here under another key.
+    // If a CC header selected this target, the routing key is not the reply address.
     this.send(routingKey === this.address ? message : addressed(message, new Address(exchange, this.address)));
   }
 }
@@ -141,7 +137,7 @@ function addressed(message: Message, address: Address): Message {
   );
 }
 
-/** The live reply consumers of this node by address, and the way to those of others. */
+/** Finds reply consumers by address, on this node and on others. */
 export class ReplyDirectory {
   private readonly byAddress = new Map<string, ReplyDestination>();
   private readonly random: (bytes: number) => Buffer;
@@ -165,7 +161,7 @@ export class ReplyDirectory {
     return destination;
   }
 
-  /** Null: nobody has it, as far as this node can know. */
+  /** Returns null if the address is unknown on this node and belongs to no linked node. */
   find(address: string): ReplyTarget | null {
     const here = this.byAddress.get(address);
     if (here !== undefined || this.distant === null) return here ?? null;
@@ -175,7 +171,7 @@ export class ReplyDirectory {
     return send === null ? null : new DistantReply(address, send);
   }
 
-  /** From another node. A consumer that has gone gets nothing, and nobody is told. */
+  /** Delivers a reply from another node. Drops it if its consumer has ended. */
   deliver(message: Message): void {
     this.byAddress.get(message.address.routingKey)?.deliver(message);
   }

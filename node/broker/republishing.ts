@@ -19,7 +19,7 @@ import type { QueueDestination } from './vhost.ts';
 const BATCH_MESSAGES = 500;
 const BATCH_BYTES = 4 * 1024 * 1024;
 
-/** A replica's log, and the places of the messages to publish. */
+/** A replica's log, and the positions of the messages to publish. */
 export interface MessageSource extends ReadableLog {
   readonly disputedMessages: PositionSet;
 }
@@ -98,6 +98,6 @@ export class Republishing implements PublisherSink {
     else this.read();
   }
 
-  /** A batch is less than a publisher may have under way. */
+  /** Ignored: only one small batch is pending at a time. */
   onPublisherFlow(_isOpen: boolean): void {}
 }

@@ -1,6 +1,5 @@
 /**
- * What the sessions of one broker share. Made once by `broker`, handed to every
- * session; nothing here belongs to one client.
+ * The parts of the broker that all sessions share, and helpers for declarations. Contains no state of a single client.
  */
 import type { Command, CommandReply, Placement } from '../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
@@ -17,7 +16,7 @@ import type { ReplyDirectory } from './reply-to.ts';
 import type { Vhost } from './vhost.ts';
 
 export interface NewQueuePlacement {
-  /** Null: on `nodeId` alone, without a record of replicas. */
+  /** Chooses the replicas of a new queue. Null means that it lives on `nodeId` only and is not replicated. */
   ofNew(queue: QueueDefinition, nodeId: string): Placement | null;
 }
 
@@ -37,13 +36,13 @@ export interface SessionContext extends PublisherContext {
   nextPublisherId(): number;
 }
 
-/** @throws Refusal unavailable: what would take memory for good is not made while there is hardly any */
+/** Guards the creation of a long-lived object. @throws Refusal unavailable if memory is critically low */
 export function checkRoom(context: SessionContext, what: string): void {
   if (!context.alarms.isMemoryCritical) return;
   throw new Refusal('unavailable', `low on memory: no ${what} until some is freed`);
 }
 
-/** @throws Refusal unavailable when the log takes no changes now */
+/** Proposes a command to the metadata log. @throws Refusal unavailable if the log accepts no changes */
 export async function propose(context: SessionContext, command: Command): Promise<CommandReply> {
   if (command.type.startsWith('declare-')) checkRoom(context, command.type.replace('declare-', 'new '));
   try {

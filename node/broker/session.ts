@@ -1,10 +1,13 @@
 /**
- * What a front-end may ask of the broker on behalf of one client connection,
- * in no protocol's words. AMQP 0-9-1, MQTT, STOMP, HTTP: all come through here,
- * so permissions, exclusivity and limits are checked in one place.
+ * The interface between a protocol and the broker, for one client connection. Every protocol uses it, so permissions,
+ * exclusive queues and limits are checked in one place.
  *
- * Control plane: promises, and `Refusal` thrown for what is declined. The data
- * plane (publish, subscribe, settle) uses `Publisher` and `Queue` directly.
+ * `BrokerSession` (broker-session.ts) implements `Session`, and `BrokerPublisher` (publish.ts) implements `Publisher`.
+ * A protocol implements `PublisherSink`.
+ *
+ * Declarations return promises and reject with a `Refusal`. Publishing, consuming and settling are synchronous and use
+ * `Publisher` and `Queue`. A synchronous method throws `Undecided` while an external backend checks a permission;
+ * nothing has changed then, and the caller repeats the call after the answer (`whenDecided` in access.ts).
  */
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';
 import type { Address } from '../../proto/entry/address.ts';
@@ -15,15 +18,15 @@ import type { MessageStamp } from './message-stamp.ts';
 import type { ConsumerSink, Queue } from './queue/queue.ts';
 import type { Refusal } from './refusal.ts';
 
-/** Who a connection is. */
+/** The authenticated user of a connection, and its vhost. */
 export interface Identity {
   readonly user: string;
   readonly tags: readonly string[];
   readonly rights: Rights;
   readonly vhost: string;
-  /** (node id, incarnation, counter) as text: never used twice in a cluster's life. */
+  /** Node id, incarnation and a counter. Unique in the lifetime of a cluster. */
   readonly connectionId: string;
-  /** `ip:port -> ip:port`, for people. */
+  /** `ip:port -> ip:port`, for logs and lists. */
   readonly connectionName: string;
 }
 
@@ -38,7 +41,7 @@ export interface DeclareExchange {
 }
 
 export interface DeclareQueue {
-  /** '' asks for a server-made name (amq.gen-...). */
+  /** With '', the broker generates a name (amq.gen-...). */
   readonly name: string;
   readonly isPassive: boolean;
   readonly isDurable: boolean;
@@ -55,55 +58,67 @@ export interface BindingRequest {
   readonly arguments: FieldTable;
 }
 
-/** A resolved (exchange, routing key) of one publisher: cached by its front-end, valid while `generation` is the broker's. */
+/** The result of routing an exchange and a routing key. Only the publisher that returned it may use it. */
 export interface Route {
   readonly generation: number;
   /** Shared by all messages of this route. */
   readonly address: Address;
 }
 
-/** How one publish ended: at once, or `pending` and later through the sink. */
+/** The immediate result of a publish. Only `pending` is followed by a call of the sink. */
 export const PublishResult = {
-  /** Some queue has still to say; `onPublishDone` will come for this token. */
+  /** At least one queue has not answered yet. `onPublishDone` will report the result. */
   pending: 0,
-  /** At least one queue took it and it is as safe as it will be. */
+  /** The message was routed, no queue refused it, and it can be confirmed. */
   accepted: 1,
-  /** A queue refused it (reject-publish). */
+  /** A queue refused the message, because it is full or unavailable. Other queues may have accepted it. */
   rejected: 2,
-  /** No queue. Confirmed as accepted after a return if mandatory. */
+  /** No queue matched. The protocol returns the message if it is mandatory, and then confirms it. */
   unroutable: 3,
 } as const;
 export type PublishResult = (typeof PublishResult)[keyof typeof PublishResult];
 
 export interface PublisherSink {
-  /** All queues have answered a pending publish. Tokens may come in any order. */
+  /**
+   * Called once for each pending publish, when all its queues have answered. Tokens may complete in any order, also
+   * during a later call of `publish`.
+   */
   onPublishDone(token: number, isAccepted: boolean): void;
-  /** Back-pressure from the queues this publisher feeds: stop, or go on, reading from the client. */
+  /**
+   * Back-pressure: with false, the protocol must stop reading publishes from the client until it gets true. Messages
+   * that it has already read may still be published.
+   */
   onPublisherFlow(isOpen: boolean): void;
 }
 
+/** Publishes the messages of one channel. They reach each queue in the order of the `publish` calls. */
 export interface Publisher {
   /**
-   * Control path of a publish: finds the exchange and checks the permission (and topic permission). Cache the result by
-   * the raw bytes of exchange and key. @throws Undecided
+   * Finds the exchange and its queues, and checks the write permission and the topic permission. This is slow, so cache
+   * the route by the raw bytes of exchange and routing key. A refusal is returned, not thrown.
+   * @throws Undecided
    */
   route(exchange: string, routingKey: string): Route | Refusal;
-  /** The same for a message that was accepted by `route` before, in a transaction: without checking permissions. */
+  /** Like `route`, without permission checks. For the commit of a message that `route` has allowed before. */
   routeAgain(exchange: string, routingKey: string): Route | Refusal;
-  /** True while `route` may be used: no user, permission, policy or topology change since. One number compared. */
+  /** Returns false after a change of users, permissions, policies or the topology. Call `route` again then. */
   isCurrent(route: Route): boolean;
   /**
-   * Hot path. @param token rising by publisher: the confirm sequence number.
-   * The message's address must be the route's.
+   * Gives a message to the queues of a route. Hot path.
+   * @param route must be current
+   * @param message from `MessageDoor`, with the address of the route
+   * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
    */
   publish(route: Route, message: Message, token: number): PublishResult;
-  /** Like publish, only tells whether any queue would take it (tx with mandatory). Nothing is enqueued. */
+  /** Returns whether the message matches any queue, without publishing it. For mandatory messages in a transaction. */
   wouldRoute(route: Route, message: Message): boolean;
-  /** False only when no queue on this route would put the message on disk for good. */
+  /** Returns false only if it is certain that no queue of the route stores the message durably. */
   mayStore(route: Route, message: Message): boolean;
+  /** Stops calls of the sink. Pending messages still go to their queues. */
   close(): void;
 }
 
+/** A protocol gets a session from `openSession` after the login, and must close it when the connection ends. */
 export interface Session {
   readonly identity: Identity;
 
@@ -113,48 +128,58 @@ export interface Session {
   unbind(request: BindingRequest): Promise<void>;
 
   /**
-   * Resolves with the live queue (its name made by the server if asked). With isPassive only looks.
-   * @param gone this was returned before, and its leader says that it is deleted: this node may not know yet
+   * Declares a queue and resolves with it. With `isPassive`, only looks it up.
+   * @param gone the result of an earlier call, if its leader has reported it as deleted. The metadata of this node may
+   *   still contain it.
    */
   declareQueue(request: DeclareQueue, gone?: Queue | null): Promise<Queue>;
   /**
-   * The live queue for basic.get, consume and purge.
-   * @throws Refusal not-found, resource-locked (another's exclusive queue), access-refused, unavailable; Undecided
+   * Returns the queue for a get, consume or purge, after checking the read permission.
+   * @throws Refusal not-found, resource-locked (exclusive to another connection), access-refused, unavailable
+   * @throws Undecided
    */
   queueForReading(name: string): Queue;
-  /** Null when the queue does not exist (delete-ok 0). Conditions are checked by the queue itself: call `remove` on it. @throws Undecided */
+  /**
+   * Returns a queue that the user may delete, or null if it does not exist. To delete it, call its `remove`, which
+   * checks if-empty and if-unused.
+   * @throws Refusal, Undecided
+   */
   queueForDeleting(name: string): Queue | null;
-  /** The queue again after `moved` or `gone`: by id, then by name; null when it is no more. */
+  /** Looks a queue up after it answered `moved` or `gone`, first by id, then by name. Returns null if it is deleted. */
   findAgain(queue: Queue): Queue | null;
 
-  /** @param channelNumber shown to those who trace; 0 where the protocol has no channels */
+  /** @param channelNumber appears in traces; 0 if the protocol has no channels */
   createPublisher(sink: PublisherSink, channelNumber: number): Publisher;
-  /** The vhost is traced: every delivery is told with `traceDelivery`. */
+  /** While this is true, the protocol must call `traceDelivery` for every delivery. */
   readonly isTraced: boolean;
   traceDelivery(channelNumber: number, queueName: string, message: Message, isRedelivered: boolean): void;
-  /** Direct reply-to: deliveries for `amq.rabbitmq.reply-to` of one channel. */
+  /** Creates the consumer of `amq.rabbitmq.reply-to` for one channel. The caller closes it. */
   createReplyConsumer(consumer: ConsumerSink, holder: number): ReplyConsumer;
-  /** True for a live direct reply-to address. */
+  /** Returns whether the name is `amq.rabbitmq.reply-to`, or a reply address that can be reached. */
   isReplyAddress(name: string): boolean;
 
-  /** Before something is made that takes memory for good. @throws Refusal unavailable when there is hardly any */
+  /** Call it before creating a long-lived object. @throws Refusal unavailable if memory is critically low */
   checkRoom(what: string): void;
-  /** Adds headers to published messages; null: none. */
+  /** The message interceptors, for `MessageDoor`. Null if none is configured. */
   readonly stamp: MessageStamp | null;
-  /** Told what the client does; see `client-events`. */
+  /** The protocol reports its channels and consumers here, for the event exchange. */
   readonly events: ClientEvents;
-  /** One more channel of this connection. @throws Refusal not-allowed when the user's max-channels is reached (behaviour 147). */
+  /** Counts a new channel. @throws Refusal not-allowed if a channel limit is reached (behaviour 147) */
   openChannel(): void;
   closeChannel(): void;
 
-  /** The connection has ended: its exclusive queues go. Resolves when they are gone (bounded). */
+  /**
+   * Ends the session and deletes its exclusive queues. Resolves when they are deleted, or when the metadata is
+   * unavailable; the deletion is then retried in the background. The protocol closes its publishers and consumers
+   * itself.
+   */
   close(): Promise<void>;
 }
 
 export interface ReplyConsumer {
-  /** `amq.rabbitmq.reply-to.` + token: what reply_to is rewritten to. */
+  /** `amq.rabbitmq.reply-to.TOKEN`. It replaces reply_to in the messages that the channel publishes. */
   readonly address: string;
-  /** The client's side cannot take more or can again: replies are held meanwhile, and dropped above a limit. */
+  /** Pauses or resumes deliveries. During a pause, replies are buffered up to a limit, and then dropped. */
   setFlow(isOpen: boolean): void;
   close(): void;
 }

@@ -1,8 +1,6 @@
 /**
- * Stands in for a queue that this node cannot build from its definition: of a
- * type that only a later release knows, or whose settings no release expected.
- * It is listed as down with the problem and can be deleted; clients are refused
- * with the problem.
+ * A placeholder for a queue that this node can't create, because its type is unknown or its settings are invalid. It is
+ * listed as down and can be deleted. Clients get a refusal that names the problem.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { Message } from '../../proto/entry/message.ts';

@@ -1,7 +1,4 @@
-/**
- * The live things of one vhost by name. `topology` alone changes them, from the
- * metadata log; everybody else looks them up.
- */
+/** The exchanges, queues and bindings of one vhost. Only topology.ts adds and removes them. */
 import type { BindingDefinition, VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import { LazySet } from '../../proto/base/lazy-map.ts';
 import type { Address } from '../../proto/entry/address.ts';
@@ -10,16 +7,16 @@ import type { Exchange } from './exchange/exchange.ts';
 import type { FirehoseTap } from './firehose.ts';
 import type { LiveQueue } from './queue/live-queue.ts';
 
-/** A queue's place in routing. Publishers keep this object: when the queue gets another leader, `queue` is replaced. */
+/** A queue as a target of routing. Routes keep this object, so `queue` can be replaced without changing them. */
 export class QueueDestination {
   readonly kind = 'queue';
   queue: LiveQueue;
   readonly bindingsTo = new LazySet<Binding>();
-  /** Number of the router's last walk that came by: never twice in one walk. */
+  /** Number of the last routing pass that reached this queue. Prevents duplicates. */
   visit: number;
-  /** The queue was deleted: what is sent here counts as routed and lost. */
+  /** True after the queue was deleted. Messages for it count as routed and are dropped. */
   isGone: boolean;
-  /** Of the last route that led here and nowhere else: for others with the same words, of whichever publisher. */
+  /** Address of the last route that led only to this queue. Routes with the same exchange and key share it. */
   lastAddress: Address | null;
 
   constructor(queue: LiveQueue) {
