@@ -1,6 +1,5 @@
 /**
- * What the monitors need from others: somebody who blocks publishers, and a
- * timer. Both are injected, so tests bring their own.
+ * The dependencies of the monitors: the receiver of alarms, which blocks publishers, and a timer. Tests replace both.
  */
 
 export type AlarmName = 'memory' | 'disk';
@@ -8,12 +7,12 @@ export type AlarmName = 'memory' | 'disk';
 export interface AlarmSetter {
   /** Called when the state changes, not at each check. */
   set(name: AlarmName, isRaised: boolean): void;
-  /** So little memory is left that nothing new may be made. Only while the memory alarm is raised. */
+  /** While memory is critical, new objects are refused. It is critical only during a memory alarm. */
   setMemoryCritical(isCritical: boolean): void;
 }
 
 export interface Repeater {
-  /** Calls `run` every so often until the returned function is called. */
+  /** Calls `run` at this interval until the returned function is called. */
   every(intervalMs: number, run: () => void): () => void;
 }
 

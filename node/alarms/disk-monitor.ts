@@ -1,8 +1,6 @@
 /**
- * Watches the free space where the data directory is and raises the disk
- * alarm. In: a reader of free bytes and a timer. Out: `AlarmSetter.set('disk',
- * ...)` on changes. When the space cannot be read the alarm stays as it is and
- * the log says so, once.
+ * Watches the free space of the data directory, and raises and clears the disk alarm. If the free space cannot be
+ * read, the alarm keeps its state and one warning is logged.
  */
 import { statfs } from 'node:fs/promises';
 import type { Watermark } from '../config/settings-limits.ts';
@@ -32,7 +30,7 @@ export interface DiskLimit {
   readonly warning: string | null;
 }
 
-/** The default is raised to what the database may need to finish its work; a lower limit that was set is obeyed, aloud. */
+/** Returns the limit. The default is raised to the space that the database may need; a lower setting is logged. */
 export function diskLimit(
   watermark: Watermark,
   isSet: boolean,
@@ -84,7 +82,7 @@ export class DiskMonitor {
     return { freeBytes: this.lastFreeBytes, limitBytes: this.limitBytes, isRaised: this.isRaised };
   }
 
-  /** Never rejects. One at a time: a disk that hangs gets no second question. */
+  /** Never rejects. Only one check runs at a time, so that requests to a hanging disk do not pile up. */
   private async check(): Promise<void> {
     if (this.isReading) return;
     this.isReading = true;

@@ -1,29 +1,25 @@
 /**
- * Watches the memory of this process and raises the memory alarm: what is in use
- * against the watermark, and V8's heap against V8's own limit, since a heap at
- * its limit ends the process long before the machine is full.
+ * Watches the memory of this process, and raises and clears the memory alarm. It compares the memory in use with the
+ * watermark. It also compares V8's heap with V8's limit, because a full heap ends the process.
  *
- * In: readers and a timer. Out: `AlarmSetter.set('memory', ...)` on changes.
- * Cleared only well below what raised it, so it does not flutter. Garbage is no
- * reason for an alarm and must not keep one up (a blocked node makes no garbage,
- * so V8 would never look): while the limit is passed it is collected, in at most
- * a twentieth of the time.
+ * The alarm is cleared only well below the limit, so that it does not flap. Garbage must not raise or prolong an
+ * alarm, but a blocked node allocates too little for V8 to collect it. So the monitor forces collections while the
+ * limit is exceeded, for at most a twentieth of the time.
  *
- * `critical` is what blocking publishers does not help against: clients make
- * queues, bindings, channels, or take deliveries without end. Nothing new is made
- * then.
+ * Memory is `critical` if it keeps growing although publishers are blocked, for example because clients create queues
+ * or channels. New objects are then refused.
  */
 import type { Watermark } from '../config/settings-limits.ts';
 import type { Log } from '../log.ts';
 import type { AlarmSetter, Repeater } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 
-/** Short: a fast publisher on the same machine fills 100 MB in this time. */
+/** Time between two checks. A fast publisher on the same machine fills 100 MB in this time. */
 const CHECK_INTERVAL_MS = 250;
-/** V8 collects hard from the first on and fails soon after the second. */
+/** Shares of the heap limit. V8 collects constantly above the first, and fails soon after the second. */
 const HEAP_SHARE_MAX = 0.8;
 const HEAP_SHARE_CRITICAL = 0.9;
-/** An alarm is over this much below its limit: small limits need a larger part, for what a busy node has of garbage. */
+/** An alarm is cleared this far below its limit. Small limits need a larger share, to allow for garbage. */
 const CLEAR_GAP_SHARE = 0.05;
 const CLEAR_GAP_BYTES = 32 * 1024 * 1024;
 const CLEAR_GAP_SHARE_MAX = 0.2;
@@ -39,7 +35,7 @@ export interface MemoryStatus extends MemoryReading {
 export interface MemoryLimits {
   /** The watermark. */
   readonly limitBytes: number;
-  /** Resident memory above this is too much whatever is in use of it. */
+  /** Limit of the resident memory, however much of it is in use. */
   readonly ceilingBytes: number;
 }
 
@@ -91,7 +87,7 @@ export class MemoryMonitor {
     else this.change(level, reading);
   }
 
-  /** Buffers are freed a moment after it: the next check judges. */
+  /** Collects garbage. Buffers are freed a moment later, so only the next check sees the result. */
   private collect(): void {
     const tookMs = this.readers.collect();
     const pauseChecks = Math.ceil((tookMs * COLLECT_PAUSE_FACTOR) / CHECK_INTERVAL_MS);
@@ -125,7 +121,7 @@ export class MemoryMonitor {
   }
 }
 
-/** A limit that was passed holds until the value is well below it. */
+/** Returns whether the limit is exceeded. Once exceeded, it stays so until the value is well below it. */
 function isOver(bytes: number, limitBytes: number, isPassed: boolean): boolean {
   if (!isPassed) return bytes > limitBytes;
   const gapBytes = Math.min(Math.max(CLEAR_GAP_SHARE * limitBytes, CLEAR_GAP_BYTES), CLEAR_GAP_SHARE_MAX * limitBytes);

@@ -1,6 +1,5 @@
 /**
- * The alarms of a node: the monitors of memory and disk, wired to the board
- * that front-ends watch.
+ * Creates the memory and disk monitors of a node, and connects them to the alarm board that front ends watch.
  */
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import type { NodeOptions } from '../node-options.ts';
@@ -15,14 +14,14 @@ import { totalMemoryBytes } from './total-memory.ts';
 const MONITOR = 'monitor';
 const STORE = 'store';
 
-/** Of one database: see storage/level-database. */
+/** Size of the block cache of one database. */
 const DATABASE_CACHE_BYTES = 8 * 1024 * 1024;
 
 export class NodeAlarms {
   readonly memory: MemoryMonitor;
-  /** Null for a node that keeps nothing. */
+  /** Null for a node without a data directory. */
   readonly disk: DiskMonitor | null;
-  /** What the monitors raise and clear. */
+  /** The monitors raise and clear alarms through it. */
   readonly setter: AlarmSetter;
   private readonly board: BrokerAlarmBoard;
 
@@ -68,7 +67,7 @@ export class NodeAlarms {
     return new NodeAlarms(memory, disk, setter, board);
   }
 
-  /** As `status` shows them. */
+  /** Returns the names of the raised alarms. */
   names(): readonly string[] {
     return (['memory', 'disk'] as const).filter((resource) => this.board.isRaised(resource));
   }
@@ -79,7 +78,7 @@ export class NodeAlarms {
   }
 }
 
-/** What the two databases may hold in native memory: two write buffers each, one of them being written, and their caches. */
+/** Returns the native memory that the two databases may use: two write buffers and a cache each. */
 function databaseBytesMax({ dataDir, writeBufferBytes }: NodeStores): number {
   return dataDir === null ? 0 : 2 * (2 * writeBufferBytes + DATABASE_CACHE_BYTES);
 }

@@ -1,13 +1,9 @@
 /**
- * How much memory this process uses, and the means to make it use less.
+ * Measures the memory of this process, and forces garbage collections.
  *
- * What the system counts as resident is more than what is in use: V8 collects
- * garbage when it likes, malloc keeps freed memory for later (after a backlog of
- * small messages was drained three quarters of it stayed, measured on glibc), and
- * pages of mapped database files count although the system takes them back at
- * will. So two numbers come out: `residentBytes` without mapped files, and
- * `inUseBytes`, the part of it that is accounted for: objects, buffers, and what native
- * code had at the start or may take.
+ * Resident memory overstates the memory in use: V8 collects garbage late, malloc keeps freed memory, and the system
+ * can reclaim the pages of mapped database files. So there are two numbers. `residentBytes` excludes mapped files.
+ * `inUseBytes` is the part of it that objects, buffers and an allowance for native code account for.
  *
  * Source: Linux, proc(5), /proc/self/status.
  */
@@ -18,14 +14,14 @@ import { type GarbageCollector, garbageCollector } from '../host/garbage-collect
 export interface MemoryReading {
   readonly residentBytes: number;
   readonly inUseBytes: number;
-  /** Objects of V8's old generation, garbage included, and where it gives up. */
+  /** Size of V8's old generation including garbage, and its limit. */
   readonly heapUsedBytes: number;
   readonly heapLimitBytes: number;
 }
 
 export interface MemoryReaders {
   read(): MemoryReading;
-  /** Frees what nobody refers to any more. Takes tens of milliseconds and more. @returns how many */
+  /** Collects garbage. Returns the duration in milliseconds, usually tens or more. */
   collect(): number;
 }
 
@@ -35,11 +31,11 @@ const YOUNG_BYTES_MAX = youngBytesMax();
 
 export class SystemMemoryReaders implements MemoryReaders {
   private readonly nativeBytes: number;
-  /** When it was last read. */
+  /** The last value that was read. */
   private residentBytes: number;
   private collector: GarbageCollector | null = null;
 
-  /** @param nativeBytesMax what native code (databases) may come to use beyond what it has now */
+  /** @param nativeBytesMax memory that the databases may use in addition to their current use */
   constructor(nativeBytesMax: number) {
     const { heapTotal, arrayBuffers } = process.memoryUsage();
     this.residentBytes = anonymousBytes();
@@ -55,7 +51,7 @@ export class SystemMemoryReaders implements MemoryReaders {
     return { residentBytes, inUseBytes, heapUsedBytes, heapLimitBytes };
   }
 
-  /** The system tells in files, which it does not open without a free descriptor: then V8's own numbers have to do. */
+  /** Reads the memory usage. That needs a free file descriptor; without one, it uses V8's statistics. */
   private readUsage(): { readonly heapUsed: number; readonly arrayBuffers: number } {
     try {
       this.residentBytes = anonymousBytes();
@@ -74,7 +70,7 @@ export class SystemMemoryReaders implements MemoryReaders {
   }
 }
 
-/** V8's limit of the whole heap allows for three semi-spaces; what it dies of is a full old generation. */
+/** Returns the part of V8's heap limit that is reserved for the young generation: three semi-spaces. */
 function youngBytesMax(): number {
   const words = [...process.execArgv, ...(process.env['NODE_OPTIONS'] ?? '').split(/\s+/)].join(' ');
   const [, mebibytes] = /--max[-_]semi[-_]space[-_]size[= ](\d+)/.exec(words) ?? [];
@@ -89,7 +85,7 @@ function youngBytes(): number {
   return bytes;
 }
 
-/** Resident memory without mapped files; all of it where the system does not tell. */
+/** Returns the resident memory without mapped files, or all of it if the system does not report them. */
 function anonymousBytes(): number {
   try {
     const [, kibibytes] = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1')) ?? [];

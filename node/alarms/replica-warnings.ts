@@ -1,9 +1,7 @@
 /**
- * Raises warnings about replicas that an operator has to help.
- *
- * In: queues that nobody leads because too few logs can be compared, and replicas
- * on this node with confirmed messages that their leaders lack; once a second.
- * Out: at most one text for each in `Warnings`.
+ * Raises up to two warnings about replicas that need an operator, updated once a second. One names queues that have
+ * no leader because too few logs can be compared. The other names replicas on this node with confirmed messages that
+ * their leaders lack.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';

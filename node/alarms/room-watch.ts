@@ -1,9 +1,6 @@
 /**
- * Warns while new connections of clients find no room, and says how many file
- * descriptors are in use.
- *
- * In: each connection that found none, and a look every second at whether the
- * next one would. Out: two warnings, over when there was room for ten seconds.
+ * Warns while new connections are refused because of `connection_max` or a lack of file descriptors, and reports the
+ * number of descriptors in use. It checks every second, and clears a warning after ten seconds without a shortage.
  */
 import { closeSync, openSync, readdirSync, statSync } from 'node:fs';
 import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
@@ -12,14 +9,14 @@ import type { Repeater } from './alarm-setter.ts';
 import type { Warnings } from './warnings.ts';
 
 const LOOK_INTERVAL_MS = 1000;
-/** Clients that connect again and again take each place that becomes free. */
+/** Checks without a shortage that clear a warning. One is too few: reconnecting clients take each free place. */
 const CALM_LOOKS = 10;
 
-/** As RabbitMQ's `status` has them; -1 when unknown. */
+/** The numbers that RabbitMQ's `status` shows; -1 if unknown. */
 export interface DescriptorStatus {
   readonly descriptorLimit: number;
   readonly descriptorsUsed: number;
-  /** Of connections of clients. */
+  /** Maximum number of client sockets. */
   readonly socketLimit: number;
   readonly socketsUsed: number;
 }
@@ -43,7 +40,7 @@ export class RoomWatch {
     this.warnings = warnings;
   }
 
-  /** @returns how to stop it */
+  /** Starts the checks. Returns the function that stops them. */
   start(room: ConnectionRoom, repeater: Repeater): () => void {
     return repeater.every(LOOK_INTERVAL_MS, () => this.look(room));
   }

@@ -37,7 +37,7 @@ export function totalMemoryBytes(files: MemoryFiles = systemMemoryFiles): number
   return bytes;
 }
 
-/** The group of this process and all above it: the smallest limit holds. */
+/** Returns the limit files of the control group of this process and its ancestors. The smallest limit applies. */
 function limitFiles(groups: string): readonly string[] {
   const paths: string[] = [];
   for (const line of groups.split('\n')) {

@@ -1,9 +1,6 @@
 /**
- * Warns of users that an operator should remove or add: the default user that is
- * left although the definitions of the start bring users of their own, and a
- * node without any user.
- *
- * In: the users of the metadata. Out: `Warnings`.
+ * Warns if there is no user, or if the default user still exists although the definitions that were loaded at the
+ * start contain their own users.
  */
 import type { Change } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
@@ -22,7 +19,7 @@ export class UserWarnings implements MetadataListener {
   private readonly login: DefaultLogin;
   private readonly definitionsUsers: readonly string[];
 
-  /** @param definitionsUsers names of the users that the definitions of the start bring */
+  /** @param definitionsUsers names of the users in the definitions that were loaded at the start */
   constructor(view: MetadataView, warnings: Warnings, login: DefaultLogin, definitionsUsers: readonly string[]) {
     this.view = view;
     this.warnings = warnings;

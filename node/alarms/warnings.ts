@@ -1,10 +1,8 @@
 /**
- * What an operator should know about this node although it serves: `status`
- * and `cluster_status` show these texts, the log has each when it appears and
- * when it is over. Unlike the alarms of memory and disk they block no publisher
- * and fail no health check.
+ * The current warnings of a node. `status` and `cluster_status` show them, and the log records when each one begins
+ * and ends. Unlike memory and disk alarms, warnings block no publisher and fail no health check.
  *
- * Whoever finds a problem raises it under a name of its own, and clears it.
+ * The code that detects a problem raises and clears its warning under a unique name.
  */
 import type { Log } from '../log.ts';
 
@@ -23,12 +21,12 @@ export class Warnings {
     this.log.warn(text, { warning: name });
   }
 
-  /** Without effect when nothing of this name is raised. */
+  /** Does nothing if no warning has this name. */
   clear(name: string): void {
     if (this.texts.delete(name)) this.log.info('a warning no longer applies', { warning: name });
   }
 
-  /** In the order in which they appeared. */
+  /** Returns the texts, oldest first. */
   list(): readonly string[] {
     return [...this.texts.values()];
   }
