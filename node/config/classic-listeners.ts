@@ -115,7 +115,11 @@ function rulesOf(application: string): Rules {
         headers: group(values('management.headers.', 'content_type_options', 'frame_options', 'xss_protection')),
       };
     case 'rabbitmq_prometheus':
-      return httpListeners('prometheus');
+      return {
+        ...httpListeners('prometheus'),
+        ...values('prometheus.', 'path', 'return_per_object_metrics', 'filter_aggregated_queue_metrics_pattern'),
+        authentication: group(values('prometheus.authentication.', 'enabled')),
+      };
     case 'rabbitmq_trust_store':
       return {
         directory: value('trust_store.directory'),
