@@ -51,7 +51,7 @@ export function bucketSamples(source: Histogram, unit: 'bytes' | 'ms', labels: L
   const buckets = Array.from(source.counts, (own, index): Sample => {
     count += own;
     const bound = source.bounds[index];
-    const le = bound === undefined ? '+Inf' : String(bound / divisor);
+    const le = bound === undefined ? '+Inf' : boundText(bound / divisor);
     return { suffix: '_bucket', labels: { ...labels, le }, value: count };
   });
   return [
@@ -59,4 +59,13 @@ export function bucketSamples(source: Histogram, unit: 'bytes' | 'ms', labels: L
     { suffix: '_sum', labels, value: source.sum / divisor },
     { suffix: '_count', labels, value: count },
   ];
+}
+
+/**
+ * Returns the canonical form of OpenMetrics: `0.5`, `100.0`, `1e+06`. Dashboards select buckets by this text, and
+ * Prometheus 2 does not normalise it.
+ */
+function boundText(bound: number): string {
+  if (bound >= 1e6) return bound.toExponential().replace(/\+(\d)$/, '+0$1');
+  return Number.isInteger(bound) ? bound.toFixed(1) : String(bound);
 }

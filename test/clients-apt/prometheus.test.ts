@@ -33,7 +33,7 @@ const hours = [
   ['rabbitmq_process_max_fds', '100x60', '100x60'],
   ['warren_event_loop_busy_seconds_total', '0+40x60', '0+59x60'],
   ['warren_commit_duration_seconds_bucket', '0+100x60', '0+50x60', 'le="0.5"'],
-  ['warren_commit_duration_seconds_bucket', '0+100x60', '0+100x60', 'le="1"'],
+  ['warren_commit_duration_seconds_bucket', '0+100x60', '0+100x60', 'le="1.0"'],
   ['warren_commit_duration_seconds_bucket', '0+100x60', '0+100x60', 'le="+Inf"'],
   ['warren_throttled_publishers', '0x55 1x4', '1x60', 'reason="flow"'],
   ['rabbitmq_global_messages_unroutable_dropped_total', '5x60', '0+1x60'],

@@ -1,6 +1,8 @@
 /** The parameters and settings of the Prometheus endpoints, and invalid input. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { parseClassicConfig } from '../../node/config/classic-config.ts';
+import { resolveConfig } from '../../node/config/config.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { doWork, startMetricsNode } from './support/metrics-node.ts';
 import { scrape, urlOf } from './support/scrape.ts';
@@ -52,6 +54,17 @@ test('names cannot add labels or series', async (context) => {
   assert.equal(scraped.sum('rabbitmq_identity_info', { rabbitmq_cluster: clusterName }), 1);
 });
 
+test('a scrape of many pieces is complete, also after other clients gave up theirs', async (context) => {
+  const { node, channel } = await startMetricsNode(context);
+  for (let i = 0; i < 200; i++) await channel.assertQueue(String(i).padStart(250, 'q'));
+  for (const encoding of ['gzip', 'identity']) {
+    const response = await fetch(urlOf(node, '/metrics/per-object'), { headers: { 'accept-encoding': encoding } });
+    await response.body?.cancel();
+  }
+  const scraped = await scrape(node, '/metrics/per-object');
+  assert.equal(scraped.select('rabbitmq_queue_messages_published_total').length, 200);
+});
+
 test('settings move the endpoints, and make the first one per-object', async (context) => {
   for (const [setting, base] of [
     ['/broker/stats/', '/broker/stats'],
@@ -78,6 +91,17 @@ test('a valid pattern leaves queues out of the aggregated gauges only', async (c
     assert.equal((await scrape(node)).sum('rabbitmq_queue_messages'), messages);
     assert.equal((await scrape(node, '/metrics/per-object')).sum('rabbitmq_queue_messages'), 8);
   }
+});
+
+test('the settings can be given in the classic format', () => {
+  const terms = '{path, "/stats"}, {return_per_object_metrics, true}, {authentication, [{enabled, true}]}';
+  const { values } = resolveConfig(
+    parseClassicConfig(`[{rabbitmq_prometheus, [${terms}]}].`, 'advanced.config').entries,
+  );
+  assert.deepEqual(
+    [values.prometheusPath, values.isPrometheusPerObject, values.isPrometheusLoginRequired],
+    ['/stats', true, true],
+  );
 });
 
 test('prometheus.tcp.listener = none opens no port', async (context) => {

@@ -12,7 +12,7 @@ test('buckets are cumulative and include their bound, in any order of values', (
   const samples = bucketSamples(histogram, 'ms').map(
     ({ suffix, labels, value }) => `${labels['le'] ?? suffix} ${value}`,
   );
-  assert.deepEqual(samples, ['0.01 2', '0.1 4', '1 5', '+Inf 6', '_sum 2.122', '_count 6']);
+  assert.deepEqual(samples, ['0.01 2', '0.1 4', '1.0 5', '+Inf 6', '_sum 2.122', '_count 6']);
 });
 
 test('percentiles cover two windows, while sum and count never fall', () => {

@@ -55,7 +55,8 @@ test('aggregated and per-object metrics show the work of a client', async (conte
         auth_attempts_failed_total: 1,
       },
     );
-    assert.equal(scraped.sum('rabbitmq_message_size_bytes_bucket', { le: '100' }), 3);
+    assert.equal(scraped.sum('rabbitmq_message_size_bytes_bucket', { le: '100.0' }), 3);
+    assert.equal(scraped.sum('rabbitmq_message_size_bytes_bucket', { le: '5e+07' }), 13);
     assert.equal(scraped.sum('rabbitmq_global_messages_delivered_total', { queue_type: 'rabbit_quorum_queue' }), 10);
     // The redelivery is not counted.
     assert.equal(scraped.sum('warren_queue_wait_seconds_count', { queue_type: 'rabbit_classic_queue' }), 7);

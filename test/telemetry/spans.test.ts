@@ -32,6 +32,7 @@ async function startWithCollector(context: TestContext, config: StartNodeOptions
   const server = createServer(async (request, response) => {
     requests.push(request);
     received.push(...((await json(request)) as { resourceSpans: ResourceSpans[] }).resourceSpans);
+    server.emit('spans');
     if (isBroken) response.destroy();
     else response.end('{}');
   });
@@ -39,11 +40,13 @@ async function startWithCollector(context: TestContext, config: StartNodeOptions
   const endpoint = `http://user:planted@127.0.0.1:${(server.address() as AddressInfo).port}?key=planted`;
   const started = await startMetricsNode(context, { config: { 'warren.otel.endpoint': endpoint, ...config } });
   context.after(() => server.close().closeAllConnections());
-  /** Stops the node, and returns all spans. */
-  const finish = async (): Promise<SentSpan[]> => {
+  const allSpans = () => received.flatMap(({ scopeSpans }) => scopeSpans.flatMap(({ spans }) => spans));
+  /** Stops the node, and returns all spans when at least `count` have arrived. */
+  const finish = async (count: number): Promise<SentSpan[]> => {
     await started.channel.waitForConfirms();
     await started.node.stop();
-    return received.flatMap(({ scopeSpans }) => scopeSpans.flatMap(({ spans }) => spans));
+    while (allSpans().length < count) await once(server, 'spans', { signal: AbortSignal.timeout(60_000) });
+    return allSpans();
   };
   return { ...started, requests, received, finish };
 }
@@ -63,7 +66,7 @@ test("the path of a message becomes children of the publisher's span, and the me
   await new Promise((resolve) => channel.consume('failed', resolve, { noAck: true }));
   channel.publish('amq.direct', 'nowhere', Buffer.alloc(0), { headers: { traceparent } });
 
-  const spans = await finish();
+  const spans = await finish(5);
   assert.deepEqual(
     spans.map(({ name, status }) => [name, status]),
     [
@@ -124,7 +127,7 @@ test('only a valid and sampled traceparent creates a span, and no header costs a
     channel.sendToQueue('orders', Buffer.alloc(0), { messageId, headers: { traceparent: value } });
   }
   assert.equal((await channel.checkQueue('orders')).messageCount, cases.length);
-  const ids = (await finish()).map((span) => attributesOf(span)['messaging.message.id']?.['stringValue']);
+  const ids = (await finish(4)).map((span) => attributesOf(span)['messaging.message.id']?.['stringValue']);
   assert.deepEqual(ids, Object.keys(sampled));
 });
 
@@ -134,7 +137,7 @@ test('the sample ratio selects traces by the end of their id', async (context) =
     channel.publish('', '', Buffer.alloc(0), { headers: { traceparent: `00-${end.padStart(32, 'f')}-${PARENT}-01` } });
   }
   assert.deepEqual(
-    (await finish()).map(({ traceId }) => traceId.slice(-7)),
+    (await finish(2)).map(({ traceId }) => traceId.slice(-7)),
     ['0000000', '3ffffff'],
   );
 });
