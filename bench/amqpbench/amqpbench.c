@@ -23,6 +23,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "transport.h"
+
 typedef uint8_t u8; typedef uint16_t u16; typedef uint32_t u32; typedef uint64_t u64;
 
 // ---------------------------------------------------------------- helpers
@@ -102,6 +104,7 @@ static struct {
   eplist pub_ep, con_ep, admin_ep;
   int bpid[64]; int nbpid; u32 frame_max; int heartbeat; int tick_us, par; u16 runid; bool exclusive_fail;
   int key_cycle; int reconnect_ms;
+  bool tls; const char *cert, *key;
 } O;
 
 static void add_ep(eplist *l, const char *spec) {
@@ -113,13 +116,14 @@ static void add_ep(eplist *l, const char *spec) {
     char *c = strrchr(t, ':');
     if (c) { *c = 0; snprintf(e->host, sizeof e->host, "%s", t); snprintf(e->port, sizeof e->port, "%s", c + 1); }
     else if (strspn(t, "0123456789") == strlen(t)) { e->host[0] = 0; snprintf(e->port, sizeof e->port, "%s", t); }
-    else { snprintf(e->host, sizeof e->host, "%s", t); snprintf(e->port, sizeof e->port, "5672"); }
+    else { snprintf(e->host, sizeof e->host, "%s", t); e->port[0] = 0; }
   }
 }
 static void resolve(eplist *l) {
   for (int i = 0; i < l->n; i++) {
     endpoint *e = &l->e[i]; struct addrinfo h = {.ai_socktype = SOCK_STREAM}, *r = 0;
     if (!e->host[0]) snprintf(e->host, sizeof e->host, "%s", O.host);
+    if (!e->port[0]) strcpy(e->port, O.tls ? "5671" : "5672");
     int rc = getaddrinfo(e->host, e->port, &h, &r);
     if (rc || !r) die(1, "cannot resolve %s:%s: %s", e->host, e->port, gai_strerror(rc));
     memcpy(&e->sa, r->ai_addr, r->ai_addrlen); e->salen = r->ai_addrlen; freeaddrinfo(r);
@@ -129,6 +133,7 @@ static void unpct(char *s) { char *o = s; for (; *s; s++) { if (*s == '%' && s[1
 static void parse_uri(const char *u) {
   char t[512]; snprintf(t, sizeof t, "%s", u); char *p = t; // credentials longer than 127 bytes are cut
   if (!strncmp(p, "amqp://", 7)) p += 7;
+  else if (!strncmp(p, "amqps://", 8)) { p += 8; O.tls = true; }
   char *sl = strchr(p, '/');
   if (sl) { *sl = 0; snprintf(O.vhost, sizeof O.vhost, "%s", sl + 1); char *q = strchr(O.vhost, '?'); if (q) *q = 0; unpct(O.vhost); }
   char *at = strrchr(p, '@');
@@ -143,6 +148,7 @@ typedef struct { u8 *p; u32 len; u16 cls, m; } step; // a synchronous request an
 typedef struct { int q; u32 *last; bool *has; } sub;
 typedef struct conn {
   int fd, role, idx, state, epn; bool want_out;
+  tls_session *tls;
   u8 *left; size_t left_len, left_cap;
   u8 *w; size_t wpos, wlen, wcap;
   step *script; int nsteps, at; bool owns_script;
@@ -193,7 +199,7 @@ static void conn_lost(conn *c, const char *why);
 static bool flush_conn(conn *c) { // true: all written
   if (c->fd < 0) return false;
   while (c->wpos < c->wlen) {
-    ssize_t n = send(c->fd, c->w + c->wpos, c->wlen - c->wpos, MSG_NOSIGNAL);
+    ssize_t n = transport_send(c->fd, c->tls, c->w + c->wpos, c->wlen - c->wpos);
     if (n < 0) {
       if (errno == EINTR) continue;
       if (errno == EAGAIN) { ep_mod(c, true); return false; }
@@ -217,7 +223,7 @@ static void start_connect(conn *c) {
   struct epoll_event ev = {.events = EPOLLIN | EPOLLOUT, .data.ptr = c}; epoll_ctl(ep, EPOLL_CTL_ADD, c->fd, &ev);
   if (rc < 0 && errno != EINPROGRESS) conn_lost(c, strerror(errno));
 }
-static void drop_fd(conn *c) { if (c->fd >= 0) { close(c->fd); c->fd = -1; } }
+static void drop_fd(conn *c) { if (c->fd >= 0) { tls_close(c->tls); c->tls = 0; close(c->fd); c->fd = -1; } }
 static void conn_lost(conn *c, const char *why) {
   endpoint *e = &c->eps->e[c->epn % c->eps->n];
   int was = c->state;
@@ -409,10 +415,10 @@ static size_t parse(conn *c, u8 *b, size_t n) {
   return o;
 }
 static void on_readable(conn *c) {
-  for (int round = 0; round < 4; round++) {
+  for (int round = 0; round < 4 || tls_has_input(c->tls); round++) {
     size_t have = c->left_len; if (have) memcpy(rbuf, c->left, have);
     size_t room = RBUF - have; if (room > 262144) room = 262144;
-    ssize_t n = recv(c->fd, rbuf + have, room, 0);
+    ssize_t n = transport_recv(c->fd, c->tls, rbuf + have, room);
     if (n < 0) { if (errno == EAGAIN || errno == EINTR) break; conn_lost(c, strerror(errno)); return; }
     if (n == 0) {
       if (c->role == R_CHURN && c->state == S_CLOSING) { drop_fd(c); c->state = S_DEAD; K.churned++; if (publishing) start_connect(c); return; }
@@ -435,7 +441,11 @@ static void on_event(conn *c, u32 ev) {
   if (c->state == S_CONNECTING) {
     int e = 0; socklen_t l = sizeof e; getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &e, &l);
     if (e) { conn_lost(c, strerror(e)); return; }
-    if (!(ev & EPOLLOUT)) return;
+    if (!c->tls && !(ev & EPOLLOUT)) return;
+    if (O.tls && tls_handshake(&c->tls, c->fd) < 0) {
+      if (errno == EAGAIN) ep_mod(c, tls_wants_write(c->tls)); else conn_lost(c, "the TLS handshake failed");
+      return;
+    }
     c->state = S_START; wput(c, "AMQP\0\0\x09\x01", 8); flush_conn(c); return;
   }
   if (ev & (EPOLLIN | EPOLLHUP | EPOLLERR)) { on_readable(c); if (c->fd < 0) return; }
@@ -612,7 +622,7 @@ static void on_int(int s) { (void)s; interrupted++; if (interrupted > 1) _exit(1
 static void usage(void) {
   puts("usage: amqpbench [options]   (see README.md)\n"
        "  --uri amqp://u:p@host:port/vhost   --host H --port P[,P..] --pub-port L --con-port L --admin-port L\n"
-       "  --user U --pass P --vhost V  --heartbeat S  --frame-max B\n"
+       "  --user U --pass P --vhost V  --heartbeat S  --frame-max B  --tls [--cert FILE --key FILE]\n"
        "  --publishers N --consumers M --queues Q --queue-prefix S  --size BYTES --persistent --durable --mandatory\n"
        "  --confirm WINDOW  --prefetch N --ack-every K | --autoack   --rate MSGS_PER_S (per publisher) --tick-us US\n"
        "  --exchange default|direct|fanout|topic|headers --exchange-name S --bindings N --key-cycle N --queue-args k=v,k=v\n"
@@ -625,8 +635,8 @@ int main(int argc, char **argv) {
   O.pubs = O.cons = O.queues = 1; O.size = 1024; O.ack_every = 0; O.bindings = 1; O.duration = 10; O.warmup = 2; O.drain_timeout = 5; O.frame_max = 131072; O.heartbeat = -1; O.tick_us = 1000; O.par = 64; O.purge = true; O.key_cycle = 4096; O.reconnect_ms = 20;
   strcpy(O.extype, "default"); strcpy(O.exchange, "amqpbench"); strcpy(O.prefix, "amqpbench.q"); strcpy(O.host, "127.0.0.1"); strcpy(O.user, "guest"); strcpy(O.pass, "guest"); strcpy(O.vhost, "/");
   bool p_set = false, c_set = false;
-  enum { o_uri = 256, o_host, o_port, o_pubport, o_conport, o_adminport, o_user, o_pass, o_vhost, o_pubs, o_cons, o_queues, o_prefix, o_size, o_pers, o_dur, o_mand, o_conf, o_prefetch, o_ackev, o_autoack, o_rate, o_tick, o_ex, o_exname, o_bind, o_qargs, o_duration, o_warmup, o_count, o_draint, o_reconnect, o_progress, o_keep, o_nopurge, o_nodecl, o_autodel, o_nocheck, o_json, o_preload, o_nodrain, o_settle, o_drain, o_ping, o_idle, o_idlech, o_churn, o_bpid, o_hb, o_fm, o_par, o_gqos, o_keycycle, o_recms };
-  static struct option lo[] = {{"uri", 1, 0, o_uri}, {"host", 1, 0, o_host}, {"port", 1, 0, o_port}, {"pub-port", 1, 0, o_pubport}, {"con-port", 1, 0, o_conport}, {"admin-port", 1, 0, o_adminport}, {"user", 1, 0, o_user}, {"pass", 1, 0, o_pass}, {"vhost", 1, 0, o_vhost}, {"publishers", 1, 0, o_pubs}, {"consumers", 1, 0, o_cons}, {"queues", 1, 0, o_queues}, {"queue-prefix", 1, 0, o_prefix}, {"size", 1, 0, o_size}, {"persistent", 0, 0, o_pers}, {"durable", 0, 0, o_dur}, {"mandatory", 0, 0, o_mand}, {"confirm", 1, 0, o_conf}, {"prefetch", 1, 0, o_prefetch}, {"ack-every", 1, 0, o_ackev}, {"autoack", 0, 0, o_autoack}, {"rate", 1, 0, o_rate}, {"tick-us", 1, 0, o_tick}, {"exchange", 1, 0, o_ex}, {"exchange-name", 1, 0, o_exname}, {"bindings", 1, 0, o_bind}, {"queue-args", 1, 0, o_qargs}, {"duration", 1, 0, o_duration}, {"warmup", 1, 0, o_warmup}, {"count", 1, 0, o_count}, {"drain-timeout", 1, 0, o_draint}, {"reconnect", 0, 0, o_reconnect}, {"progress", 0, 0, o_progress}, {"keep", 0, 0, o_keep}, {"no-purge", 0, 0, o_nopurge}, {"no-declare", 0, 0, o_nodecl}, {"auto-delete", 0, 0, o_autodel}, {"no-check", 0, 0, o_nocheck}, {"json", 0, 0, o_json}, {"preload", 1, 0, o_preload}, {"no-drain", 0, 0, o_nodrain}, {"settle", 1, 0, o_settle}, {"drain", 1, 0, o_drain}, {"ping", 0, 0, o_ping}, {"idle-connections", 1, 0, o_idle}, {"idle-channel", 0, 0, o_idlech}, {"churn", 1, 0, o_churn}, {"broker-pid", 1, 0, o_bpid}, {"heartbeat", 1, 0, o_hb}, {"frame-max", 1, 0, o_fm}, {"connect-parallel", 1, 0, o_par}, {"qos-global", 0, 0, o_gqos}, {"key-cycle", 1, 0, o_keycycle}, {"reconnect-delay", 1, 0, o_recms}, {"help", 0, 0, 'h'}, {0}};
+  enum { o_uri = 256, o_host, o_port, o_pubport, o_conport, o_adminport, o_user, o_pass, o_vhost, o_pubs, o_cons, o_queues, o_prefix, o_size, o_pers, o_dur, o_mand, o_conf, o_prefetch, o_ackev, o_autoack, o_rate, o_tick, o_ex, o_exname, o_bind, o_qargs, o_duration, o_warmup, o_count, o_draint, o_reconnect, o_progress, o_keep, o_nopurge, o_nodecl, o_autodel, o_nocheck, o_json, o_preload, o_nodrain, o_settle, o_drain, o_ping, o_idle, o_idlech, o_churn, o_bpid, o_hb, o_fm, o_par, o_gqos, o_keycycle, o_recms, o_tls, o_cert, o_key };
+  static struct option lo[] = {{"uri", 1, 0, o_uri}, {"host", 1, 0, o_host}, {"port", 1, 0, o_port}, {"pub-port", 1, 0, o_pubport}, {"con-port", 1, 0, o_conport}, {"admin-port", 1, 0, o_adminport}, {"user", 1, 0, o_user}, {"pass", 1, 0, o_pass}, {"vhost", 1, 0, o_vhost}, {"publishers", 1, 0, o_pubs}, {"consumers", 1, 0, o_cons}, {"queues", 1, 0, o_queues}, {"queue-prefix", 1, 0, o_prefix}, {"size", 1, 0, o_size}, {"persistent", 0, 0, o_pers}, {"durable", 0, 0, o_dur}, {"mandatory", 0, 0, o_mand}, {"confirm", 1, 0, o_conf}, {"prefetch", 1, 0, o_prefetch}, {"ack-every", 1, 0, o_ackev}, {"autoack", 0, 0, o_autoack}, {"rate", 1, 0, o_rate}, {"tick-us", 1, 0, o_tick}, {"exchange", 1, 0, o_ex}, {"exchange-name", 1, 0, o_exname}, {"bindings", 1, 0, o_bind}, {"queue-args", 1, 0, o_qargs}, {"duration", 1, 0, o_duration}, {"warmup", 1, 0, o_warmup}, {"count", 1, 0, o_count}, {"drain-timeout", 1, 0, o_draint}, {"reconnect", 0, 0, o_reconnect}, {"progress", 0, 0, o_progress}, {"keep", 0, 0, o_keep}, {"no-purge", 0, 0, o_nopurge}, {"no-declare", 0, 0, o_nodecl}, {"auto-delete", 0, 0, o_autodel}, {"no-check", 0, 0, o_nocheck}, {"json", 0, 0, o_json}, {"preload", 1, 0, o_preload}, {"no-drain", 0, 0, o_nodrain}, {"settle", 1, 0, o_settle}, {"drain", 1, 0, o_drain}, {"ping", 0, 0, o_ping}, {"idle-connections", 1, 0, o_idle}, {"idle-channel", 0, 0, o_idlech}, {"churn", 1, 0, o_churn}, {"broker-pid", 1, 0, o_bpid}, {"heartbeat", 1, 0, o_hb}, {"frame-max", 1, 0, o_fm}, {"connect-parallel", 1, 0, o_par}, {"qos-global", 0, 0, o_gqos}, {"key-cycle", 1, 0, o_keycycle}, {"reconnect-delay", 1, 0, o_recms}, {"tls", 0, 0, o_tls}, {"cert", 1, 0, o_cert}, {"key", 1, 0, o_key}, {"help", 0, 0, 'h'}, {0}};
   int o;
   while ((o = getopt_long(argc, argv, "h", lo, 0)) != -1) switch (o) {
 #define STR(f) snprintf(f, sizeof f, "%s", optarg)
@@ -644,6 +654,7 @@ int main(int argc, char **argv) {
     case o_idle: O.idle = atoi(optarg); break; case o_idlech: O.idle_channel = true; break; case o_churn: O.churn = atoi(optarg); break;
     case o_bpid: { char *s = 0; for (char *t = strtok_r(optarg, ",", &s); t && O.nbpid < 64; t = strtok_r(0, ",", &s)) O.bpid[O.nbpid++] = atoi(t); break; }
     case o_hb: O.heartbeat = atoi(optarg); break; case o_fm: O.frame_max = strtoul(optarg, 0, 10); break; case o_par: O.par = atoi(optarg); break; case o_gqos: O.global_qos = true; break; case o_keycycle: O.key_cycle = atoi(optarg); break; case o_recms: O.reconnect_ms = atoi(optarg); break;
+    case o_tls: O.tls = true; break; case o_cert: O.cert = optarg; break; case o_key: O.key = optarg; break;
     case 'h': usage(); return 0; default: usage(); return 1;
   }
   if (optind < argc) die(1, "unexpected argument %s", argv[optind]);
@@ -653,7 +664,8 @@ int main(int argc, char **argv) {
   if (!O.ack_every) O.autoack = true; else if (O.autoack) die(1, "--autoack and --ack-every exclude each other");
   if (O.prefetch && O.ack_every > O.prefetch) die(1, "--ack-every must not exceed --prefetch");
   if (O.ping) { if (!p_set) O.pubs = 1; if (!c_set) O.cons = O.pubs; if (O.size < 16) die(1, "--ping needs --size >= 16"); }
-  if (!O.pub_ep.n) add_ep(&O.pub_ep, "5672"); if (!O.con_ep.n) O.con_ep = O.pub_ep; if (!O.admin_ep.n) { O.admin_ep = O.pub_ep; }
+  if (O.tls) { const char *fault = tls_setup(O.cert, O.key); if (fault) die(1, "%s", fault); }
+  if (!O.pub_ep.n) add_ep(&O.pub_ep, O.tls ? "5671" : "5672"); if (!O.con_ep.n) O.con_ep = O.pub_ep; if (!O.admin_ep.n) { O.admin_ep = O.pub_ep; }
   resolve(&O.pub_ep); resolve(&O.con_ep); resolve(&O.admin_ep);
   if (O.drain) O.purge = false;
   struct timespec rt; clock_gettime(CLOCK_REALTIME, &rt); O.runid = (u16)(rt.tv_nsec / 1000 ^ getpid() ^ rt.tv_sec);

@@ -15,6 +15,10 @@ const startMsMax = 900_000;
 
 class BrokerNode {
   port = 0;
+  /** If it is set, the load generator connects to this port, with TLS. */
+  tlsPort = null;
+  /** Additional lines of rabbitmq.conf. Set them before the first start. */
+  settings = [];
   pid = 0;
   version = '';
   #child = null;
@@ -92,7 +96,10 @@ export class WarrenNode extends BrokerNode {
   }
 
   launch() {
-    const settings = ['log.console.level=error', 'distribution.port=0'].flatMap((setting) => ['--set', setting]);
+    const settings = ['log.console.level=error', 'distribution.port=0', ...this.settings].flatMap((setting) => [
+      '--set',
+      setting,
+    ]);
     const place = ['--port', `127.0.0.1:${this.port}`, '--data-dir', join(this.folder, 'data')];
     return {
       command: process.execPath,
@@ -128,7 +135,7 @@ export class RabbitNode extends BrokerNode {
     this.port = await findFreePort();
     const epmdPort = await findFreePort();
     for (const name of ['data', 'log']) mkdirSync(join(folder, name));
-    const settings = [`listeners.tcp.1 = 127.0.0.1:${this.port}`, 'log.console.level = error'];
+    const settings = [`listeners.tcp.1 = 127.0.0.1:${this.port}`, 'log.console.level = error', ...this.settings];
     writeFileSync(join(folder, 'rabbitmq.conf'), `${settings.join('\n')}\n`);
     writeFileSync(join(folder, 'enabled_plugins'), '[].\n');
     this.#environment = {

@@ -1,6 +1,9 @@
 // Finds out when a broker accepts clients: when it answers the AMQP header with connection.start. In: a port.
 // Out: the time of the first answer, and the version in it. Also finds free ports.
+
+import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 const header = Buffer.from('AMQP\0\0\x09\x01', 'latin1');
 const retryMs = 3;
@@ -59,4 +62,17 @@ function versionIn(bytes) {
   if (at === -1) return 'of an unknown version';
   const length = bytes.readUInt32BE(at + 9);
   return bytes.toString('latin1', at + 13, at + 13 + length);
+}
+
+/** Waits up to 30 seconds until a port of a started broker accepts connections. */
+export async function waitUntilListening(port, triesLeft = 300) {
+  const socket = connect(port, '127.0.0.1');
+  try {
+    await once(socket, 'connect');
+    socket.destroy();
+  } catch (error) {
+    if (triesLeft === 0) throw error;
+    await sleep(100);
+    await waitUntilListening(port, triesLeft - 1);
+  }
 }

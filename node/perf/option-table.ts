@@ -30,6 +30,15 @@ export const optionTable: readonly OptionText[] = [
     ['--connect-parallel <n>', 'connections opened at the same time (64)'],
   ),
   ...rows(
+    'TLS',
+    ['--tls', 'connect with TLS, as with --uri amqps://...; the default port is 5671'],
+    ['--cacert <file>', "authority of the server's certificate (those of Node.js)"],
+    ['--insecure', "do not verify the server's certificate"],
+    ['--cert <file>', 'certificate of the client'],
+    ['--key <file>', 'its private key (in the file of --cert)'],
+    ['--external', 'log in with this certificate instead of a password'],
+  ),
+  ...rows(
     'What',
     ['--publishers <n>', 'one connection each; publisher p feeds queue p mod queues, or several in turn (1)'],
     ['--consumers <n>', 'one connection each, dealt out likewise (1)'],

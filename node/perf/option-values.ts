@@ -13,6 +13,7 @@ export interface Endpoint {
 
 /** Parts that the URI does not contain are null. */
 export interface UriParts {
+  readonly isTls: boolean;
   readonly host: string | null;
   readonly port: number | null;
   readonly user: string | null;
@@ -130,14 +131,16 @@ export function endpointText({ host, port }: Endpoint): string {
 
 /** Parses `amqp://user:password@host:port/vhost`. Everything but the scheme is optional. @throws UsageMistake */
 export function parseAmqpUri(text: string | null): UriParts {
-  if (text === null) return { host: null, port: null, user: null, password: null, vhost: null };
-  const wrong = new UsageMistake('--uri: expected amqp://USER:PASSWORD@HOST:PORT/VHOST, with %2F for a slash');
-  if (text.startsWith('amqps:')) throw new UsageMistake('--uri amqps://...: expected amqp://, perf does not speak TLS');
+  if (text === null) return { isTls: false, host: null, port: null, user: null, password: null, vhost: null };
+  const wrong = new UsageMistake(
+    '--uri: expected amqp://USER:PASSWORD@HOST:PORT/VHOST or amqps://..., with %2F for a slash',
+  );
   try {
     const url = new URL(text);
-    if (url.protocol !== 'amqp:' || url.pathname.lastIndexOf('/') > 0) throw wrong;
+    if (!/^amqps?:$/.test(url.protocol) || url.pathname.lastIndexOf('/') > 0) throw wrong;
     const part = (value: string): string | null => (value === '' ? null : decodeURIComponent(value));
     return {
+      isTls: url.protocol === 'amqps:',
       host: part(url.hostname.replace(/^\[|\]$/g, '')),
       port: url.port === '' ? null : Number(url.port),
       user: part(url.username),

@@ -19,6 +19,7 @@ import {
   parseQueueArguments,
   UsageMistake,
 } from './option-values.ts';
+import { type ClientTls, clientTlsOf } from './tls-options.ts';
 
 export const exchangeTypes = ['default', 'direct', 'fanout', 'topic', 'headers'] as const;
 export type ExchangeType = (typeof exchangeTypes)[number];
@@ -34,6 +35,9 @@ export type PerfMode =
   | { readonly type: 'churn'; readonly workers: number };
 
 export interface Login {
+  /** Null: without TLS. */
+  readonly tls: ClientTls | null;
+  readonly mechanism: 'PLAIN' | 'EXTERNAL';
   readonly user: string;
   readonly password: string;
   readonly vhost: string;
@@ -184,7 +188,8 @@ function modeOf(values: Given): PerfMode {
 function connectionOptions(values: Given) {
   const uri = parseAmqpUri(values.text('uri'));
   const host = values.text('host') ?? uri.host ?? '127.0.0.1';
-  const usual = parseEndpoints('port', values.text('port') ?? String(uri.port ?? 5672), host);
+  const tls = clientTlsOf(values, uri.isTls);
+  const usual = parseEndpoints('port', values.text('port') ?? String(uri.port ?? (tls === null ? 5672 : 5671)), host);
   const endpointsOf = (name: string): readonly Endpoint[] | null => {
     const text = values.text(name);
     return text === null ? null : parseEndpoints(name, text, host);
@@ -196,6 +201,8 @@ function connectionOptions(values: Given) {
     adminEndpoints: endpointsOf('admin-port') ?? publisherEndpoints,
     connectParallel: values.integer('connect-parallel', { min: 1, max: 10_000, otherwise: 64 }),
     login: {
+      tls,
+      mechanism: values.isOn('external') ? 'EXTERNAL' : 'PLAIN',
       user: values.text('user') ?? uri.user ?? 'guest',
       password: values.text('pass') ?? uri.password ?? 'guest',
       vhost: values.shortText('vhost') ?? uri.vhost ?? '/',
@@ -203,7 +210,7 @@ function connectionOptions(values: Given) {
         ? values.integer('heartbeat', { min: 0, max: 65_535, otherwise: 0 })
         : null,
       frameMax: values.integer('frame-max', { min: frameMaxMin, max: frameMaxMax, otherwise: 131_072 }),
-    },
+    } satisfies Login,
   };
 }
 

@@ -30,6 +30,7 @@ test('every option has its documented effect', () => {
       ['a@b', 'p/w', 'v/w'],
     ],
     ['--uri amqp://h:7', (o) => o.publisherEndpoints, [{ host: 'h', port: 7 }]],
+    ['--uri amqps://h', (o) => o.publisherEndpoints, [{ host: 'h', port: 5671 }]],
     ['--uri amqp://[::1]', (o) => o.publisherEndpoints, [{ host: '::1', port: 5672 }]],
     [
       '--uri amqp://u@h:7/v --user x --port 9',
@@ -108,7 +109,9 @@ test('an error is one line that says what was wrong and what was expected', () =
     ['--port h:99999', /^--port h:99999: expected PORT or HOST:PORT/],
     ['--uri http://h', /^--uri: expected amqp:/],
     ['--uri amqp://h/%zz', /^--uri: expected amqp:/],
-    ['--uri amqps://h', /does not speak TLS$/],
+    ['--cacert ca.pem', /expected together with --tls/],
+    ['--tls --external', /expected together with --cert/],
+    ['--tls --cert /none.pem', /expected PEM files .*ENOENT/],
     ['--queue-args x', /^--queue-args x: expected NAME=VALUE/],
     ['--autoack --ack-every 2', /^--autoack and --ack-every exclude each other/],
     ['--prefetch 5 --ack-every 6', /^--ack-every 6: expected at most --prefetch, which is 5$/],

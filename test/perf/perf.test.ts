@@ -11,6 +11,7 @@ import { type TestContext, test } from 'node:test';
 import { type StartedNode, startNode } from '../../node/index.ts';
 import { PerfExit, runPerf } from '../../node/perf/main.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { authority, startTlsNode } from '../tls/support/tls-node.ts';
 
 interface Ended {
   readonly code: number;
@@ -286,4 +287,16 @@ test('perf imports the codec but nothing of the broker, and a server does not lo
   }
   const main = readFileSync(join(repositoryRoot, 'node/main.ts'), 'utf8');
   assert.ok(main.includes("await import('./perf/main.ts')") && !/from '\.\/perf/.test(main));
+});
+
+test('a run over TLS verifies the server, and can log in with a certificate', async (t) => {
+  const settings = { 'ssl_options.verify': 'verify_peer', 'auth_mechanisms.1': 'EXTERNAL', default_user: 'CN=perf' };
+  const { port } = await startTlsNode(t, settings);
+  const { certFile, keyFile } = authority.issue('perf', { subject: '/CN=perf' });
+  const line = `--uri amqps://127.0.0.1:${port} --cert ${certFile} --key ${keyFile} --external --count 500 --json`;
+  assert.match((await perf(line)).err, /no connection: .*certificate/);
+  for (const trust of [`--cacert ${authority.certFile}`, '--insecure']) {
+    const { code, out } = await perf(`${line} ${trust}`);
+    assert.deepEqual([code, JSON.parse(out).consumed], [0, 500]);
+  }
 });

@@ -10,6 +10,7 @@
  * cancellation.
  */
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { FrameParser, type FrameSink } from '../../../proto/amqp091/frame-parser.ts';
 import { HEARTBEAT_FRAME_BYTES, methodFrame, writeHeartbeatFrame } from '../../../proto/amqp091/frame-writer.ts';
@@ -18,6 +19,7 @@ import type { Method, MethodName } from '../../../proto/amqp091/methods.generate
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { monotonicNs } from '../monotonic.ts';
 import { type Endpoint, endpointText } from '../option-values.ts';
+import type { ClientTls } from '../tls-options.ts';
 import { ContentReader } from './content-reader.ts';
 import { ConnectionFailure } from './failure.ts';
 import { OutputBuffer } from './output-buffer.ts';
@@ -100,8 +102,8 @@ export class ClientConnection implements FrameSink, Flushable {
   }
 
   /** Connects the socket. The caller continues with the handshake. @throws ConnectionFailure */
-  async connect(): Promise<void> {
-    this.socket = await connectSocket(this.options.endpoint, this.options.readBytes, {
+  async connect(tls: ClientTls | null): Promise<void> {
+    this.socket = await connectSocket(this.options.endpoint, tls, this.options.readBytes, {
       onData: (bytes) => this.onData(bytes),
       onGone: (cause) => this.fail(`the connection broke: ${cause}`),
     });
@@ -202,11 +204,12 @@ export class ClientConnection implements FrameSink, Flushable {
 
   /**
    * Closes the socket immediately by a reset, because thousands of closed sockets in TIME_WAIT would use up
-   * the machine's ports.
+   * the machine's ports. Node.js cannot reset a TLS socket.
    */
   destroy(): void {
     this.state = 'closed';
-    this.socket?.resetAndDestroy();
+    if (this.socket instanceof TLSSocket) this.socket.destroy();
+    else this.socket?.resetAndDestroy();
     this.onClosed?.();
     this.pending?.reject(new ConnectionFailure(this.name, 'perf closed the connection'));
     this.pending = null;

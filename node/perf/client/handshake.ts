@@ -1,5 +1,5 @@
 /**
- * Opens a client connection: protocol header, PLAIN login, tune, vhost, then channel 1. Each step waits for
+ * Opens a client connection: protocol header, login, tune, vhost, then channel 1. Each step waits for
  * its answer.
  *
  * Source: AMQP 0-9-1 spec §2.2.4; the capabilities are RabbitMQ's.
@@ -33,7 +33,7 @@ const clientProperties: FieldTable = [
 
 /** @throws ConnectionFailure with the server's message. */
 export async function openConnection(connection: ClientConnection, login: Login): Promise<void> {
-  await connection.connect();
+  await connection.connect(login.tls);
   const greeting = connection.expect('connection.start');
   connection.sendBytes(protocolHeader);
   await greeting;
@@ -42,8 +42,8 @@ export async function openConnection(connection: ClientConnection, login: Login)
     {
       name: 'connection.start-ok',
       clientProperties,
-      mechanism: 'PLAIN',
-      response: Buffer.from(`\0${login.user}\0${login.password}`),
+      mechanism: login.mechanism,
+      response: Buffer.from(login.mechanism === 'EXTERNAL' ? '' : `\0${login.user}\0${login.password}`),
       locale: 'en_US',
     },
     'connection.tune',

@@ -2,8 +2,10 @@
  * The socket of a client connection. It connects, reads into one reused buffer, and reports once why it
  * closed.
  */
-import { connect, type Socket } from 'node:net';
+import { connect, isIP, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { type Endpoint, endpointText } from '../option-values.ts';
+import type { ClientTls } from '../tls-options.ts';
 import { ConnectionFailure } from './failure.ts';
 
 export interface SocketUser {
@@ -16,7 +18,12 @@ export interface SocketUser {
 const connectTimeoutMs = 10_000;
 
 /** @throws ConnectionFailure */
-export async function connectSocket(endpoint: Endpoint, readBytes: number, user: SocketUser): Promise<Socket> {
+export async function connectSocket(
+  endpoint: Endpoint,
+  tls: ClientTls | null,
+  readBytes: number,
+  user: SocketUser,
+): Promise<Socket> {
   const buffer = Buffer.allocUnsafeSlow(readBytes);
   // Reusing the buffer is safe: the parser copies a frame that continues in the next chunk.
   const onread = {
@@ -26,7 +33,10 @@ export async function connectSocket(endpoint: Endpoint, readBytes: number, user:
       return true;
     },
   };
-  const socket = connect({ ...endpoint, noDelay: true, onread });
+  const options = { ...endpoint, onread };
+  const servername = isIP(endpoint.host) === 0 ? endpoint.host : '';
+  const socket: Socket = tls === null ? connect(options) : connectTls({ ...options, ...tls, servername });
+  socket.setNoDelay(true);
   let cause = 'closed by the server';
   socket.on('error', (error) => {
     cause = wordsOf(error); // a fault of the network; 'close' follows
@@ -37,7 +47,7 @@ export async function connectSocket(endpoint: Endpoint, readBytes: number, user:
       refuse(`no connection within ${connectTimeoutMs / 1000} seconds`);
       socket.destroy();
     });
-    socket.once('connect', resolve);
+    socket.once(tls === null ? 'connect' : 'secureConnect', resolve);
     socket.once('close', () => refuse(`no connection: ${cause}`));
   });
   socket.setTimeout(0);
