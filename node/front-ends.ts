@@ -89,20 +89,21 @@ export class FrontEnds {
 
   /** The first AMQP port without TLS, null when none is open. */
   get amqpPort(): number | null {
-    return this.listeners.find(({ isTls }) => !isTls)?.port ?? null;
+    return this.listeners.find(({ tls }) => tls === null)?.port ?? null;
   }
 
   /** The first AMQP port with TLS, null when none is open. */
   get amqpsPort(): number | null {
-    return this.listeners.find(({ isTls }) => isTls)?.port ?? null;
+    return this.listeners.find(({ tls }) => tls !== null)?.port ?? null;
   }
 
   status(): readonly ListenerStatus[] {
     const amqp = this.listeners.map((listener) => ({
       interface: listener.host ?? '[::]',
       port: listener.port,
-      protocol: listener.isTls ? 'amqp/ssl' : 'amqp',
-      purpose: listener.isTls ? 'AMQP 0-9-1 over TLS' : 'AMQP 0-9-1',
+      ...(listener.tls === null
+        ? { protocol: 'amqp', purpose: 'AMQP 0-9-1' }
+        : { protocol: 'amqp/ssl', purpose: 'AMQP 0-9-1 over TLS', certificates: listener.tls.certificates.status() }),
     }));
     const clients = [...amqp, ...this.httpListeners()];
     if (this.adminPort === null) return clients;

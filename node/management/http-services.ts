@@ -56,7 +56,7 @@ export interface HttpServiceParts {
 }
 
 interface OpenPort {
-  readonly status: ListenerStatus;
+  status(): ListenerStatus;
   close(): void;
 }
 
@@ -94,12 +94,12 @@ export class HttpServices {
 
   /** Returns the port of a plugin, null if it is not open. Of two ports, returns the one without TLS. */
   portOf(plugin: string): number | null {
-    for (const [service, ports] of this.open) if (service.plugin === plugin) return ports[0]?.status.port ?? null;
+    for (const [service, ports] of this.open) if (service.plugin === plugin) return ports[0]?.status().port ?? null;
     return null;
   }
 
   status(): readonly ListenerStatus[] {
-    return [...this.open.values()].flat().map(({ status }) => status);
+    return [...this.open.values()].flat().map((port) => port.status());
   }
 
   async close(): Promise<void> {
@@ -168,7 +168,11 @@ export class HttpServices {
         proxy: options.hasProxyProtocol ? { trusted: trustedProxies, timeoutMs: handshakeTimeoutMs } : null,
         tls: certificates === null ? null : { certificates, handshakeTimeoutMs: tlsHandshakeTimeoutMs },
       });
-      return { status: { interface: address.host ?? '[::]', port, protocol, purpose }, close };
+      const fixed = { interface: address.host ?? '[::]', port, protocol, purpose };
+      return {
+        close,
+        status: () => (certificates === null ? fixed : { ...fixed, certificates: certificates.status() }),
+      };
     } catch (error) {
       close();
       if (!(error instanceof ListenFault)) throw error;

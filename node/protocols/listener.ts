@@ -34,13 +34,13 @@ export class ListenFault extends Error {
 export class Listener {
   readonly host: string | null;
   readonly port: number;
-  readonly isTls: boolean;
+  readonly tls: AcceptSteps['tls'];
   private readonly server: Server;
 
-  private constructor(host: string | null, port: number, isTls: boolean, server: Server) {
+  private constructor(host: string | null, port: number, tls: AcceptSteps['tls'], server: Server) {
     this.host = host;
     this.port = port;
-    this.isTls = isTls;
+    this.tls = tls;
     this.server = server;
   }
 
@@ -66,7 +66,7 @@ export class Listener {
     server.on('error', (error) => context.log.warning(`a connection could not be accepted: ${error.message}`));
     const bound = server.address();
     const port = bound !== null && typeof bound === 'object' ? bound.port : address.port;
-    return new Listener(address.host, port, options.tls !== null, server);
+    return new Listener(address.host, port, options.tls, server);
   }
 
   /** Stops accepting connections. Existing ones stay open. */

@@ -10,25 +10,12 @@ import type { Log } from '../log.ts';
 import { StartError } from '../node-options.ts';
 import type { TimerHandle, Timers } from '../protocols/timers.ts';
 import type { ServerTls } from './server-tls.ts';
-import type { CertificateFile } from './tls-files.ts';
 import type { TrustStore } from './trust-store.ts';
 
 /** Time between two checks of the files. */
 export const CHECK_MS = 5000;
 /** An expiring certificate causes a warning this long before. */
 export const EXPIRY_WARNING_MS = 14 * 24 * 3600 * 1000;
-
-/** A certificate file that a listener uses, for reports. */
-export interface CertificateStatus {
-  /** The setting that names the file: `ssl_options.certfile`. */
-  readonly key: string;
-  readonly file: string;
-  /** Of the certificate that decides when the file expires. */
-  readonly subject: string;
-  readonly issuer: string;
-  /** Milliseconds since 1970. */
-  readonly expiresAtMs: number;
-}
 
 export interface NodeTlsOptions {
   readonly warnings: Warnings;
@@ -77,7 +64,7 @@ export class NodeTls {
   close(tls: ServerTls): void {
     this.opened.delete(tls);
     this.options.warnings.clear(tls.warningName);
-    for (const { key } of tls.files) this.options.warnings.clear(expiryWarningName(key));
+    for (const { key } of tls.status()) this.options.warnings.clear(expiryWarningName(key));
   }
 
   /** Reads the directory, and again every `refreshMs` unless that is 0. */
@@ -91,10 +78,6 @@ export class NodeTls {
     };
     await refresh();
     return store;
-  }
-
-  status(): readonly CertificateStatus[] {
-    return [...this.opened].flatMap(({ files }) => files.map(statusOf));
   }
 
   /** Reads changed files. Called regularly. */
@@ -117,7 +100,7 @@ export class NodeTls {
 
   private warnOfExpiry(): void {
     const nowMs = this.options.wallMs();
-    for (const { key, file, expiresAtMs: endMs } of this.status()) {
+    for (const { key, file, expiresAtMs: endMs } of [...this.opened].flatMap((tls) => tls.status())) {
       const name = expiryWarningName(key);
       if (endMs - nowMs > EXPIRY_WARNING_MS) {
         this.options.warnings.clear(name);
@@ -128,18 +111,6 @@ export class NodeTls {
       this.options.warnings.raise(name, `${what}; replace the file: the node reads it without a restart`);
     }
   }
-}
-
-/** A chain expires with its earliest certificate. Authorities expire with the latest: it may be the successor. */
-function statusOf({ key, file, use, certificates }: CertificateFile): CertificateStatus {
-  const byExpiry = [...certificates].sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
-  const { subject, issuer, validTo } = byExpiry.at(use === 'certfile' ? 0 : -1)!;
-  return { key, file, subject: oneLine(subject), issuer: oneLine(issuer), expiresAtMs: Date.parse(validTo) };
-}
-
-/** Node.js writes one attribute per line, and returns undefined for an empty name. */
-function oneLine(name = ''): string {
-  return name.split('\n').reverse().join(',');
 }
 
 function expiryWarningName(key: string): string {

@@ -12,6 +12,18 @@ import type { TlsSettings } from '../config/settings-tls.ts';
 import { type CertificateFile, type LoadedTls, loadTls, stampOfFile, TlsFault } from './tls-files.ts';
 import type { TrustStore } from './trust-store.ts';
 
+/** A certificate file that a listener uses, for reports. */
+export interface CertificateStatus {
+  /** The setting that names the file: `ssl_options.certfile`. */
+  readonly key: string;
+  readonly file: string;
+  /** Of the certificate that decides when the file expires. */
+  readonly subject: string;
+  readonly issuer: string;
+  /** Milliseconds since 1970. */
+  readonly expiresAtMs: number;
+}
+
 export interface ServerTlsOptions {
   /** Prefix of the settings: `ssl_options`. */
   readonly prefix: string;
@@ -49,8 +61,8 @@ export class ServerTls {
     return `tls-files ${this.options.prefix}`;
   }
 
-  get files(): readonly CertificateFile[] {
-    return this.loaded.files;
+  status(): readonly CertificateStatus[] {
+    return this.loaded.files.map(statusOf);
   }
 
   /** For the log: settings without effect. */
@@ -133,4 +145,16 @@ function intermediateCount(ofClient: DetailedPeerCertificate): number {
     count++;
   }
   return Math.max(0, count);
+}
+
+/** A chain expires with its earliest certificate. Authorities expire with the latest: it may be the successor. */
+function statusOf({ key, file, use, certificates }: CertificateFile): CertificateStatus {
+  const byExpiry = [...certificates].sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
+  const { subject, issuer, validTo } = byExpiry.at(use === 'certfile' ? 0 : -1)!;
+  return { key, file, subject: oneLine(subject), issuer: oneLine(issuer), expiresAtMs: Date.parse(validTo) };
+}
+
+/** Node.js writes one attribute per line, and returns undefined for an empty name. */
+function oneLine(name = ''): string {
+  return name.split('\n').reverse().join(',');
 }
