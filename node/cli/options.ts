@@ -69,6 +69,8 @@ const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--dry-run', 'dryRun'],
   ['--used', 'used'],
   ['--idempotent', 'idempotent'],
+  ['--within <period>', 'within'],
+  ['--unit <unit>', 'unit'],
   ['--disc', 'disc'],
   ['--ram', 'ram'],
   ['--service-account <directory>', 'serviceAccount'],

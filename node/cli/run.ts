@@ -24,6 +24,7 @@ import { membershipCommands } from './commands-membership.ts';
 import { nodeCommands } from './commands-node.ts';
 import { podCommands } from './commands-pod.ts';
 import { replicaCommands } from './commands-replicas.ts';
+import { tlsCommands } from './commands-tls.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
 import { createTableSink, isForPeople } from './formatters.ts';
 import { type CliOptions, flagOfOwnOption, type ParsedLine, parseLine, UsageMistake } from './options.ts';
@@ -33,6 +34,7 @@ import { traceCommands } from './plugins/commands-traces.ts';
 export const cliCommands: readonly CliCommand[] = [
   ...nodeCommands,
   ...healthCommands,
+  ...tlsCommands,
   ...explainCommands,
   ...clusterCommands,
   ...podCommands,

@@ -9,6 +9,7 @@ import { objectRoutes } from './objects/all.ts';
 import { overviewRoutes } from './overview.ts';
 import { referenceRoutes } from './reference.ts';
 import { traceRoutes } from './traces.ts';
+import { warningRoutes } from './warnings.ts';
 
 export const apiRoutes: readonly Route[] = [
   ...referenceRoutes(() => apiRoutes),
@@ -19,5 +20,6 @@ export const apiRoutes: readonly Route[] = [
   ...traceRoutes,
   ...nodeRoutes,
   ...healthRoutes,
+  ...warningRoutes,
   ...objectRoutes,
 ];
