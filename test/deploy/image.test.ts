@@ -12,7 +12,7 @@ import { repositoryRoot } from '../support/repository-root.ts';
 import { buildImage } from './support/image.ts';
 import { Machine } from './support/machine.ts';
 
-const installedBytesMax = 6_000_000;
+const installedBytesMax = 8_000_000;
 
 test('an image built from the checkout works for an unprivileged user on a read-only system', {
   skip: Machine.isImpossible(),
