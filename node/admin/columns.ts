@@ -1,6 +1,5 @@
 /**
- * Every column of every list: its name is rabbitmqctl's, its value is read
- * from a definition or a live object. Tables of functions, nothing else.
+ * The columns of all lists, with rabbitmqctl's names. Each is a function that reads a definition or a live object.
  *
  * Source: rabbitmqctl(8), 3.13.
  */
@@ -34,28 +33,28 @@ export interface QueueRow {
   readonly definition: QueueDefinition;
   readonly queue: Queue | null;
   readonly status: QueueStatus | null;
-  /** Of the node that leads it. */
+  /** The leader's node. */
   readonly nodeName: string;
-  /** Worked out when they are read. */
+  /** Computed when it is read. */
   readonly policies: EffectivePolicy;
-  /** Null: none are known of. */
+  /** Null if the queue has no record of replicas. */
   readonly replicas: QueueReplicas | null;
 }
 
 export interface ExchangeRow {
   readonly definition: ExchangeDefinition;
-  /** Worked out when it is read. */
+  /** Computed when it is read. */
   readonly policies: EffectivePolicy;
 }
 
 const count = (read: (status: QueueStatus) => number) => (row: QueueRow) =>
   row.status === null ? null : read(row.status);
 
-/** Since the queue's leader began to lead it. */
+/** A counter since the current leader took over. */
 const total = (read: (counters: QueueCounters) => number) => (row: QueueRow) =>
   row.queue === null ? null : read(row.queue.counters);
 
-/** Mirrors that are there; nothing for a queue that is not mirrored. */
+/** Lists mirrors on running nodes. Null for a queue that is not mirrored. */
 const mirrorPids =
   (isMeant: (mirror: ReplicaRow) => boolean) =>
   ({ definition, policies, replicas }: QueueRow): Cell => {
@@ -66,7 +65,7 @@ const mirrorPids =
 const slavePids = mirrorPids(() => true);
 const synchronisedSlavePids = mirrorPids(({ isInSync }) => isInSync);
 
-/** Of a quorum queue; it has one where nobody knows of more. */
+/** Lists members of a quorum queue. Without a record of replicas, the leader is the only member. */
 const members =
   (isMeant: (member: ReplicaRow) => boolean) =>
   ({ definition, replicas, nodeName, status }: QueueRow): Cell => {
@@ -84,7 +83,7 @@ function pidOf(nodeName: string, { id }: QueueDefinition): string {
   return `<${nodeName}.${id}>`;
 }
 
-/** Only RabbitMQ's management calls a queue idle. */
+/** An idle queue is shown as running, as in rabbitmqctl. */
 function stateOf({ status, replicas, definition }: QueueRow): string {
   if (status === null || status.state === 'down') return 'down';
   const ofReplicas = replicas === null ? null : replicaState(replicas, definition, status.ready + status.unsettled);
@@ -335,7 +334,7 @@ export const userTopicPermissionColumns: ColumnSet<TopicPermissionDefinition> = 
   usual: ['vhost', 'exchange', 'write', 'read'],
 };
 
-/** Limits are JSON in a text, as rabbitmqctl has them. */
+/** Limits are a JSON string, as in rabbitmqctl. */
 export const vhostLimitColumns: ColumnSet<VhostDefinition> = {
   usual: ['vhost', 'limits'],
   columns: { vhost: (row) => row.name, limits: (row) => JSON.stringify(namedVhostLimits(row)) },

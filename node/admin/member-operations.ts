@@ -1,7 +1,6 @@
 /**
- * Members of quorum queues, as operators change them: one queue, or all that
- * have a member on a node, or have none there. Any node may be asked. Where a
- * member that goes leads its queue, another one leads first.
+ * Adds and removes members of one quorum queue, or of all matching queues. Any node may be asked. If the member to
+ * remove leads its queue, the leadership moves first.
  *
  * Texts are those of rabbitmq-queues 3.10.8.
  */
@@ -25,7 +24,7 @@ import { patternOf } from './replica-operations.ts';
 
 export type MemberPlacement = Pick<QueuePlacement, 'memberStep'>;
 
-/** Queues that change together, and how long they are waited for. */
+/** Queues that are changed in one command; the pause between two attempts; the number of attempts. */
 const AT_ONCE = 250;
 const PAUSE_MS = 100;
 const PAUSES_MAX = 100;
@@ -36,7 +35,7 @@ const NOT_DONE = 'no other member has everything, or a majority is missing';
 export class NodeMemberOperations implements MemberOperations {
   private readonly metadata: MetadataClient;
   private readonly nodeId: string;
-  /** Null: this node is alone. */
+  /** Null if the node is not part of a cluster. */
   private readonly peers: ClusterPeers | null;
 
   constructor(metadata: MetadataClient, nodeId: string, peers: ClusterPeers | null) {
@@ -62,7 +61,7 @@ export class NodeMemberOperations implements MemberOperations {
     });
   }
 
-  /** How far members are, which their leader knows. Null: it did not answer. */
+  /** Asks the leader for the log positions of the members. Returns null if it does not answer. */
   private async positionsOf(queue: QueueDefinition): Promise<Positions | null> {
     const { peers } = this;
     if (peers === null) return null;
@@ -151,13 +150,13 @@ export class NodeMemberOperations implements MemberOperations {
     return outcomes;
   }
 
-  /** Null: it was deleted meanwhile. */
+  /** Returns null if the queue was deleted meanwhile. */
   private current({ vhost, name, id }: QueueDefinition): QueueDefinition | null {
     const queue = this.metadata.view.get('queues', rowKey(vhost, name));
     return queue?.id === id ? queue : null;
   }
 
-  /** Step by step, until all have changed or nothing more is to be expected. @returns by queue id why it has not */
+  /** Proposes steps until all queues have changed or the time is up. Returns the reasons for failures, by queue id. */
   private async change(queues: readonly QueueDefinition[], change: MemberChange): Promise<ReadonlyMap<number, string>> {
     const failed = new Map<number, string>();
     for (let pauses = 0; ; pauses++) {
@@ -180,7 +179,7 @@ export class NodeMemberOperations implements MemberOperations {
       if (moves.length > 0) this.peers?.replicas.moveLeaders(moves);
       if (steps.length > 0) {
         const command: Command = { type: 'each', commands: steps };
-        await propose(this.metadata, command); // one that was refused is seen in its record, and asked again
+        await propose(this.metadata, command); // a refused step is proposed again in the next round
       }
       if (moves.length > 0 || pauses > 0) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
@@ -198,7 +197,7 @@ export interface Positions {
   readonly ends: Readonly<Record<string, unknown>>;
 }
 
-/** For a node that leads the queue; null: it does not. */
+/** Returns null if this node does not lead the queue. */
 export function positionsOf({ replicas }: Pick<ClusterPeers, 'replicas'>, queue: QueueDefinition): Positions | null {
   const status = replicas.status(queue);
   if (status === null || status.committed === null) return null;

@@ -1,13 +1,12 @@
 /**
- * Purge and delete, as operators ask for them: the same questions that a
- * client's channel puts to the live queue, with promises around the sink.
+ * Purges and deletes queues for operators. Makes the same calls on the queue as a channel does, wrapped in promises.
  */
 import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
 import { AdminRefusal, type QueueOperations } from './operations.ts';
 
 /** Where live queues are found. */
 export interface QueueFinder {
-  /** Null when there is none of that name. */
+  /** Returns null if the queue does not exist. */
   find(vhost: string, name: string): Queue | null;
 }
 
@@ -35,7 +34,7 @@ export class LiveQueueOperations implements QueueOperations {
     return reply.type === 'removed' ? reply.count : 0;
   }
 
-  /** Asks again while the leader moves, as often as is sensible. */
+  /** Repeats the call if the leader has moved. */
   private async ask(
     vhost: string,
     name: string,

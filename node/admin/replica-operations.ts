@@ -1,7 +1,6 @@
 /**
- * What operators do about replicas: have those that lack messages fetch them,
- * or not; spread the leaders over the nodes. Any node may be asked: the order
- * goes to all of them, and the leaders' nodes act on it.
+ * Operations on replicas: start or cancel their synchronisation, resolve a dispute, and rebalance the leaders. Any node
+ * may be asked. It sends the request to all members, and the nodes of the leaders carry it out.
  *
  * Texts are rabbitmqctl's and rabbitmq-queues'.
  */
@@ -38,7 +37,7 @@ export const REBALANCE_TYPES: readonly string[] = ['all', 'classic', 'quorum'];
 export class NodeReplicaOperations implements ReplicaOperations {
   private readonly view: MetadataView;
   private readonly policyNames: PolicyNames;
-  /** Null, as the next: this node is alone. */
+  /** `rows` and `control` are null if the node is not part of a cluster. */
   private readonly rows: ReplicaRows | null;
   private readonly control: ReplicaControl | null;
   private readonly republish: Republish;

@@ -1,13 +1,10 @@
 /**
- * What lists say of a queue's replicas: which nodes hold it, which of those are
- * there, which have everything, and RabbitMQ's word for the whole.
+ * The replicas of a queue as lists show them: their nodes, whether these run, and whether they are in sync. The
+ * progress of a synchronisation is known only on the leader's node. The resulting state of the queue is one of:
  *
- * In: the record of the queue and, where this node leads it, how far the others
- * are. Out: names of nodes, and a state:
- *
- *   minority         too few replicas are there: publishes are taken and not confirmed
- *   {syncing, 1234}  another replica fetches what it lacks, and has about so many messages
- *   unsynchronised   another replica lacks messages, and is not there or does not fetch them
+ *   minority         too few replicas run: messages are accepted but not confirmed
+ *   {syncing, 1234}  a replica is being synchronised, and has about this many messages
+ *   unsynchronised   a replica lacks messages, and is down or is not being synchronised
  *
  * Source: rabbitmqctl(8), list_queues; `unsynchronised` is ours.
  */
@@ -19,20 +16,20 @@ export interface ReplicaRow {
   readonly nodeName: string;
   readonly isLeader: boolean;
   readonly isInSync: boolean;
-  /** Its node is there, as far as the node that is asked can see. */
+  /** The replica's node runs, as seen from this node. */
   readonly isRunning: boolean;
   /** Share of the log that it has, 0 to 1; null: not known here. */
   readonly synced: number | null;
 }
 
 export interface QueueReplicas {
-  /** The leader too. */
+  /** Includes the leader. */
   readonly rows: readonly ReplicaRow[];
   readonly minInSync: number;
   readonly isSyncStopped: boolean;
 }
 
-/** Where replicas are known; `ReplicationDriver` is one. */
+/** Implemented by `ReplicationDriver`. */
 export interface ReplicaStatusSource {
   /** Null: the queue has no record of replicas. */
   status(queue: QueueDefinition): ReplicasStatus | null;
@@ -74,7 +71,7 @@ export function isMirrored(
   return policy['ha-mode'] !== undefined || (replicas !== null && replicas.rows.length > 1);
 }
 
-/** Null: all is well. @param messages in the queue */
+/** Returns null if the replicas need no attention. @param messages the length of the queue */
 export function replicaState(
   { rows, minInSync, isSyncStopped }: QueueReplicas,
   { type }: QueueDefinition,
@@ -83,7 +80,7 @@ export function replicaState(
   const members = rows.filter(({ isInSync }) => isInSync);
   const present = members.filter(({ isRunning }) => isRunning);
   if (present.length < members.length && present.length < minInSync) return 'minority';
-  // A quorum queue fills its replicas by itself; who is there is told by its members.
+  // A quorum queue synchronises automatically. Its column `online` shows missing members.
   if (type !== 'classic' || members.length === rows.length) return null;
   const shares = rows.flatMap(({ isInSync, synced }) => (isInSync || synced === null || synced === 0 ? [] : [synced]));
   if (shares.length === 0 || isSyncStopped) return 'unsynchronised';

@@ -1,8 +1,6 @@
 /**
- * The lists that operators ask for: rows from the metadata and the live
- * objects, made one at a time while they are sent, so that a hundred thousand
- * queues do not hold the event loop. The definitions are copied first: they may
- * change between two rows.
+ * The lists of one node, from the metadata and the live objects. Rows are made while they are sent, so that 100,000
+ * queues do not block the event loop. The definitions are copied first, because they may change between two rows.
  */
 
 import type {
@@ -52,16 +50,16 @@ import type { QueueFinder } from './queue-operations.ts';
 import type { QueueReplicas, ReplicaRows } from './replica-rows.ts';
 import { listedUser } from './user-operations.ts';
 
-/** Which policies apply, by name. */
+/** Finds the policies that apply to an object. */
 export interface PolicyNames {
   namesOfQueue(definition: QueueDefinition): EffectivePolicy;
   namesOfExchange(definition: ExchangeDefinition): EffectivePolicy;
 }
 
-/** Lists of which every node knows its own rows. */
+/** Lists whose rows are spread over the nodes. */
 export type SharedKind = 'queues' | 'consumers' | 'connections' | 'channels';
 
-/** Rows of single queues and connections of this node. A column that is not known here (of another release) is null. */
+/** Rows of single queues and connections of this node. An unknown column, requested by a later release, is null. */
 export interface LocalRows {
   /** @param queue one that this node leads */
   ofQueue(kind: 'queues' | 'consumers', queue: Queue, columns: readonly string[]): Iterable<readonly Cell[]>;
@@ -72,11 +70,11 @@ export interface LocalRows {
   ): Iterable<readonly Cell[]>;
 }
 
-/** What the lists of a cluster take from the node itself. */
+/** The local part of the lists of a cluster. */
 export interface LocalTables extends TableOperations, LocalRows {
   /** The names of the columns of a list. @throws AdminRefusal bad-columns */
   columnsOf(kind: SharedKind, columns: readonly string[]): readonly string[];
-  /** A queue whose node does not answer: what the metadata says of it. @param nodeName that node's, '' for none */
+  /** Returns the row of a queue whose leader does not answer. @param nodeName the leader's node, or '' */
   ofDownQueue(definition: QueueDefinition, columns: readonly string[], nodeName: string): Iterable<readonly Cell[]>;
 }
 
@@ -95,7 +93,7 @@ export class BrokerTableOperations implements LocalTables {
   private readonly policyNames: PolicyNames;
   private readonly replicas: ReplicaRows | null;
 
-  /** @param replicas null: this node is alone */
+  /** @param replicas null if the node is not part of a cluster */
   constructor(
     nodeName: string,
     view: MetadataView,
@@ -112,7 +110,7 @@ export class BrokerTableOperations implements LocalTables {
     this.replicas = replicas;
   }
 
-  /** As if this node were alone: every queue is online and local. */
+  /** Ignores other nodes: every queue counts as online and local. */
   list(kind: TableKind, owner: string, columns: readonly string[], scope: QueueScope): Table {
     switch (kind) {
       case 'queues':
@@ -302,7 +300,7 @@ export function defaultBinding({ vhost, name }: QueueDefinition): BindingDefinit
   return { vhost, source: '', destinationKind: 'queue', destination: name, routingKey: name, arguments: [], user: '' };
 }
 
-/** The list is sent over many turns; connections that come meanwhile are not in it. */
+/** The list is sent over many turns. It does not include connections that open meanwhile. */
 function snapshot(registry: ConnectionRegistry): readonly ClientConnection[] {
   return [...registry.all()];
 }
