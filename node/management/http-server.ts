@@ -13,7 +13,7 @@ import type { HttpClient, RequestHandler } from './http-listener.ts';
 import { JSON_VALUES_MAX, type JsonObject, parseBody } from './json-input.ts';
 import { checkTag, type Login } from './login.ts';
 import { type ApiRequest, type ApiUser, NOBODY, notAuthorised, notFound, type Route } from './route.ts';
-import { SharedAnswers } from './shared-answers.ts';
+import { SharedAnswers, TooLargeToShare } from './shared-answers.ts';
 
 export interface HttpServerOptions {
   readonly routes: readonly Route[];
@@ -172,9 +172,13 @@ class Routes {
     if (route.isShared === true) {
       const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url]);
       const generation = this.options.generation() + this.changes;
-      return this.shared.get(key, generation, async () =>
-        complete(await route.handle(asked, operations), isCompressed),
-      );
+      try {
+        return await this.shared.get(key, generation, async () =>
+          complete(await route.handle(asked, operations), isCompressed),
+        );
+      } catch (error) {
+        if (!(error instanceof TooLargeToShare)) throw error;
+      }
     }
     const answer = await route.handle(asked, operations);
     return request.method === 'HEAD' ? withoutBody(answer) : streamed(answer, isCompressed);

@@ -132,7 +132,7 @@ export interface Route {
   readonly query?: Readonly<Record<string, string>>;
   /** Takes any body, which it reads from `rawBody`. */
   readonly takesAnyBody?: boolean;
-  /** Identical requests of a user get the same answer for up to a second, unless something was changed. */
+  /** Identical requests of a user get the same answer for 1 to 5 s, unless something was changed. */
   readonly isShared?: boolean;
   handle(request: ApiRequest, operations: BrokerOperations): Answer | Promise<Answer>;
 }

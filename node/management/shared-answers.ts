@@ -6,7 +6,7 @@
 const LIFETIME_FACTOR = 100;
 const LIFETIME_MS_MIN = 1000;
 const LIFETIME_MS_MAX = 5000;
-const BYTES_MAX = 16 * 1024 * 1024;
+export const SHARED_BYTES_MAX = 16 * 1024 * 1024;
 const ENTRIES_MAX = 200;
 
 export interface CompleteAnswer {
@@ -14,6 +14,9 @@ export interface CompleteAnswer {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
 }
+
+/** The answer must be streamed to each client instead, so that it is never in memory as a whole. */
+export class TooLargeToShare extends Error {}
 
 interface Entry {
   readonly answer: Promise<CompleteAnswer>;
@@ -64,7 +67,7 @@ export class SharedAnswers {
   private makeRoom(): void {
     const nowMs = this.nowMs();
     for (const [key, { endsMs }] of this.entries) {
-      if (nowMs >= endsMs || this.bytes > BYTES_MAX || this.entries.size > ENTRIES_MAX) this.drop(key);
+      if (nowMs >= endsMs || this.bytes > SHARED_BYTES_MAX || this.entries.size > ENTRIES_MAX) this.drop(key);
     }
   }
 

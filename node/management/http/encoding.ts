@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { constants, createGzip, gzip } from 'node:zlib';
 import { jsonPieces } from '../json-output.ts';
 import type { Answer, AnswerBody } from '../route.ts';
-import type { CompleteAnswer } from '../shared-answers.ts';
+import { type CompleteAnswer, SHARED_BYTES_MAX, TooLargeToShare } from '../shared-answers.ts';
 
 export interface EncodedAnswer extends Omit<CompleteAnswer, 'body'> {
   readonly body: Buffer | Readable;
@@ -25,7 +25,12 @@ export async function complete(answer: Answer, isCompressed: boolean): Promise<C
   if (answer.body === undefined) return { status, headers, body: empty };
   const pieces = piecesOf(answer.body);
   const parts: Buffer[] = [];
-  for await (const piece of isWhole(pieces) ? [pieces] : pieces) parts.push(Buffer.from(piece));
+  let bytes = 0;
+  for await (const piece of isWhole(pieces) ? [pieces] : pieces) {
+    if (bytes > SHARED_BYTES_MAX) throw new TooLargeToShare();
+    bytes += Buffer.byteLength(piece);
+    parts.push(Buffer.from(piece));
+  }
   const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
   if (!isCompressed || body.length < COMPRESSED_BYTES_MIN) return { status, headers, body };
   return { status, headers: { ...headers, 'content-encoding': 'gzip' }, body: await compress(body, GZIP) };

@@ -90,6 +90,25 @@ test('lists of queues', async (context) => {
   });
 });
 
+test('a list above 16 MiB is streamed, and a smaller one is kept as a whole', async (context) => {
+  const table = { note: 'a'.repeat(128_000) };
+  const queues = Array.from({ length: 135 }, (_, i) => ({
+    vhost: i < 5 ? 'other' : 'v',
+    name: `q${i}`,
+    durable: true,
+    auto_delete: false,
+    arguments: table,
+  }));
+  const { api } = await startWithUsers(context, { queues });
+  for (const [path, count, hasLength] of [
+    ['/api/queues/v', 130, true],
+    ['/api/queues', 135, false],
+  ] as const) {
+    const { json, headers } = await api.request('GET', `${path}?columns=arguments`);
+    assert.deepEqual([json.length, headers.has('content-length')], [count, hasLength]);
+  }
+});
+
 test('only the rows of the page become complete objects', async () => {
   const completed: number[] = [];
   const complete = (rows: readonly number[]) => rows.map((row) => ({ count: completed.push(row) }));
