@@ -11,7 +11,9 @@ export interface QueueFinder {
 }
 
 const answerTimeoutMs = 30_000;
-const attemptsMax = 5;
+/** A queue gets about 5 s to find a new leader, as for AMQP clients. */
+const attemptsMax = 100;
+const retryMs = 50;
 
 export class LiveQueueOperations implements QueueOperations {
   private readonly queues: QueueFinder;
@@ -48,8 +50,9 @@ export class LiveQueueOperations implements QueueOperations {
       if (reply.type === 'gone') throw new AdminRefusal('no-queue', missing);
       if (reply.type === 'refused') throw refusalOf(reply.refusal.message);
       if (reply.type !== 'moved') return reply;
+      await new Promise((resolve) => setTimeout(resolve, retryMs));
     }
-    throw new AdminRefusal('unavailable', `queue '${name}' in vhost '${vhost}' moved ${attemptsMax} times, try again`);
+    throw new AdminRefusal('unavailable', `queue '${name}' in vhost '${vhost}' has no leader at the moment`);
   }
 }
 

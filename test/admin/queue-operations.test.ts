@@ -1,0 +1,27 @@
+/** An operator's purge waits for a failover, as that of an AMQP client does. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { LiveQueueOperations } from '../../node/admin/queue-operations.ts';
+import type { Queue, QueueReplySink } from '../../node/broker/queue/queue.ts';
+
+test('a purge waits up to 5 s for a new leader', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  for (const [electedMs, expected] of [
+    [4000, 3],
+    [6000, "queue 'q' in vhost '/' has no leader at the moment"],
+  ] as const) {
+    let nowMs = 0;
+    const queue = {
+      purge(sink: QueueReplySink, token: number): void {
+        sink.onQueueReply(queue, token, nowMs < electedMs ? { type: 'moved' } : { type: 'purged', count: 3 });
+      },
+    } as Queue; // a purge uses nothing else
+    const outcome = new LiveQueueOperations({ find: () => queue }).purge('/', 'q').catch((error) => error.message);
+    for (; nowMs < 7000; nowMs += 50) {
+      await nextTurn();
+      context.mock.timers.tick(50);
+    }
+    assert.equal(await outcome, expected);
+  }
+});
