@@ -86,9 +86,8 @@ export function argumentsField(body: JsonObject): FieldTable {
   return fieldTable(value);
 }
 
-/** Checks the value, and returns how many values it contains. */
+/** Checks the names in the value, and returns how many values it contains. */
 function countValues(value: JsonValue): number {
-  if (typeof value === 'number' && !Number.isFinite(value)) throw badRequest('arguments: expected a finite number');
   if (typeof value !== 'object' || value === null) return 0;
   let count = 0;
   for (const [name, member] of Object.entries(value)) {

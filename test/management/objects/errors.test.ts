@@ -84,7 +84,7 @@ const CASES: Readonly<Record<string, readonly Case[]>> = {
     ['PUT queues/v/new', /at most 131072 bytes/, { arguments: { a: 'a'.repeat(131_065) } }],
     ['PUT queues/v/new', /at most 16384 values/, { arguments: { a: Array(16_384).fill(0) } }],
     ['PUT queues/v/new', /at most 255 bytes/, { arguments: { a: [{ ['n'.repeat(256)]: 1 }] } }],
-    ['PUT queues/v/new', /finite number/, '{"arguments":{"a":1e999}}'],
+    ['PUT queues/v/new', /a number is too large/, '{"arguments":{"a":1e999}}'],
     [`PUT queues/v/${'ü'.repeat(128)}`, /at most 255 bytes, got 256/],
     ['PUT queues/v/%0A', /not empty/],
     [
