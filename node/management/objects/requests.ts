@@ -100,6 +100,5 @@ function countValues(value: JsonValue): number {
 function shortText(what: string, text: string): string {
   const bytes = Buffer.byteLength(text);
   if (bytes > NAME_BYTES_MAX) throw badRequest(`${what}: expected at most ${NAME_BYTES_MAX} bytes, got ${bytes}`);
-  if (/\p{Surrogate}/u.test(text)) throw badRequest(`${what}: expected valid Unicode`);
   return text;
 }

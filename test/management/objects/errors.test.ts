@@ -117,7 +117,7 @@ const CASES: Readonly<Record<string, readonly Case[]>> = {
     ['DELETE queues/v/q?if-empty=yes', /if-empty: expected true or false/],
     ['GET bindings/v/e/x/z/q', /expected q for a queue/],
     ['POST bindings/v/e/x/q/q', /at most 255 bytes/, { routing_key: 'k'.repeat(256) }],
-    ['POST bindings/v/e/x/q/q', /valid Unicode/, { routing_key: '\ud800' }],
+    ['POST bindings/v/e/x/q/q', /expected Unicode/, { routing_key: '\ud800' }],
     ['POST queues/v/q/actions', '[{key_missing,action}]'],
     ['POST queues/v/q/actions', /expected sync or cancel_sync/, { action: 'zz' }],
     ['POST queues/quorum/v/qq/replicas/add', '[{key_missing,node}]'],
