@@ -24,6 +24,9 @@ const bindings = options.bindings
   ? names.map((name) => ({ vhost: '/', source: 'amq.topic', destination: name, routing_key: name }))
   : [];
 
+const collections = [];
+new PerformanceObserver((list) => collections.push(...list.getEntries())).observe({ type: 'gc' });
+
 const workshop = new Workshop();
 const folder = workshop.makeFolder('definitions');
 const file = join(folder, 'definitions.json');
@@ -40,24 +43,25 @@ try {
     await measure('export', url),
   ];
   console.log(`${describeMachine()}; ${number(queues.length)} queues, ${bindings.length} bindings.\n`);
-  console.log(markdownTable(['request', 'total, ms', 'longest turn, ms', 'turns above 10 ms'], rows));
+  console.log(markdownTable(['request', 'total, ms', 'longest turn, ms', 'without garbage collection, ms'], rows));
 } finally {
   await node.stop();
   workshop.close();
 }
 
-/** A turn is the time between two calls of a 1 ms timer, so it includes garbage collection. */
+/** A turn is the time between two calls of a 1 ms timer. */
 async function measure(label, ...args) {
   const common = ['--fail', '--silent', '--show-error', '--user', 'guest:guest', '--output', join(folder, 'response')];
   const curl = promisify(execFile)('curl', [...common, ...args]);
   const timesMs = [performance.now()];
   const timer = setInterval(() => timesMs.push(performance.now()), 1);
   await curl.finally(() => clearInterval(timer));
-  const turnsMs = timesMs.slice(1).map((atMs, index) => atMs - timesMs[index]);
-  return [
-    label,
-    number(timesMs.at(-1) - timesMs[0]),
-    number(Math.max(...turnsMs)),
-    String(turnsMs.filter((ms) => ms > 10).length),
-  ];
+  const turnsMs = timesMs.slice(1).map((endMs, index) => endMs - timesMs[index]);
+  const ownMs = turnsMs.map((ms, index) => ms - collectionMs(timesMs[index], timesMs[index + 1]));
+  return [label, ...[timesMs.at(-1) - timesMs[0], Math.max(...turnsMs), Math.max(...ownMs)].map(number)];
+}
+
+function collectionMs(fromMs, toMs) {
+  const within = collections.filter(({ startTime }) => startTime >= fromMs && startTime < toMs);
+  return within.reduce((sum, { duration }) => sum + duration, 0);
 }

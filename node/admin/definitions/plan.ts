@@ -29,6 +29,8 @@ import type { DefinitionItem, ReadDefinitions } from './reader.ts';
 import type { Steps } from './steps.ts';
 
 const MISTAKES_SHOWN_MAX = 20;
+/** AMQP 0-9-1 cannot transmit longer names. */
+const NAME_BYTES_MAX = 255;
 
 export interface ImportPlan {
   readonly items: readonly DefinitionItem[];
@@ -102,9 +104,13 @@ function missingEnd(view: MetadataView, binding: BindingDefinition, declared: De
 function problemOf(command: Command, view: MetadataView): string | null {
   switch (command.type) {
     case 'declare-exchange':
-      return exchangeProblem(command.exchange) ?? missingFeature(view, command.exchange.type);
+      return (
+        nameProblem(command.exchange) ??
+        exchangeProblem(command.exchange) ??
+        missingFeature(view, command.exchange.type)
+      );
     case 'declare-queue':
-      return queueProblem(command.queue);
+      return nameProblem(command.queue) ?? queueProblem(command.queue);
     case 'put-policy': {
       const { policy, isOperator } = command;
       const present = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(policy.vhost, policy.name));
@@ -120,6 +126,10 @@ function problemOf(command: Command, view: MetadataView): string | null {
     default:
       return null;
   }
+}
+
+function nameProblem({ name }: QueueDefinition | ExchangeDefinition): string | null {
+  return Buffer.byteLength(name) > NAME_BYTES_MAX ? `name: expected at most ${NAME_BYTES_MAX} bytes` : null;
 }
 
 function isSameRow(present: object | null, wanted: object): boolean {

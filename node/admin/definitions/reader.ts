@@ -283,7 +283,6 @@ class DefinitionsReader implements ReadDefinitions {
       replication: null,
     };
     if (queue.name === '') this.mistake('name: expected a text that is not empty');
-    if (queue.name.length > 255) this.mistake('name: expected at most 255 bytes');
     return { type: 'declare-queue', queue, nodeId };
   }
 
@@ -325,7 +324,10 @@ class DefinitionsReader implements ReadDefinitions {
 
   private text(json: Json, name: string, fallback: string | null = null): string {
     const value = json[name];
-    if (typeof value === 'string') return value;
+    if (typeof value === 'string') {
+      if (/\p{Surrogate}/u.test(value)) this.mistake(`${name}: expected valid Unicode, found a lone surrogate`);
+      return value;
+    }
     if ((value === undefined || value === null) && fallback !== null) return fallback;
     this.mistake(`${name}: expected a text, found ${found(value)}`);
     return '';

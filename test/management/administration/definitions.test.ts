@@ -62,6 +62,9 @@ test('a dry run returns the changes or the error of an import, and changes nothi
       ],
       [request, { vhost: 'team', queues: [{ name: 'a' }, { name: 'b' }] }, 400, /queues\[1\].*limit/],
       [request, { vhost: 'team', queues: [{ name: 'q', durable: false }] }, 400, /exists with other properties/],
+      [request, { vhost: '/', queues: [{ name: 'ü'.repeat(128) }] }, 400, /at most 255 bytes/],
+      [request, { vhost: '/', exchanges: [{ name: 'x'.repeat(256), type: 'direct' }] }, 400, /at most 255 bytes/],
+      [request, { vhosts: [{ name: '\ud800' }] }, 400, /lone surrogate/],
       [request, '{bad', 400, /not JSON/],
       ['GET /definitions', null, 200, before],
     ]);

@@ -1,24 +1,26 @@
 /** Reads a file that is sent as the body of a request, or as the field `file` of a multipart form. */
+import { isUtf8 } from 'node:buffer';
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Busboy } from '@fastify/busboy';
-import { ApiError, type ApiRequest, badRequest } from '../../route.ts';
+import { type ApiRequest, badRequest } from '../../route.ts';
 
 /** Most parts in a form. Clients send the file and at most a few other fields. */
 export const PARTS_MAX = 16;
 const BYTES_PER_TURN = 64 * 1024;
 
-/** @throws ApiError 400 for an invalid form */
+/** @throws ApiError 400 for an invalid form or encoding */
 export async function uploadedText({ headers, rawBody }: ApiRequest): Promise<string> {
   const contentType = String(headers['content-type'] ?? '');
-  if (!/^multipart\/form-data/i.test(contentType)) return rawBody.toString();
-  try {
-    return (await fileOfForm(contentType, rawBody)).toString();
-  } catch (error) {
-    // A refusal: the parser reports every defect of the form as an Error.
-    if (error instanceof ApiError || !(error instanceof Error)) throw error;
-    throw badRequest(`invalid multipart form: ${error.message}`);
-  }
+  const isForm = /^multipart\/form-data/i.test(contentType);
+  const file = isForm ? await fileOfForm(contentType, rawBody).catch(refuseForm) : rawBody;
+  if (!isUtf8(file)) throw badRequest('not_json: expected UTF-8');
+  return file.toString();
+}
+
+/** The parser reports every defect of a form as a plain Error. */
+function refuseForm(error: Error): never {
+  throw badRequest(`invalid multipart form: ${error.message}`);
 }
 
 async function fileOfForm(contentType: string, body: Buffer): Promise<Buffer> {
@@ -44,6 +46,6 @@ async function fileOfForm(contentType: string, body: Buffer): Promise<Buffer> {
     parser.end();
   };
   await Promise.all([once(parser, 'finish'), write()]);
-  if (chunks.length === 0) throw badRequest("expected a file in the form field 'file'");
+  if (chunks.length === 0) throw new Error("expected a file in the form field 'file'");
   return Buffer.concat(chunks);
 }
