@@ -16,6 +16,8 @@ import { invariant } from '../../../proto/base/invariant.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog, RecoveredLane } from '../../../storage/messages/message-store.ts';
+import { Gap } from './gap.ts';
+import { byPosition, listFrom, ownIn, removeFrom } from './ordered-ring.ts';
 import { PositionMap } from './position-map.ts';
 import { ReturnedItems } from './returned-items.ts';
 import { ReturnedPaging } from './returned-paging.ts';
@@ -45,7 +47,13 @@ export interface PurgedFromDisk {
 }
 
 /** What the running read of the log is for. After a purge its answer is void. */
-type ReadPurpose = 'none' | 'gap' | 'requeued' | 'waiter' | 'void';
+type ReadPurpose = 'none' | 'gap' | 'requeued' | 'waiter' | 'void' | BrowserRead;
+type BrowserRead = (items: QueuedMessage[], isEnd: boolean) => void;
+
+interface Range {
+  readonly from: number;
+  readonly until: number;
+}
 
 export class ReadyLane {
   readonly lane: number;
@@ -60,14 +68,7 @@ export class ReadyLane {
   private headBytes = 0;
   private tailBytes = 0;
 
-  private gapFirst = 0;
-  private gapLast = -1;
-  private gapCount = 0;
-  private gapBytes = 0;
-  private gapPersistentCount = 0;
-  private gapPersistentBytes = 0;
-  /** Messages between those of the gap that are not ready: clients hold them since before the log was opened. */
-  private claimed: Set<number> | null = null;
+  private readonly gap = new Gap();
 
   /** At the front of the tail: given to the log so that they can leave memory. */
   private leavingCount = 0;
@@ -89,11 +90,21 @@ export class ReadyLane {
   }
 
   get count(): number {
-    return this.requeued.length + this.head.length + this.gapCount + this.tail.length;
+    return this.requeued.length + this.head.length + this.gap.count + this.tail.length;
   }
 
   get isEmpty(): boolean {
-    return this.head.length === 0 && this.gapCount === 0 && this.tail.length === 0 && this.requeued.length === 0;
+    return this.head.length === 0 && this.gap.count === 0 && this.tail.length === 0 && this.requeued.length === 0;
+  }
+
+  get isReading(): boolean {
+    return this.purpose !== 'none';
+  }
+
+  /** The lowest position in head, gap and tail. */
+  private get firstPosition(): number {
+    const afterHead = this.gap.count > 0 ? this.gap.first : this.tail.peek()?.position;
+    return this.head.peek()?.position ?? afterHead ?? Number.POSITIVE_INFINITY;
   }
 
   get leavingMemoryBytes(): number {
@@ -103,43 +114,32 @@ export class ReadyLane {
   /** All that was on disk when the log was opened. */
   recover({ count, bodyBytes, handedOutBelow }: RecoveredLane, last: number): void {
     this.handedOutBelow = handedOutBelow;
-    this.gapFirst = 0;
-    this.gapLast = last;
-    this.gapCount = count;
-    this.gapBytes = bodyBytes;
-    this.gapPersistentCount = count; // the others ended with the former run
-    this.gapPersistentBytes = bodyBytes;
+    this.gap.recover(last, count, bodyBytes);
     this.totals.count += count;
     this.totals.bytes += bodyBytes;
   }
 
   /** One of those recovered is not ready: a client has it. Before anything is read. */
   claim(item: QueuedMessage): void {
-    invariant(this.gapCount > 0 && this.head.length === 0, 'only what is on disk is claimed');
-    this.claimed ??= new Set();
-    this.claimed.add(item.position);
+    invariant(this.gap.count > 0 && this.head.length === 0, 'only what is on disk is claimed');
+    this.gap.exclude(item.position);
     this.leaveGap(item);
     this.totals.count--;
     this.totals.bytes -= item.bodyBytes;
   }
 
   private leaveGap(item: QueuedMessage): void {
-    this.gapCount--;
-    this.gapBytes -= item.bodyBytes;
-    if (item.isPersistent) {
-      this.gapPersistentCount--;
-      this.gapPersistentBytes -= item.bodyBytes;
-    }
-    if (this.gapCount > 0 || this.gapBytes === 0) return;
+    this.gap.subtract(item);
+    if (this.gap.count > 0 || this.gap.bytes === 0) return;
     // The log of a replica may have counted bodies of messages that had gone.
-    this.totals.bytes -= this.gapBytes;
-    this.gapBytes = 0;
-    this.gapPersistentBytes = 0;
+    this.totals.bytes -= this.gap.bytes;
+    this.gap.bytes = 0;
+    this.gap.persistentBytes = 0;
   }
 
   push(item: QueuedMessage): void {
     const memoryBytes = item.message!.memoryBytes;
-    if (this.gapCount === 0 && this.tail.length === 0) {
+    if (this.gap.count === 0 && this.tail.length === 0) {
       this.head.push(item);
       this.headBytes += memoryBytes;
     } else {
@@ -198,7 +198,8 @@ export class ReadyLane {
   /** Asks the log for what is needed next, unless it is being asked. @param headBytesMax how much the head may hold */
   pump(log: QueueLog, headBytesMax: number, countMax: number): void {
     if (this.purpose !== 'none') return;
-    const { waiting } = this;
+    const { waiting, gap } = this;
+    if (gap.hasExclusions) gap.forgetBelow(this.firstPosition);
     const waiter = waiting === null ? null : waiting.peek();
     if (waiter !== null) {
       this.read(log, 'waiter', waiter.position, waiting!.last + 1, FETCH_COUNT_MAX, FETCH_BYTES_MAX);
@@ -209,9 +210,9 @@ export class ReadyLane {
       this.read(log, 'requeued', returned.position, this.contentlessLast + 1, FETCH_COUNT_MAX, FETCH_BYTES_MAX);
       return;
     }
-    if (this.gapCount === 0 || this.headBytes * 2 > headBytesMax || this.head.length * 2 > countMax) return;
+    if (this.gap.count === 0 || this.headBytes * 2 > headBytesMax || this.head.length * 2 > countMax) return;
     const bytes = Math.max(1, headBytesMax - this.headBytes);
-    this.read(log, 'gap', this.gapFirst, this.gapLast + 1, countMax, bytes);
+    this.read(log, 'gap', this.gap.first, this.gap.last + 1, countMax, bytes);
   }
 
   private read(log: QueueLog, purpose: ReadPurpose, from: number, until: number, count: number, bytes: number): void {
@@ -226,15 +227,15 @@ export class ReadyLane {
     if (purpose === 'gap') this.refillHead(items, isEnd);
     else if (purpose === 'requeued') this.refillRequeued(items);
     else if (purpose === 'waiter') this.waiting!.onRead(items, waiter);
+    else if (typeof purpose === 'function') purpose(items, isEnd);
   }
 
   private refillHead(items: QueuedMessage[], isEnd: boolean): void {
     for (let i = 0; i < items.length; i++) {
       const item = items[i]!;
-      this.gapFirst = item.position + 1;
-      if (this.claimed?.delete(item.position) === true) continue;
-      if (item.position < this.handedOutBelow) item.isRepeated = true;
-      if (item.isRepeated || item.deliveryCount > 0) item.isRedelivered = true; // rule 36
+      this.gap.first = item.position + 1;
+      if (this.gap.isExcluded(item.position)) continue;
+      this.restoreFlags(item);
       const memoryBytes = item.message!.memoryBytes;
       this.head.push(item);
       this.headBytes += memoryBytes;
@@ -242,12 +243,18 @@ export class ReadyLane {
       this.totals.memoryBytes += memoryBytes;
       this.leaveGap(item);
     }
-    if (isEnd && this.readUntil > this.gapFirst) this.gapFirst = this.readUntil;
-    invariant(this.gapCount >= 0, 'the log gave more messages than the queue had on disk');
+    if (isEnd && this.readUntil > this.gap.first) this.gap.first = this.readUntil;
+    invariant(this.gap.count >= 0, 'the log gave more messages than the queue had on disk');
     invariant(
-      this.gapCount === 0 || this.gapFirst <= this.gapLast,
+      this.gap.count === 0 || this.gap.first <= this.gap.last,
       'the log has fewer messages than the queue counts on disk',
     );
+  }
+
+  /** Marks a message from disk as redelivered if it may have been delivered before. */
+  restoreFlags(item: QueuedMessage): void {
+      if (item.position < this.handedOutBelow) item.isRepeated = true;
+      if (item.isRepeated || item.deliveryCount > 0) item.isRedelivered = true; // rule 36
   }
 
   private refillRequeued(items: QueuedMessage[]): void {
@@ -267,7 +274,7 @@ export class ReadyLane {
 
   /** Where the gap has run out, the tail is next. */
   private moveTailToHead(): void {
-    if (this.gapCount > 0 || this.tail.length === 0) return;
+    if (this.gap.count > 0 || this.tail.length === 0) return;
     const empty = this.head;
     this.head = this.tail;
     this.tail = empty;
@@ -284,7 +291,7 @@ export class ReadyLane {
    * @returns false when it is to be called again in the next turn
    */
   page(log: QueueLog, bytes: number, headBytesMax: number): boolean {
-    if (this.gapCount === 0 && !this.cutHead(headBytesMax)) return false;
+    if (this.gap.count === 0 && !this.cutHead(headBytesMax)) return false;
     const until = Math.min(bytes, LEAVING_BYTES_MAX);
     this.giveTail(log, until);
     if (this.leavingBytes >= until || this.requeued.length === 0) return true;
@@ -310,7 +317,7 @@ export class ReadyLane {
    * wait in memory for nothing. What V8 has to keep for some tens of milliseconds it copies, twice.
    */
   pageTail(log: QueueLog): void {
-    if (this.gapCount > 0) this.giveTail(log, Math.min(this.tailBytes, LEAVING_BYTES_MAX));
+    if (this.gap.count > 0) this.giveTail(log, Math.min(this.tailBytes, LEAVING_BYTES_MAX));
   }
 
   /** @returns true when the head is as small as it can become; false when this goes on in the next turn */
@@ -344,14 +351,7 @@ export class ReadyLane {
       this.tailBytes -= memoryBytes;
       this.totals.memoryCount--;
       this.totals.memoryBytes -= memoryBytes;
-      if (this.gapCount === 0) this.gapFirst = item.position;
-      this.gapLast = item.position;
-      this.gapCount++;
-      this.gapBytes += item.bodyBytes;
-      if (item.isPersistent) {
-        this.gapPersistentCount++;
-        this.gapPersistentBytes += item.bodyBytes;
-      }
+      this.gap.add(item);
     }
   }
 
@@ -364,21 +364,17 @@ export class ReadyLane {
     while (this.tail.length > 0) into.push(this.tail.shift()!);
     for (let i = before; i < into.length; i++) this.exit(into[i]!);
     const gone = {
-      count: this.gapCount,
-      persistentCount: this.gapPersistentCount,
-      persistentBytes: this.gapPersistentBytes,
+      count: this.gap.count,
+      persistentCount: this.gap.persistentCount,
+      persistentBytes: this.gap.persistentBytes,
     };
-    if (gone.count > 0) log.settleRange(this.lane, this.gapFirst, this.gapLast, gone.count, this.gapBytes);
+    if (gone.count > 0) log.settleRange(this.lane, this.gap.first, this.gap.last, gone.count, this.gap.bytes);
     this.totals.count -= gone.count;
-    this.totals.bytes -= this.gapBytes;
+    this.totals.bytes -= this.gap.bytes;
     if (this.purpose === 'gap' || this.purpose === 'requeued') this.purpose = 'void';
     this.headBytes = 0;
     this.tailBytes = 0;
-    this.gapCount = 0;
-    this.gapBytes = 0;
-    this.gapPersistentCount = 0;
-    this.gapPersistentBytes = 0;
-    this.gapLast = -1;
+    this.gap.clear();
     this.leavingCount = 0;
     this.leavingBytes = 0;
     this.contentless = null;
@@ -429,22 +425,49 @@ export class ReadyLane {
     this.totals.memoryCount--;
     this.totals.memoryBytes -= item.message.memoryBytes;
   }
-}
 
-/** Positions rise along a ring: the first one wanted is found by halving. Gives where to go on. */
-function ownIn(ring: RingQueue<QueuedMessage>, first: number, until: number, countMax: number): number {
-  let low = 0;
-  let high = ring.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (ring.at(middle).position < first) low = middle + 1;
-    else high = middle;
+  // For the Browser
+
+  /** Returns the first messages at or after `from`, without those of the gap. Requeued ones may have no content. */
+  list(from: number, countMax: number): QueuedMessage[] {
+    const items = [this.head, this.tail].flatMap((ring) => listFrom(ring, from, countMax));
+    return items.concat(this.requeued.list(from, countMax)).sort(byPosition).slice(0, countMax);
   }
-  const end = Math.min(ring.length, low + countMax);
-  for (; low < end; low++) {
-    const item = ring.at(low);
-    if (item.position >= until) return until;
-    item.message!.own();
+
+  /** Returns the first range at or after `from` that must be read from disk. @param items the result of `list` */
+  firstRangeOnDisk(from: number, items: readonly QueuedMessage[]): Range | null {
+    const { first, last, count } = this.gap;
+    const inGap = count > 0 && from <= last ? { from: Math.max(from, first), until: last + 1 } : null;
+    const requeued = items.find((item) => item.message === null);
+    if (requeued === undefined || (inGap !== null && inGap.from <= requeued.position)) return inGap;
+    return { from: requeued.position, until: this.contentlessLast + 1 };
   }
-  return low < ring.length ? Math.min(ring.at(low).position, until) : until;
+
+  readForBrowser(log: QueueLog, range: Range, countMax: number, bytesMax: number, done: BrowserRead): void {
+    this.read(log, done, range.from, range.until, countMax, bytesMax);
+  }
+
+  isInGap(position: number): boolean {
+    return this.gap.has(position);
+  }
+
+  /** Removes ready messages, given in order of position. Those of the gap must come from the read that just ended. */
+  remove(items: readonly QueuedMessage[]): void {
+    for (const item of this.requeued.remove(items)) {
+      this.requeuedPaging?.onTaken(item);
+      if (item.message === null) this.contentless?.delete(item.position);
+    }
+    for (const item of removeFrom(this.head, items)) this.headBytes -= item.message!.memoryBytes;
+    for (const item of removeFrom(this.tail, items)) this.tailBytes -= item.message!.memoryBytes;
+    this.leavingCount = 0; // `giveTail` counts them again
+    this.leavingBytes = 0;
+    for (const item of items) {
+      if (this.gap.has(item.position)) {
+        this.leaveGap(item);
+        item.message = null; // it was not counted as in memory
+      }
+      this.exit(item);
+      this.gap.exclude(item.position);
+    }
+  }
 }

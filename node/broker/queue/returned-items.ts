@@ -10,6 +10,7 @@
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { byPosition, listFrom, removeFrom } from './ordered-ring.ts';
 import { PositionHeap } from './position-heap.ts';
 
 /** Several clients that give back their own at the same time; each run is looked at for every message taken. */
@@ -20,18 +21,6 @@ export class ReturnedRun {
   readonly items = new RingQueue<QueuedMessage>();
   /** Those below this position need not be looked at again: the reader's business. */
   readFrom = 0;
-
-  /** Index of the first with at least this position; `items.length` when there is none. */
-  indexOf(position: number): number {
-    let low = 0;
-    let high = this.items.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.items.at(middle).position < position) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
 }
 
 export class ReturnedItems {
@@ -83,6 +72,26 @@ export class ReturnedItems {
     this.heap.takeAll();
     this.count = 0;
     return all;
+  }
+
+  /** Returns the first `countMax` messages at or after `from`. */
+  list(from: number, countMax: number): QueuedMessage[] {
+    const inRuns = this.runs.flatMap(({ items }) => listFrom(items, from, countMax));
+    const inHeap = this.heap.values().filter(({ position }) => position >= from);
+    return inRuns.concat(inHeap).sort(byPosition).slice(0, countMax);
+  }
+
+  /** Removes those of `items` that are here, and returns them. @param items in order of position */
+  remove(items: readonly QueuedMessage[]): QueuedMessage[] {
+    const removed = this.runs.flatMap((run) => removeFrom(run.items, items));
+    for (const run of this.runs.splice(0)) if (run.items.length > 0) this.runs.push(run);
+    const wanted = new Set(items);
+    for (const item of this.heap.takeAll()) {
+      if (wanted.has(item)) removed.push(item);
+      else this.heap.push(item);
+    }
+    this.count -= removed.length;
+    return removed;
   }
 
   private runFor(position: number): ReturnedRun | null {

@@ -11,6 +11,7 @@
  */
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
+import { indexOf } from './ordered-ring.ts';
 import type { ReturnedItems, ReturnedRun } from './returned-items.ts';
 
 /** Of each run at most so many, the next to be handed out, stay in memory. */
@@ -56,7 +57,7 @@ export class ReturnedPaging {
   private pageRun(log: QueueLog, run: ReturnedRun, bytes: number, keptBytesMax: number): number {
     const { items } = run;
     let done = 0;
-    let index = Math.max(keptCount(run, keptBytesMax), run.indexOf(run.readFrom));
+    let index = Math.max(keptCount(run, keptBytesMax), indexOf(items, run.readFrom));
     for (; index < items.length && done < bytes && this.leaving.size < LEAVING_COUNT_MAX; index++) {
       if (this.looksLeft === 0) break;
       this.looksLeft--;

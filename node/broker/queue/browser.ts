@@ -1,0 +1,146 @@
+/**
+ * Reads the ready messages of a queue without delivering them, and removes chosen
+ * ones from the middle of the queue. Operators use it to peek, copy, move and delete.
+ *
+ * A request returns one slice of one lane, and the place where the next slice begins.
+ * No state is kept between requests, so the caller can continue with another leader.
+ * The log allows one read per lane, so the browser takes turns with the lane's own reads.
+ */
+import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { Contents } from './contents.ts';
+import { byPosition } from './ordered-ring.ts';
+import type { ReadyLane } from './ready-lane.ts';
+
+/** A slice ends with the message that reaches this size. */
+export const SLICE_BYTES_MAX = 1024 * 1024;
+
+/** A place in the order of delivery: higher lanes come first, then lower positions. */
+export interface Place {
+  readonly lane: number;
+  readonly position: number;
+}
+
+export interface BrowsedMessage {
+  readonly item: QueuedMessage;
+  readonly message: Message;
+  /** The flag that its next delivery would have. */
+  readonly isRedelivered: boolean;
+}
+
+export interface Slice {
+  /** May be empty although more messages follow. */
+  readonly messages: readonly BrowsedMessage[];
+  /** Null at the end of the queue. */
+  readonly next: Place | null;
+}
+
+export interface BrowseRequest {
+  readonly from: Place;
+  /** Messages at or after this position are left out. */
+  readonly until: number;
+  readonly countMax: number;
+  /** Chooses the messages of the slice that are removed from the queue. */
+  shouldRemove(item: QueuedMessage): boolean;
+  /** @param slice null if the queue was deleted or has another leader */
+  done(slice: Slice | null): void;
+}
+
+export class Browser {
+  private readonly contents: Contents;
+  private readonly queue: { wake(): void };
+  private readonly requests: BrowseRequest[] = [];
+  /** `yielding` lasts for one turn after a read. The lane can then start a read for its consumers. */
+  private state: 'idle' | 'reading' | 'yielding' = 'idle';
+
+  constructor(contents: Contents, queue: { wake(): void }) {
+    this.contents = contents;
+    this.queue = queue;
+  }
+
+  add(request: BrowseRequest): void {
+    this.requests.push(request);
+    this.queue.wake();
+  }
+
+  /** Works on the oldest request. The queue calls this at the end of a turn, before its lanes read. */
+  step(): void {
+    const request = this.requests[0];
+    if (this.state === 'yielding') {
+      this.state = 'idle';
+      if (request !== undefined) this.queue.wake();
+    } else if (this.state === 'idle' && request !== undefined) this.serve(request);
+  }
+
+  /** Answers all requests with null. */
+  end(): void {
+    for (const request of this.requests.splice(0)) request.done(null);
+  }
+
+  private serve(request: BrowseRequest): void {
+    const lane = this.contents.lanes.all().find((one) => one.lane <= request.from.lane && !one.isEmpty);
+    if (lane === undefined) {
+      this.answer({ messages: [], next: null });
+      return;
+    }
+    const from = lane.lane === request.from.lane ? request.from.position : 0;
+    const items = lane.list(from, request.countMax + 1);
+    const range = lane.firstRangeOnDisk(from, items);
+    if (range === null || range.from >= request.until || items.some(({ position }) => position < range.from)) {
+      this.complete(request, lane, items, new Map(), range?.from ?? request.until);
+    } else if (!lane.isReading) {
+      this.state = 'reading';
+      lane.readForBrowser(this.contents.log, range, request.countMax, SLICE_BYTES_MAX, (read, isEnd) => {
+        const lastRead = read.at(-1)?.position ?? range.from - 1;
+        this.onRead(request, lane, from, read, isEnd ? range.until : lastRead + 1);
+      });
+    }
+  }
+
+  /** The log also returns unacknowledged messages, and the lane may have changed during the read. */
+  private onRead(request: BrowseRequest, lane: ReadyLane, from: number, read: QueuedMessage[], until: number): void {
+    this.state = 'yielding';
+    const inGap = read.filter(({ position }) => lane.isInGap(position));
+    for (const item of inGap) lane.restoreFlags(item);
+    const items = [...lane.list(from, request.countMax + 1), ...inGap].sort(byPosition);
+    this.complete(request, lane, items, new Map(read.map((item) => [item.position, item.message])), until);
+  }
+
+  /** @param knownUntil ready messages at or after this position may be missing in `items` */
+  private complete(
+    request: BrowseRequest,
+    lane: ReadyLane,
+    items: readonly QueuedMessage[],
+    contentByPosition: ReadonlyMap<number, Message | null>,
+    knownUntil: number,
+  ): void {
+    const messages: BrowsedMessage[] = [];
+    let position = Math.min(knownUntil, request.until);
+    let bytes = 0;
+    for (const item of items) {
+      if (item.position >= position) break;
+      const message = item.message ?? contentByPosition.get(item.position) ?? null;
+      if (message === null || messages.length === request.countMax || bytes >= SLICE_BYTES_MAX) {
+        position = item.position;
+        break;
+      }
+      message.lentParts = NO_PARTS; // the caller may still read the body after a consumer has received it
+      bytes += message.memoryBytes;
+      messages.push({ item, message, isRedelivered: item.isRedelivered });
+    }
+    const removed = messages.map(({ item }) => item).filter((item) => request.shouldRemove(item));
+    if (removed.length > 0) lane.remove(removed);
+    for (const item of removed) this.contents.finish(item);
+    this.answer({ messages, next: position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane) });
+  }
+
+  private laneAfter({ lane }: ReadyLane): Place | null {
+    const next = this.contents.lanes.all().find((one) => one.lane < lane && !one.isEmpty);
+    return next === undefined ? null : { lane: next.lane, position: 0 };
+  }
+
+  private answer(slice: Slice): void {
+    this.requests.shift()?.done(slice);
+    this.queue.wake();
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * The ready messages of a lane that are only on disk. There is no object for each
+ * of them: the gap has a range of positions, and exact counts and sizes.
+ */
+import { PositionSet } from '../../../proto/base/position-set.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+
+export class Gap {
+  first = 0;
+  last = -1;
+  count = 0;
+  bytes = 0;
+  persistentCount = 0;
+  persistentBytes = 0;
+  /**
+   * Positions that a read may return although they are not ready: messages that clients have held since the previous
+   * leader, and messages that an operator removed, because a replicated log applies settles with a delay.
+   */
+  private excluded: PositionSet | null = null;
+
+  /** Sets the messages that the log had when it was opened. Only persistent messages survive a restart. */
+  recover(last: number, count: number, bodyBytes: number): void {
+    this.first = 0;
+    this.last = last;
+    this.count = this.persistentCount = count;
+    this.bytes = this.persistentBytes = bodyBytes;
+  }
+
+  /** Appends a message that has left memory. */
+  add(item: QueuedMessage): void {
+    if (this.count === 0) this.first = item.position;
+    this.last = item.position;
+    this.count++;
+    this.bytes += item.bodyBytes;
+    if (item.isPersistent) {
+      this.persistentCount++;
+      this.persistentBytes += item.bodyBytes;
+    }
+  }
+
+  subtract(item: QueuedMessage): void {
+    this.count--;
+    this.bytes -= item.bodyBytes;
+    if (item.isPersistent) {
+      this.persistentCount--;
+      this.persistentBytes -= item.bodyBytes;
+    }
+  }
+
+  clear(): void {
+    this.recover(-1, 0, 0);
+  }
+
+  /** Returns whether a message that the log returned belongs to the gap. */
+  has(position: number): boolean {
+    return this.count > 0 && position >= this.first && position <= this.last && !this.isExcluded(position);
+  }
+
+  get hasExclusions(): boolean {
+    return this.excluded !== null;
+  }
+
+  isExcluded(position: number): boolean {
+    return this.excluded?.has(position) === true;
+  }
+
+  exclude(position: number): void {
+    this.excluded ??= new PositionSet();
+    this.excluded.add(position, position);
+  }
+
+  /** Forgets exclusions below `position`, which the lane never reads again. Waits for half of them, to copy less. */
+  forgetBelow(position: number): void {
+    const { excluded } = this;
+    if (excluded === null || position <= excluded.last(excluded.rangeCount >> 1)) return;
+    if (position > excluded.last(excluded.rangeCount - 1)) this.excluded = null;
+    else excluded.remove(0, position - 1);
+  }
+}
