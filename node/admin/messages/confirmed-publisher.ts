@@ -1,0 +1,42 @@
+/** A `Publisher` that returns a promise for each confirm, for callers on the control plane. */
+import type { Message } from '../../../proto/entry/message.ts';
+import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
+
+export class ConfirmedPublisher implements PublisherSink {
+  readonly publisher: Publisher;
+  private readonly pending = new Map<number, (result: PublishResult) => void>();
+  private lastToken = 0;
+  /** Resolved while no queue applies back-pressure. */
+  whenOpen = Promise.resolve();
+  private open: (() => void) | null = null;
+
+  constructor(session: Session) {
+    this.publisher = session.createPublisher(this, 0);
+  }
+
+  get isOpen(): boolean {
+    return this.open === null;
+  }
+
+  /** Never resolves with `pending`. */
+  publish(route: Route, message: Message): Promise<PublishResult> {
+    const token = ++this.lastToken;
+    const result = this.publisher.publish(route, message, token);
+    if (result !== PublishResult.pending) return Promise.resolve(result);
+    return new Promise((resolve) => this.pending.set(token, resolve));
+  }
+
+  onPublishDone(token: number, isAccepted: boolean): void {
+    this.pending.get(token)?.(isAccepted ? PublishResult.accepted : PublishResult.rejected);
+    this.pending.delete(token);
+  }
+
+  onPublisherFlow(isOpen: boolean): void {
+    this.open?.();
+    this.open = null;
+    if (isOpen) return;
+    this.whenOpen = new Promise((resolve) => {
+      this.open = resolve;
+    });
+  }
+}

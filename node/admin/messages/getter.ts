@@ -1,0 +1,99 @@
+/**
+ * Takes messages with basic.get for one request. They stay unacknowledged until the caller has written them, so a
+ * request that fails loses no message.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { notFound } from '../../broker/declare/names.ts';
+import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
+import type { Session } from '../../broker/session.ts';
+import { Slices } from '../objects/slices.ts';
+import type { TakenMessage, TakenMessages } from './message-operations.ts';
+import { ANSWER_MS, type MemoryBudget, RETRY_MS, unavailable, within } from './waiting.ts';
+
+/** A request ends with the message that reaches one of these limits. */
+export const GET_COUNT_MAX = 10_000;
+export const GET_BYTES_MAX = 16 * 1024 * 1024;
+/** Time for the client to read the response. Then the messages are requeued. */
+const READING_MS_MAX = 120_000;
+
+export class Getter implements TakenMessages {
+  readonly messages: TakenMessage[] = [];
+  private readonly session: Session;
+  private queue: Queue;
+  private readonly holder: number;
+  private readonly budget: MemoryBudget;
+  private bytes = 0;
+  private isFinished = false;
+  private timer: NodeJS.Timeout | undefined;
+
+  constructor(session: Session, queue: Queue, holder: number, budget: MemoryBudget) {
+    this.session = session;
+    this.queue = queue;
+    this.holder = holder;
+    this.budget = budget;
+  }
+
+  async take(count: number): Promise<void> {
+    this.budget.check();
+    const turn = new Slices();
+    try {
+      while (this.messages.length < Math.min(count, GET_COUNT_MAX) && (await this.takeOne())) {
+        if (this.bytes >= GET_BYTES_MAX || this.budget.isFull) break;
+        await turn.pause();
+      }
+    } catch (error) {
+      this.release();
+      throw error;
+    }
+    this.timer = setTimeout(() => this.release(), READING_MS_MAX).unref();
+  }
+
+  async finish(outcome: keyof typeof SettleOutcome): Promise<boolean> {
+    if (this.isFinished) return false;
+    for (const { epoch, position } of this.messages) {
+      this.queue.settle(this.holder, epoch, position, SettleOutcome[outcome]);
+    }
+    this.release();
+    await replyOf((sink) => this.queue.barrier(sink, 0)); // so that the next request sees the result on any node
+    return true;
+  }
+
+  /** @returns false if the queue is empty */
+  private async takeOne(): Promise<boolean> {
+    const { name, vhost } = this.queue.definition;
+    for (const untilMs = performance.now() + ANSWER_MS; performance.now() < untilMs; await pause(RETRY_MS)) {
+      const reply = await replyOf((sink) => this.queue.get(this.holder, false, sink, 0));
+      if (reply === null) break;
+      if (reply.type === 'got') this.add(reply);
+      if (reply.type === 'got' || reply.type === 'empty') return reply.type === 'got';
+      if (reply.type === 'refused') throw unavailable(reply.refusal.message);
+      const queue = reply.type === 'moved' ? this.session.findAgain(this.queue) : null;
+      if (queue?.id !== this.queue.id) throw notFound('queue', name, vhost);
+      this.queue = queue;
+    }
+    throw unavailable(`the leader of queue '${name}' did not answer within ${ANSWER_MS} ms`);
+  }
+
+  private add(taken: TakenMessage): void {
+    const { message, isRedelivered } = taken;
+    message.own();
+    this.messages.push(taken);
+    this.bytes += message.memoryBytes;
+    this.budget.bytes += message.memoryBytes;
+    if (this.session.isTraced) this.session.traceDelivery(0, this.queue.definition.name, message, isRedelivered);
+  }
+
+  /** Requeues the messages that were not settled. */
+  private release(): void {
+    this.isFinished = true;
+    clearTimeout(this.timer);
+    this.queue.release(this.holder);
+    this.messages.length = 0;
+    this.budget.bytes -= this.bytes;
+  }
+}
+
+function replyOf(ask: (sink: QueueReplySink) => void): Promise<QueueReply | null> {
+  const reply = new Promise<QueueReply>((resolve) => ask({ onQueueReply: (_queue, _token, one) => resolve(one) }));
+  return within(ANSWER_MS, reply);
+}

@@ -1,0 +1,165 @@
+/**
+ * The leader's side of peeks and transfers: filters one slice of a queue, returns part of a large body, or removes
+ * messages. Questions come from `SourceQueue`, on this node or as JSON from another one.
+ *
+ * Every question can be repeated safely. The answer null means that the caller should look up the leader and retry.
+ */
+import type { Message } from '../../../proto/entry/message.ts';
+import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/browser.ts';
+import { ClassicQueue } from '../../broker/queue/classic-queue.ts';
+import type { QueueReply } from '../../broker/queue/queue.ts';
+import { RemoteQueue } from '../../broker/remote/remote-queue.ts';
+import type { Topology } from '../../broker/topology.ts';
+import { Slices } from '../objects/slices.ts';
+import { REPORT_TIMEOUT_MS } from '../peers/peer-reports.ts';
+import { bodyRange } from './content.ts';
+import type { PeekedMessage, Selection } from './message-operations.ts';
+import { hasFilter, idOf, inDeliveryOrder, matchesFilter, placeOf } from './selection.ts';
+import { ANSWER_MS, within } from './waiting.ts';
+
+export const SLICE_COUNT_MAX = 512;
+/** Largest part of a body in one answer. */
+export const CHUNK_BYTES = 1024 * 1024;
+/** Large messages that stay in memory between two chunks, so that they are read from disk only once. */
+const CACHED_COUNT_MAX = 2;
+const CACHED_MS = 5000;
+
+export interface ScanQuestion {
+  readonly from: Place;
+  /** From the first answer, to leave out messages that arrived later. Null in the first question. */
+  readonly until: number | null;
+  readonly selection: Selection;
+  readonly skipCount: number;
+  readonly countMax: number;
+  readonly bodyBytesMax: number;
+}
+
+export interface ScanAnswer {
+  readonly messages: readonly PeekedMessage[];
+  readonly examinedCount: number;
+  readonly skippedCount: number;
+  readonly until: number;
+  readonly next: Place | null;
+}
+
+export type LeaderQuestion =
+  | ({ readonly type: 'scan' } & ScanQuestion)
+  | { readonly type: 'chunk'; readonly id: string; readonly start: number }
+  | { readonly type: 'remove'; readonly ids: readonly string[] };
+
+export interface LeaderAnswers {
+  readonly scan: ScanAnswer;
+  /** Null if the message is not ready any more. */
+  readonly chunk: { readonly base64: string | null };
+  readonly remove: { readonly count: number };
+}
+
+export class LeaderReads {
+  private readonly topology: Topology;
+  private readonly cached = new Map<string, { readonly message: Message; readonly timer: NodeJS.Timeout }>();
+
+  constructor(topology: Topology) {
+    this.topology = topology;
+  }
+
+  async answer(queueId: number, question: LeaderQuestion): Promise<LeaderAnswers[keyof LeaderAnswers] | null> {
+    const live = this.topology.queuesById.get(queueId)?.queue;
+    const queue = live instanceof RemoteQueue ? live.led : live;
+    if (!(queue instanceof ClassicQueue) || queue.isOpening) return null;
+    if (question.type === 'scan') return scan(queue, question);
+    if (question.type === 'chunk') return this.chunk(queue, question.id, question.start);
+    return question.type === 'remove' ? remove(queue, question.ids) : null;
+  }
+
+  private async chunk(queue: ClassicQueue, id: string, start: number): Promise<LeaderAnswers['chunk'] | null> {
+    const key = `${queue.id} ${id}`;
+    let message = this.cached.get(key)?.message;
+    if (message === undefined) {
+      const from = placeOf(id);
+      const slice = await browse(queue, { from, until: from.position + 1, countMax: 1 });
+      if (slice === null) return null;
+      message = slice.messages.find(({ item }) => idOf(item) === id)?.message;
+      if (message === undefined) return { base64: null };
+    }
+    clearTimeout(this.cached.get(key)?.timer);
+    this.cached.delete(key);
+    if (start + CHUNK_BYTES < message.bodyBytes && this.cached.size < CACHED_COUNT_MAX) {
+      this.cached.set(key, { message, timer: setTimeout(() => this.cached.delete(key), CACHED_MS).unref() });
+    }
+    return { base64: bodyRange(message, start, start + CHUNK_BYTES).toString('base64') };
+  }
+}
+
+async function scan(queue: ClassicQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
+  const { selection, skipCount, countMax } = question;
+  const until = question.until ?? queue.contents.nextPosition;
+  const ids = selection.ids === null ? null : new Set(selection.ids);
+  const places = selection.ids?.map(placeOf).sort(inDeliveryOrder) ?? null;
+  const from = firstFrom(places, question.from);
+  const count = hasFilter(selection) ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
+  const slice = from === null ? { messages: [], next: null } : await browse(queue, { from, until, countMax: count });
+  if (slice === null) return null;
+  const messages: PeekedMessage[] = [];
+  const turn = new Slices();
+  let { next } = slice;
+  let examinedCount = 0;
+  let skippedCount = 0;
+  for (const browsed of slice.messages) {
+    if (messages.length === countMax) {
+      next = { lane: browsed.item.lane, position: browsed.item.position };
+      break;
+    }
+    await turn.pause();
+    examinedCount++;
+    if (ids?.has(idOf(browsed.item)) === false || !(await matchesFilter(browsed.message, selection))) continue;
+    if (skippedCount < skipCount) skippedCount++;
+    else messages.push(peeked(browsed, question.bodyBytesMax));
+  }
+  return { messages, examinedCount, skippedCount, until, next: firstFrom(places, next) };
+}
+
+/** Removes those of the messages that are still ready, and answers when that is stored. */
+async function remove(queue: ClassicQueue, ids: readonly string[]): Promise<LeaderAnswers['remove'] | null> {
+  const left = new Set(ids);
+  const places = ids.map(placeOf).sort(inDeliveryOrder);
+  const until = Math.max(...places.map(({ position }) => position)) + 1;
+  for (let from = places[0] ?? null; from !== null; ) {
+    const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX }, (item) => left.delete(idOf(item)));
+    if (slice === null) return null;
+    from = firstFrom(places, slice.next);
+  }
+  const stored = new Promise<QueueReply>((resolve) => {
+    queue.barrier({ onQueueReply: (_queue, _token, reply) => resolve(reply) }, 0);
+  });
+  // A queue that loses its leadership does not answer.
+  return (await within(REPORT_TIMEOUT_MS, stored))?.type === 'stored' ? { count: ids.length - left.size } : null;
+}
+
+/** Returns the first of the sorted `places` at or after `from`. @param places null for every place */
+function firstFrom(places: readonly Place[] | null, from: Place | null): Place | null {
+  if (places === null || from === null) return from;
+  return places.find((place) => inDeliveryOrder(place, from) >= 0) ?? null;
+}
+
+function browse(
+  queue: ClassicQueue,
+  range: Pick<BrowseRequest, 'from' | 'until' | 'countMax'>,
+  shouldRemove: BrowseRequest['shouldRemove'] = () => false,
+): Promise<Slice | null> {
+  return within(ANSWER_MS, new Promise<Slice | null>((done) => queue.browse({ ...range, shouldRemove, done })));
+}
+
+function peeked({ item, message, isRedelivered }: BrowsedMessage, bodyBytesMax: number): PeekedMessage {
+  return {
+    id: idOf(item),
+    exchange: message.address.exchange,
+    routingKey: message.address.routingKey,
+    isRedelivered,
+    deliveryCount: item.deliveryCount,
+    isPersistent: item.isPersistent || message.isPersistent,
+    arrivedAtMs: item.arrivedAtMs,
+    propertiesBase64: message.properties().toString('base64'),
+    bodyBytes: message.bodyBytes,
+    bodyBase64: bodyRange(message, 0, bodyBytesMax).toString('base64'),
+  };
+}

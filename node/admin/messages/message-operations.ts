@@ -1,0 +1,151 @@
+/**
+ * The operations on messages: publish and get without an AMQP connection, peek, and transfers (copy, move, delete).
+ *
+ * They work on every node for queues of the whole cluster, with the permissions of a user, and throw `Refusal` as a
+ * session does. `message-service.ts` implements them; it is loaded at the first call.
+ */
+import type { Properties } from '../../../proto/amqp091/properties.ts';
+import type { QueueReply } from '../../broker/queue/queue.ts';
+import type { ActingUser } from '../objects/user-declarations.ts';
+
+export interface Actor {
+  /** Null for warrenctl, which may do everything. */
+  readonly user: ActingUser | null;
+  readonly vhost: string;
+}
+
+export interface MessageOperations {
+  /** Resolves when all queues have confirmed the message. @returns whether it was routed to a queue */
+  publish(actor: Actor, request: PublishRequest): Promise<boolean>;
+  /** Takes up to `count` messages with basic.get. The caller must call `finish`. */
+  get(actor: Actor, queue: string, count: number): Promise<TakenMessages>;
+  /** Declares the queue `aliveness-test`, publishes a message to it and takes one. */
+  testAliveness(actor: Actor): Promise<void>;
+
+  peek(actor: Actor, request: PeekRequest): Promise<PeekPage>;
+  /** Returns the complete body of a ready message. */
+  body(actor: Actor, queue: string, id: string): Promise<AsyncIterable<Buffer>>;
+
+  /** Starts a transfer on this node, and waits up to a second for its end. */
+  startTransfer(actor: Actor, request: TransferRequest): Promise<TransferStatus>;
+  /** Lists running and recent transfers on all nodes: the user's own, or all for administrators. */
+  transfers(actor: Actor): Promise<readonly TransferStatus[]>;
+  /** Stops a transfer after its current batch. */
+  cancelTransfer(actor: Actor, id: string): Promise<void>;
+}
+
+export interface PublishRequest {
+  readonly exchange: string;
+  readonly routingKey: string;
+  readonly properties: Partial<Properties>;
+  readonly body: Buffer;
+}
+
+export type TakenMessage = Extract<QueueReply, { readonly type: 'got' }>;
+
+export interface TakenMessages {
+  /** Empty after `finish`. */
+  readonly messages: readonly TakenMessage[];
+  /** Settles the messages. @returns false if they were already settled, or requeued because the caller was too slow */
+  finish(outcome: 'accept' | 'requeue' | 'reject'): Promise<boolean>;
+}
+
+/** Selects the messages that meet all conditions. Null is no condition. */
+export interface Selection {
+  /** From a peek. */
+  readonly ids: readonly string[] | null;
+  readonly exchange: string | null;
+  readonly routingKey: string | null;
+  /** Values are compared as text. Null only requires the header to exist. */
+  readonly headers: readonly (readonly [name: string, value: string | null])[];
+  /** Text that the body contains, in UTF-8. */
+  readonly bodyText: string | null;
+}
+
+export const ALL_MESSAGES: Selection = { ids: null, exchange: null, routingKey: null, headers: [], bodyText: null };
+
+/** Parses `NAME` or `NAME=VALUE`. */
+export function headerCondition(text: string): Selection['headers'][number] {
+  const at = text.indexOf('=');
+  return at < 0 ? [text, null] : [text.slice(0, at), text.slice(at + 1)];
+}
+
+export interface PeekRequest {
+  readonly queue: string;
+  readonly selection: Selection;
+  /** Selected messages to skip. Ignored with a cursor. */
+  readonly offset: number;
+  /** `next` of the previous page. */
+  readonly cursor: string | null;
+  readonly count: number;
+  readonly bodyBytesMax: number;
+}
+
+export interface PeekPage {
+  readonly messages: readonly PeekedMessage[];
+  /** Null at the end of the queue. */
+  readonly next: string | null;
+}
+
+/** A ready message, in the form that its leader sends as JSON. */
+export interface PeekedMessage {
+  readonly id: string;
+  readonly exchange: string;
+  readonly routingKey: string;
+  readonly isRedelivered: boolean;
+  readonly deliveryCount: number;
+  /** By its delivery mode, or because a quorum queue stores it. */
+  readonly isPersistent: boolean;
+  readonly arrivedAtMs: number;
+  readonly propertiesBase64: string;
+  readonly bodyBytes: number;
+  /** May be only the beginning of the body. */
+  readonly bodyBase64: string;
+}
+
+export type Target =
+  | { readonly type: 'queue'; readonly name: string }
+  /** If the routing key is null, each message keeps its own. */
+  | { readonly type: 'exchange'; readonly name: string; readonly routingKey: string | null }
+  /** The queue from which each message was last dead-lettered. */
+  | { readonly type: 'origin' };
+
+export const TRANSFER_ACTIONS = ['copy', 'move', 'delete'] as const;
+export type TransferAction = (typeof TRANSFER_ACTIONS)[number];
+
+export interface TransferRequest {
+  readonly action: TransferAction;
+  readonly queue: string;
+  readonly selection: Selection;
+  /** Null for `delete`. */
+  readonly target: Target | null;
+  readonly countMax: number | null;
+  readonly ratePerSecond: number | null;
+  /** Only counts the messages. */
+  readonly isDryRun: boolean;
+}
+
+export interface TransferStatus {
+  readonly id: string;
+  readonly node: string;
+  /** Empty for warrenctl. */
+  readonly user: string;
+  readonly vhost: string;
+  readonly queue: string;
+  readonly action: TransferAction;
+  readonly isDryRun: boolean;
+  readonly state: 'running' | 'blocked' | 'finished' | 'cancelled' | 'failed';
+  /** Why it is blocked or has failed; otherwise empty. */
+  readonly reason: string;
+  readonly examined: number;
+  readonly matched: number;
+  /** Matched, but left in the source because no queue would receive them. */
+  readonly unroutable: number;
+  /** Confirmed by the target. */
+  readonly published: number;
+  readonly removed: number;
+}
+
+export function isActive(state: string): boolean {
+  return state === 'running' || state === 'blocked';
+}

@@ -1,0 +1,215 @@
+/**
+ * Implements `MessageOperations`: opens a session for the user, and passes questions to the node that must answer them.
+ *
+ * Between nodes, questions and answers are reports with `about: 'messages'`. Permissions are checked on the node that
+ * got the request.
+ */
+import { randomUUID } from 'node:crypto';
+import { hasFeature } from '../../../cluster/metadata/features.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { noRights, whenDecided } from '../../access/access.ts';
+import type { Broker } from '../../broker/broker.ts';
+import { preconditionFailed } from '../../broker/declare/names.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import type { Session } from '../../broker/session.ts';
+import type { Log } from '../../log.ts';
+import type { ActingUser } from '../objects/user-declarations.ts';
+import type { PeerReports, Report } from '../peers/peer-reports.ts';
+import { Getter } from './getter.ts';
+import { type LeaderQuestion, LeaderReads } from './leader-reads.ts';
+import type {
+  Actor,
+  MessageOperations,
+  PeekPage,
+  PeekRequest,
+  PublishRequest,
+  TakenMessages,
+  TransferRequest,
+  TransferStatus,
+} from './message-operations.ts';
+import { bodyOf, peek } from './peek.ts';
+import { publishOne } from './publish-one.ts';
+import { checkSelection, hasFilter } from './selection.ts';
+import { type AskLeader, SourceQueue } from './source-queue.ts';
+import { Transfer } from './transfer.ts';
+import { TransferTarget } from './transfer-target.ts';
+import { checkNoRival, Transfers } from './transfers.ts';
+import { MemoryBudget, unavailable, within } from './waiting.ts';
+
+/** Limit for all unconfirmed publishes of this node, and the same limit for all unfinished gets. */
+export const IN_FLIGHT_BYTES_MAX = 64 * 1024 * 1024;
+export const PEEKS_MAX = 32;
+/** How long a request, or the stop of the node, waits for a transfer to end. */
+const TRANSFER_WAIT_MS = 1000;
+const ALIVENESS_QUEUE = 'aliveness-test';
+
+const OPERATOR: ActingUser = {
+  name: '',
+  tags: ['administrator'],
+  rights: { ...noRights, mayEnterVhost: () => true, isAllowed: () => true, isTopicAllowed: () => true },
+};
+
+export interface MessageParts {
+  readonly nodeId: string;
+  readonly nodeName: string;
+  readonly view: MetadataView;
+  readonly broker: Broker;
+  /** Null if this node is alone. */
+  readonly reports: PeerReports | null;
+  readonly maxMessageBytes: number;
+  readonly log: Log;
+}
+
+type NodeQuestion =
+  | { readonly of: 'queue'; readonly queueId: number; readonly question: LeaderQuestion }
+  | { readonly of: 'transfers'; readonly cancelId: string | null };
+
+export class MessageService implements MessageOperations {
+  private readonly parts: MessageParts;
+  private readonly leaderReads: LeaderReads;
+  private readonly ownTransfers: Transfers;
+  private readonly publishBudget = new MemoryBudget(IN_FLIGHT_BYTES_MAX);
+  private readonly getBudget = new MemoryBudget(IN_FLIGHT_BYTES_MAX);
+  private peekCount = 0;
+  private isStopped = false;
+
+  constructor(parts: MessageParts) {
+    this.parts = parts;
+    this.leaderReads = new LeaderReads(parts.broker.topology);
+    this.ownTransfers = new Transfers(parts.log);
+  }
+
+  async publish(actor: Actor, request: PublishRequest): Promise<boolean> {
+    const { broker, maxMessageBytes } = this.parts;
+    const session = await this.sessionOf(actor);
+    const bytes = request.body.length;
+    if (bytes > maxMessageBytes) {
+      throw preconditionFailed(`message size ${bytes} is larger than configured max size ${maxMessageBytes}`);
+    }
+    if (broker.alarms.reason !== null) throw unavailable(`publishing is blocked: ${broker.alarms.reason}`);
+    return publishOne(session, request, this.publishBudget);
+  }
+
+  async get(actor: Actor, name: string, count: number): Promise<TakenMessages> {
+    const session = await this.sessionOf(actor);
+    const queue = await whenDecided(() => session.queueForReading(name));
+    const getter = new Getter(session, queue, this.parts.broker.nextHolderId(), this.getBudget);
+    await getter.take(count);
+    return getter;
+  }
+
+  async testAliveness(actor: Actor): Promise<void> {
+    const session = await this.sessionOf(actor);
+    const flags = { isPassive: false, isDurable: false, isExclusive: false, isAutoDelete: false };
+    await session.declareQueue({ name: ALIVENESS_QUEUE, ...flags, arguments: [] });
+    await whenDecided(() => session.queueForReading(ALIVENESS_QUEUE)); // before a message is left in the queue
+    const body = Buffer.from('test_message');
+    await this.publish(actor, { exchange: '', routingKey: ALIVENESS_QUEUE, properties: {}, body });
+    const taken = await this.get(actor, ALIVENESS_QUEUE, 1);
+    const isEmpty = taken.messages.length === 0;
+    await taken.finish('accept');
+    if (isEmpty) throw unavailable(`the test message did not arrive in queue '${ALIVENESS_QUEUE}'`);
+  }
+
+  peek(actor: Actor, request: PeekRequest): Promise<PeekPage> {
+    return this.read(actor, request.queue, (source) => peek(source, request));
+  }
+
+  body(actor: Actor, queue: string, id: string): Promise<AsyncIterable<Buffer>> {
+    return this.read(actor, queue, (source) => bodyOf(source, id));
+  }
+
+  async startTransfer(actor: Actor, request: TransferRequest): Promise<TransferStatus> {
+    checkTransfer(request);
+    const { broker, nodeName } = this.parts;
+    const session = await this.sessionOf(actor);
+    const origin = { id: randomUUID(), node: nodeName, user: session.identity.user, vhost: actor.vhost };
+    const transfer = await whenDecided(() => {
+      const source = new SourceQueue(session, request.queue, this.askLeader);
+      const target = request.target === null ? null : new TransferTarget(session, broker.topology, request.target);
+      return new Transfer(origin, request, source, target, broker.alarms);
+    });
+    if (request.action === 'move') checkNoRival(transfer.status, await this.clusterTransfers(null));
+    await within(TRANSFER_WAIT_MS, this.ownTransfers.start(transfer));
+    return { ...transfer.status };
+  }
+
+  async transfers({ user, vhost }: Actor): Promise<readonly TransferStatus[]> {
+    const { name, tags } = user ?? OPERATOR;
+    const all = await this.clusterTransfers(null);
+    return all.filter((status) => status.vhost === vhost && (status.user === name || tags.includes('administrator')));
+  }
+
+  async cancelTransfer(actor: Actor, id: string): Promise<void> {
+    const isIn = (list: readonly TransferStatus[]): boolean => list.some((status) => status.id === id);
+    if (isIn(await this.transfers(actor)) && isIn(await this.clusterTransfers(id))) return;
+    throw new Refusal('not-found', `no running node has a transfer '${id}' in vhost '${actor.vhost}'`);
+  }
+
+  /** Answers a question of this node or another one. Null if it cannot be answered here. */
+  async answer(report: Report): Promise<object | null> {
+    const asked = report as NodeQuestion; // made by `ask`
+    if (this.isStopped) return null;
+    if (asked.of === 'queue') return this.leaderReads.answer(asked.queueId, asked.question);
+    if (asked.of !== 'transfers') return null;
+    if (asked.cancelId !== null) this.ownTransfers.cancel(asked.cancelId);
+    return this.ownTransfers.list();
+  }
+
+  /** Lets transfers finish their current batch, so that a normal stop leaves no duplicates. */
+  async stop(): Promise<void> {
+    await within(TRANSFER_WAIT_MS, this.ownTransfers.cancelAll());
+    this.isStopped = true;
+  }
+
+  private async read<T>(actor: Actor, queue: string, read: (source: SourceQueue) => Promise<T>): Promise<T> {
+    if (this.peekCount >= PEEKS_MAX) throw unavailable(`this node already runs ${PEEKS_MAX} peeks: try again later`);
+    this.peekCount++;
+    try {
+      const session = await this.sessionOf(actor);
+      return await read(await whenDecided(() => new SourceQueue(session, queue, this.askLeader)));
+    } finally {
+      this.peekCount--;
+    }
+  }
+
+  /** The session owns no channels and no exclusive queues, so it need not be closed. */
+  private sessionOf({ user, vhost }: Actor): Promise<Session> {
+    const { broker } = this.parts;
+    const { name, tags, rights } = user ?? OPERATOR;
+    const connectionName = user === null ? 'warrenctl' : 'HTTP API';
+    const identity = { user: name, tags, rights, vhost, connectionId: broker.nextConnectionId(), connectionName };
+    return whenDecided(() => broker.openDeclaringSession(identity, null));
+  }
+
+  /** Returns the transfers of all nodes that answer. @param cancelId a transfer to cancel */
+  private async clusterTransfers(cancelId: string | null): Promise<readonly TransferStatus[]> {
+    const nodes = [...this.parts.view.rows('nodes')];
+    const answers = await Promise.all(nodes.map(({ nodeId }) => this.ask(nodeId, { of: 'transfers', cancelId })));
+    return answers.flatMap((answer) => (Array.isArray(answer) ? answer : []));
+  }
+
+  private readonly askLeader: AskLeader = (nodeId, queueId, question) => {
+    if (this.isStopped) throw unavailable('the node is stopping');
+    if (nodeId !== this.parts.nodeId && !hasFeature(this.parts.view, 'remote_peek')) {
+      throw unavailable('another node leads the queue, and feature remote_peek is not enabled: upgrade all nodes');
+    }
+    return this.ask(nodeId, { of: 'queue', queueId, question });
+  };
+
+  private async ask(nodeId: string, question: NodeQuestion): Promise<object | null> {
+    if (nodeId === this.parts.nodeId) return this.answer(question);
+    return this.parts.reports?.ask(nodeId, { about: 'messages', ...question }) ?? null;
+  }
+}
+
+function checkTransfer({ action, target, selection, countMax, ratePerSecond }: TransferRequest): void {
+  checkSelection(selection);
+  if (action === 'delete' && target !== null) throw preconditionFailed('delete: expected no target');
+  if (action === 'delete' && selection.ids === null && !hasFilter(selection) && countMax === null) {
+    throw preconditionFailed('delete: expected ids, a filter or a count. To delete all messages, purge the queue');
+  }
+  if (action !== 'delete' && target === null) throw preconditionFailed(`${action}: expected a target`);
+  if (countMax !== null && countMax < 1) throw preconditionFailed('count: expected at least 1');
+  if (ratePerSecond !== null && ratePerSecond < 1) throw preconditionFailed('rate: expected at least 1');
+}

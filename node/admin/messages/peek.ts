@@ -1,0 +1,64 @@
+/**
+ * Reads one page of a queue's ready messages, or one complete body. A page is limited in count, size and time; its
+ * cursor continues the search on any node.
+ */
+import { preconditionFailed } from '../../broker/declare/names.ts';
+import type { Place } from '../../broker/queue/browser.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { CHUNK_BYTES } from './leader-reads.ts';
+import { ALL_MESSAGES, type PeekedMessage, type PeekPage, type PeekRequest } from './message-operations.ts';
+import { checkSelection } from './selection.ts';
+import { HEAD, type SourceQueue } from './source-queue.ts';
+
+const PAGE_COUNT_MAX = 1000;
+/** A page ends with the slice that reaches this size or this time. */
+const PAGE_BYTES_MAX = 1024 * 1024;
+const PAGE_MS_MAX = 2000;
+
+export async function peek(source: SourceQueue, request: Omit<PeekRequest, 'queue'>): Promise<PeekPage> {
+  const { selection, bodyBytesMax, cursor } = request;
+  checkSelection(selection);
+  if (request.count < 1) throw preconditionFailed('count: expected at least 1');
+  if (bodyBytesMax > CHUNK_BYTES) throw preconditionFailed(`truncate: expected at most ${CHUNK_BYTES}`);
+  const count = Math.min(request.count, PAGE_COUNT_MAX);
+  const untilMs = performance.now() + PAGE_MS_MAX;
+  const messages: PeekedMessage[] = [];
+  let { from, skipCount } = cursor === null ? { from: HEAD, skipCount: request.offset } : parseCursor(cursor);
+  let bytes = 0;
+  do {
+    const countMax = count - messages.length;
+    const answer = await source.ask({ type: 'scan', from, until: null, selection, skipCount, countMax, bodyBytesMax });
+    messages.push(...answer.messages);
+    if (answer.next === null) return { messages, next: null };
+    from = answer.next;
+    skipCount -= answer.skippedCount;
+    for (const message of answer.messages) bytes += message.propertiesBase64.length + message.bodyBase64.length;
+  } while (messages.length < count && bytes < PAGE_BYTES_MAX && performance.now() < untilMs);
+  return { messages, next: `${from.lane}.${from.position}.${skipCount}` };
+}
+
+export async function bodyOf(source: SourceQueue, id: string): Promise<AsyncIterable<Buffer>> {
+  const selection = { ...ALL_MESSAGES, ids: [id] };
+  const { messages } = await peek(source, { selection, offset: 0, cursor: null, count: 1, bodyBytesMax: CHUNK_BYTES });
+  if (messages[0] === undefined) throw notReady(id);
+  return completeBody(source, messages[0]);
+}
+
+async function* completeBody(source: SourceQueue, message: PeekedMessage): AsyncGenerator<Buffer> {
+  let bytes = 0;
+  for await (const chunk of source.chunksOf(message)) {
+    bytes += chunk.length;
+    yield chunk;
+  }
+  if (bytes < message.bodyBytes) throw notReady(message.id);
+}
+
+function notReady(id: string): Refusal {
+  return new Refusal('not-found', `the queue has no ready message with id '${id}'`);
+}
+
+function parseCursor(cursor: string): { readonly from: Place; readonly skipCount: number } {
+  const match = /^(\d{1,3})\.(\d{1,14})\.(\d{1,16})$/.exec(cursor);
+  if (match === null) throw preconditionFailed('cursor: expected the value of `next` in the previous page');
+  return { from: { lane: Number(match[1]), position: Number(match[2]) }, skipCount: Number(match[3]) };
+}

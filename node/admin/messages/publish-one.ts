@@ -1,0 +1,38 @@
+/** Publishes one message with the same checks as an AMQP channel, and waits for its confirm. */
+import { encodeProperties } from '../../../proto/amqp091/properties.ts';
+import { hasParts } from '../../../proto/entry/entry-codec.ts';
+import { whenDecided } from '../../access/access.ts';
+import { MessageDoor } from '../../broker/message-door.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { PublishResult, type Session } from '../../broker/session.ts';
+import { ConfirmedPublisher } from './confirmed-publisher.ts';
+import type { PublishRequest } from './message-operations.ts';
+import { ANSWER_MS, type MemoryBudget, unavailable, within } from './waiting.ts';
+
+/** @returns whether the message was routed. @throws Refusal */
+export async function publishOne(session: Session, request: PublishRequest, budget: MemoryBudget): Promise<boolean> {
+  const confirmed = new ConfirmedPublisher(session);
+  const route = await whenDecided(() => confirmed.publisher.route(request.exchange, request.routingKey));
+  if (route instanceof Refusal) throw route;
+  budget.check();
+  const { body } = request;
+  const properties = encodeProperties(request.properties);
+  const [bytes, tail] = hasParts(body.length) ? [properties, [body]] : [Buffer.concat([properties, body]), []];
+  const door = new MessageDoor(session.identity.user, session.identity.tags, session.stamp);
+  const bodyStart = properties.length;
+  const message = door.admit(route.address, bytes, 0, bodyStart, bodyStart, bytes.length, tail, body.length, false);
+  if (message instanceof Refusal) throw message;
+  const { memoryBytes } = message;
+  budget.bytes += memoryBytes;
+  const published = confirmed.publish(route, message);
+  // The message stays in memory until it is confirmed, even if the request has timed out.
+  void published.then(() => {
+    budget.bytes -= memoryBytes;
+  });
+  const result = await within(ANSWER_MS, published);
+  if (result === null) throw unavailable(`no confirm within ${ANSWER_MS} ms: the message may still be enqueued`);
+  await within(ANSWER_MS, confirmed.whenOpen); // back-pressure delays the response
+  confirmed.publisher.close();
+  if (result !== PublishResult.rejected) return result === PublishResult.accepted;
+  throw new Refusal('limit-reached', 'Unable to publish message. Check queue limits.');
+}

@@ -1,0 +1,75 @@
+/** The ids of ready messages, and the check whether a message belongs to a `Selection`. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { findField } from '../../../proto/amqp091/field-table.ts';
+import { headersOf } from '../../../proto/amqp091/properties.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { preconditionFailed } from '../../broker/declare/names.ts';
+import type { Place } from '../../broker/queue/browser.ts';
+import { plainValue } from '../plain-table.ts';
+import { bodyRange } from './content.ts';
+import type { Selection } from './message-operations.ts';
+
+const IDS_MAX = 1000;
+const HEADERS_MAX = 16;
+const TEXT_CHARS_MAX = 255;
+/** Bytes of a body that are searched in one turn of the event loop. */
+export const SEARCH_BYTES = 256 * 1024;
+
+/** The time of arrival keeps an id from matching a message of a later queue with the same name. */
+export function idOf({ lane, position, epoch, arrivedAtMs }: QueuedMessage): string {
+  return `${lane}-${position}-${epoch}-${Math.floor(arrivedAtMs).toString(36)}`;
+}
+
+/** @throws Refusal */
+export function placeOf(id: string): Place {
+  const match = /^(\d{1,3})-(\d{1,14})-\d{1,10}-[\da-z]{1,10}$/.exec(id);
+  if (match === null) throw preconditionFailed(`message id '${id.slice(0, 50)}': expected an id from a peek`);
+  return { lane: Number(match[1]), position: Number(match[2]) };
+}
+
+export function inDeliveryOrder(a: Place, b: Place): number {
+  return b.lane - a.lane || a.position - b.position;
+}
+
+/** @throws Refusal */
+export function checkSelection({ ids, exchange, routingKey, headers, bodyText }: Selection): void {
+  if (ids !== null && ids.length > IDS_MAX) throw preconditionFailed(`ids: expected at most ${IDS_MAX}`);
+  for (const id of ids ?? []) placeOf(id);
+  if (headers.length > HEADERS_MAX) throw preconditionFailed(`filter: expected at most ${HEADERS_MAX} headers`);
+  if (bodyText === '') throw preconditionFailed('filter: expected a body text that is not empty');
+  if ([exchange, routingKey, bodyText, ...headers.flat()].some((text) => (text?.length ?? 0) > TEXT_CHARS_MAX)) {
+    throw preconditionFailed(`filter: expected texts of at most ${TEXT_CHARS_MAX} characters`);
+  }
+}
+
+export function hasFilter({ exchange, routingKey, headers, bodyText }: Selection): boolean {
+  return exchange !== null || routingKey !== null || headers.length > 0 || bodyText !== null;
+}
+
+/** Checks all conditions except the ids. */
+export async function matchesFilter(message: Message, selection: Selection): Promise<boolean> {
+  const { exchange, routingKey, headers, bodyText } = selection;
+  if (exchange !== null && message.address.exchange !== exchange) return false;
+  if (routingKey !== null && message.address.routingKey !== routingKey) return false;
+  if (headers.length > 0 && !hasHeaders(message, headers)) return false;
+  return bodyText === null || contains(message, Buffer.from(bodyText));
+}
+
+function hasHeaders(message: Message, wanted: Selection['headers']): boolean {
+  const table = headersOf(message.bytes, message.propertiesStart, message.propertiesEnd) ?? [];
+  return wanted.every(([name, text]) => {
+    const field = findField(table, name);
+    if (field === null) return false;
+    const value = plainValue(field);
+    return text === null || text === (typeof value === 'string' ? value : JSON.stringify(value));
+  });
+}
+
+async function contains(message: Message, text: Buffer): Promise<boolean> {
+  for (let start = 0; start < message.bodyBytes; start += SEARCH_BYTES) {
+    if (start > 0) await nextTurn();
+    if (bodyRange(message, start, start + SEARCH_BYTES + text.length - 1).includes(text)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,57 @@
+/**
+ * The queue that a peek or a transfer reads, on the node that got the request. Sends each question to the current
+ * leader, and repeats it after a failover. The permission is checked each time, because a transfer can run for hours.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { whenDecided } from '../../access/access.ts';
+import { notFound } from '../../broker/declare/names.ts';
+import type { Place } from '../../broker/queue/browser.ts';
+import type { Session } from '../../broker/session.ts';
+import { CHUNK_BYTES, type LeaderAnswers, type LeaderQuestion } from './leader-reads.ts';
+import type { PeekedMessage } from './message-operations.ts';
+import { ANSWER_MS, RETRY_MS, unavailable } from './waiting.ts';
+
+export const HEAD: Place = { lane: 255, position: 0 };
+
+/** Resolves with null if the node does not answer as the leader. @throws Refusal if retrying is useless */
+export type AskLeader = (nodeId: string, queueId: number, question: LeaderQuestion) => Promise<object | null>;
+
+export class SourceQueue {
+  private readonly session: Session;
+  private readonly name: string;
+  private readonly id: number;
+  private readonly askLeader: AskLeader;
+
+  /** @throws Refusal, Undecided */
+  constructor(session: Session, name: string, askLeader: AskLeader) {
+    this.session = session;
+    this.name = name;
+    this.id = session.queueForReading(name).id;
+    this.askLeader = askLeader;
+  }
+
+  async ask<Question extends LeaderQuestion>(question: Question): Promise<LeaderAnswers[Question['type']]> {
+    const untilMs = performance.now() + ANSWER_MS;
+    for (;;) {
+      const queue = await whenDecided(() => this.session.queueForReading(this.name));
+      if (queue.id !== this.id) throw notFound('queue', this.name, this.session.identity.vhost);
+      const answer = await this.askLeader(queue.definition.leader, this.id, question);
+      if (answer !== null) return answer as LeaderAnswers[Question['type']]; // made by `LeaderReads.answer`
+      if (queue.status().state === 'down' || performance.now() > untilMs) {
+        throw unavailable(`the leader of queue '${this.name}' is down or does not answer`);
+      }
+      await pause(RETRY_MS);
+    }
+  }
+
+  /** Returns the body in chunks. Ends early if the message leaves the queue meanwhile. */
+  async *chunksOf({ id, bodyBase64, bodyBytes }: PeekedMessage): AsyncGenerator<Buffer> {
+    const first = Buffer.from(bodyBase64, 'base64');
+    yield first;
+    for (let start = first.length; start < bodyBytes; start += CHUNK_BYTES) {
+      const { base64 } = await this.ask({ type: 'chunk', id, start });
+      if (base64 === null) return;
+      yield Buffer.from(base64, 'base64');
+    }
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Publishes the copies of a transfer: finds the route of each message and checks the user's permission for it.
+ *
+ * A copy has the same properties and body, byte for byte. Its header CC is not used for routing again.
+ */
+import { type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
+import type { Properties } from '../../../proto/amqp091/properties.ts';
+import { Address } from '../../../proto/entry/address.ts';
+import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
+import { notFound, preconditionFailed } from '../../broker/declare/names.ts';
+import { checkPermission } from '../../broker/declare/permissions.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { PublishResult, type Route, type Session } from '../../broker/session.ts';
+import type { Topology } from '../../broker/topology.ts';
+import { ConfirmedPublisher } from './confirmed-publisher.ts';
+import { propertiesOf } from './content.ts';
+import type { PeekedMessage, Target } from './message-operations.ts';
+
+const NAME_BYTES_MAX = 255;
+
+export interface Copy {
+  readonly route: Route;
+  readonly message: Message;
+}
+
+interface Destination {
+  readonly route: Route;
+  /** The exchange and routing key that consumers see. */
+  readonly address: Address;
+}
+
+export class TransferTarget {
+  private readonly session: Session;
+  private readonly topology: Topology;
+  private readonly target: Target;
+  private readonly confirmed: ConfirmedPublisher;
+
+  /** Checks everything that does not depend on the messages. @throws Refusal, Undecided */
+  constructor(session: Session, topology: Topology, target: Target) {
+    this.session = session;
+    this.topology = topology;
+    this.target = target;
+    this.confirmed = new ConfirmedPublisher(session);
+    if (target.type === 'queue') this.routeToExistingQueue(target.name);
+    if (target.type !== 'exchange') return;
+    if (Buffer.byteLength(target.routingKey ?? '') > NAME_BYTES_MAX) {
+      throw preconditionFailed(`routing key of the target: expected at most ${NAME_BYTES_MAX} bytes`);
+    }
+    checkPermission(session.identity, 'write', 'exchange', target.name);
+    accepted(this.confirmed.publisher.routeAgain(target.name, ''));
+  }
+
+  /** False while a target queue applies back-pressure. */
+  get isOpen(): boolean {
+    return this.confirmed.isOpen;
+  }
+
+  /** Returns null if no queue would receive the copy. @throws Refusal, Undecided */
+  copyOf(peeked: PeekedMessage, body: readonly Buffer[]): Copy | null {
+    const properties = propertiesOf(peeked);
+    this.checkUserId(properties);
+    const destination = this.destinationOf(peeked, properties);
+    if (destination === null) return null;
+    const message = messageOf(destination.address, peeked, properties, body);
+    return this.confirmed.publisher.wouldRoute(destination.route, message)
+      ? { route: destination.route, message }
+      : null;
+  }
+
+  /** Resolves with true when the copy is safe in its queues. */
+  async publish({ route, message }: Copy): Promise<boolean> {
+    if ((await this.confirmed.publish(route, message)) !== PublishResult.accepted) return false;
+    const { publisher } = this.confirmed;
+    if (publisher.isCurrent(route)) return true;
+    // A queue that is deleted confirms its pending messages, too.
+    const again = publisher.routeAgain(route.address.exchange, route.address.routingKey);
+    return !(again instanceof Refusal) && publisher.wouldRoute(again, message);
+  }
+
+  close(): void {
+    this.confirmed.publisher.close();
+  }
+
+  /** Consumers trust `user_id`, so a user must not repeat the messages of another one. */
+  private checkUserId({ userId }: Properties): void {
+    const { user, tags } = this.session.identity;
+    if (userId === null || userId === user || tags.includes('impersonator') || tags.includes('administrator')) return;
+    const reason = `a message has user_id '${userId}': user '${user}' needs the tag impersonator to publish it`;
+    throw new Refusal('access-refused', reason);
+  }
+
+  private destinationOf({ exchange, routingKey }: PeekedMessage, properties: Properties): Destination | null {
+    const { target } = this;
+    if (target.type === 'origin') return this.originOf(properties);
+    if (target.type === 'queue') {
+      return { route: this.routeToExistingQueue(target.name), address: new Address(exchange, routingKey) };
+    }
+    const route = accepted(this.confirmed.publisher.route(target.name, target.routingKey ?? routingKey));
+    return { route, address: route.address };
+  }
+
+  private originOf({ headers }: Properties): Destination | null {
+    const death = firstOf(findField(headers ?? [], 'x-death'));
+    if (death?.t !== 'F') return null;
+    const queue = nameOf(findField(death.v, 'queue'));
+    const route = queue === null ? null : this.routeToQueue(queue);
+    if (route === null) return null;
+    const exchange = nameOf(findField(death.v, 'exchange'));
+    const routingKey = nameOf(firstOf(findField(death.v, 'routing-keys')));
+    if (exchange === null || routingKey === null) return { route, address: route.address };
+    // A publisher can forge x-death, so the former address is used only if this user may publish to it.
+    const former = this.confirmed.publisher.route(exchange, routingKey);
+    return { route, address: former instanceof Refusal ? route.address : former.address };
+  }
+
+  private routeToExistingQueue(name: string): Route {
+    return accepted(this.routeToQueue(name) ?? notFound('queue', name, this.session.identity.vhost));
+  }
+
+  private routeToQueue(name: string): Route | null {
+    const { identity } = this.session;
+    checkPermission(identity, 'write', 'queue', name);
+    if (this.topology.vhosts.get(identity.vhost)?.queues.has(name) !== true) return null;
+    return accepted(this.confirmed.publisher.routeAgain('', name));
+  }
+}
+
+function messageOf(address: Address, peeked: PeekedMessage, properties: Properties, body: readonly Buffer[]): Message {
+  const raw = Buffer.from(peeked.propertiesBase64, 'base64');
+  const bytes = Buffer.concat([raw, ...body.slice(0, 1)]);
+  return new Message(
+    address,
+    NO_KEYS,
+    peeked.isPersistent,
+    properties.priority ?? -1,
+    Number(properties.expiration ?? -1),
+    bytes,
+    0,
+    raw.length,
+    raw.length,
+    bytes.length,
+    body.slice(1),
+    body.reduce((sum, chunk) => sum + chunk.length, 0),
+    false,
+  );
+}
+
+function accepted(route: Route | Refusal): Route {
+  if (route instanceof Refusal) throw route;
+  return route;
+}
+
+function firstOf(list: FieldValue | null): FieldValue | null {
+  return list?.t === 'A' ? (list.v[0] ?? null) : null;
+}
+
+function nameOf(value: FieldValue | null): string | null {
+  return value?.t === 'S' && Buffer.byteLength(value.v) <= NAME_BYTES_MAX ? value.v : null;
+}

@@ -1,0 +1,142 @@
+/**
+ * One running copy, move or delete. It works in batches:
+ *
+ *   read a slice of the source -> publish the copies -> wait for their confirms -> remove the confirmed originals
+ *
+ * An original stays ready until its copy is confirmed. A crash at any step can therefore duplicate one batch, but
+ * cannot lose a message. Messages that arrive after the start are left alone, so a cycle of queues ends.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { whenDecided } from '../../access/access.ts';
+import type { AlarmBoard } from '../../broker/front-end.ts';
+import type { Place } from '../../broker/queue/browser.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { Slices } from '../objects/slices.ts';
+import { CHUNK_BYTES, type ScanAnswer, SLICE_COUNT_MAX } from './leader-reads.ts';
+import type { PeekedMessage, TransferRequest, TransferStatus } from './message-operations.ts';
+import { HEAD, type SourceQueue } from './source-queue.ts';
+import type { Copy, TransferTarget } from './transfer-target.ts';
+import { ANSWER_MS, RETRY_MS, unavailable, within } from './waiting.ts';
+
+/** With a rate limit, the messages of one second are spread over this many batches. */
+const BATCHES_PER_SECOND = 10;
+
+export class Transfer {
+  readonly status: { -readonly [Key in keyof TransferStatus]: TransferStatus[Key] };
+  private readonly request: TransferRequest;
+  private readonly source: SourceQueue;
+  private readonly target: TransferTarget | null;
+  private readonly alarms: AlarmBoard;
+  private isCancelled = false;
+
+  constructor(
+    origin: Pick<TransferStatus, 'id' | 'node' | 'user' | 'vhost'>,
+    request: TransferRequest,
+    source: SourceQueue,
+    target: TransferTarget | null,
+    alarms: AlarmBoard,
+  ) {
+    const { queue, action, isDryRun } = request;
+    const counts = { examined: 0, matched: 0, unroutable: 0, published: 0, removed: 0 };
+    this.status = { ...origin, queue, action, isDryRun, state: 'running', reason: '', ...counts };
+    this.request = request;
+    this.source = source;
+    this.target = target;
+    this.alarms = alarms;
+  }
+
+  cancel(): void {
+    this.isCancelled = true;
+  }
+
+  /** Resolves at the end; `status` then has the result. */
+  async run(): Promise<void> {
+    try {
+      this.status.state = await this.runBatches();
+      this.status.reason = '';
+    } catch (error) {
+      // A refusal or a bug ends this transfer only. The reason is logged with the status.
+      this.status.state = 'failed';
+      this.status.reason = error instanceof Refusal ? error.message : `internal error: ${String(error)}`;
+    }
+    this.target?.close();
+  }
+
+  private async runBatches(): Promise<'finished' | 'cancelled'> {
+    const { status } = this;
+    const { selection, isDryRun } = this.request;
+    const totalMax = this.request.countMax ?? Number.POSITIVE_INFINITY;
+    const rate = (isDryRun ? null : this.request.ratePerSecond) ?? Number.POSITIVE_INFINITY;
+    const bodyBytesMax = isDryRun || this.target === null ? 0 : CHUNK_BYTES;
+    const question = { type: 'scan', selection, skipCount: 0, bodyBytesMax } as const;
+    let until: number | null = null;
+    let nextBatchMs = 0;
+    for (let from: Place | null = HEAD; from !== null && status.matched < totalMax; ) {
+      await this.waitUntil(nextBatchMs);
+      if (this.isCancelled) return 'cancelled';
+      const startMs = performance.now();
+      const countMax = Math.min(SLICE_COUNT_MAX, totalMax - status.matched, Math.ceil(rate / BATCHES_PER_SECOND));
+      const answer: ScanAnswer = await this.source.ask({ ...question, from, until, countMax });
+      status.examined += answer.examinedCount;
+      status.matched += answer.messages.length;
+      if (this.target !== null) await this.publish(this.target, answer.messages);
+      else if (!isDryRun) await this.remove(answer.messages.map(({ id }) => id));
+      from = answer.next;
+      until = answer.until;
+      nextBatchMs = startMs + (1000 * answer.messages.length) / rate;
+    }
+    return 'finished';
+  }
+
+  /** Waits for the given time, and for the end of alarms and back-pressure. */
+  private async waitUntil(atMs: number): Promise<void> {
+    while (!this.isCancelled) {
+      const reason = this.whyBlocked();
+      this.status.state = reason === null ? 'running' : 'blocked';
+      this.status.reason = reason ?? '';
+      const waitMs = reason === null ? atMs - performance.now() : RETRY_MS;
+      if (waitMs <= 0) return;
+      await pause(Math.min(waitMs, RETRY_MS));
+    }
+  }
+
+  private whyBlocked(): string | null {
+    if (this.target === null || this.request.isDryRun) return null;
+    return this.alarms.reason ?? (this.target.isOpen ? null : 'the target applies back-pressure');
+  }
+
+  private async publish(target: TransferTarget, messages: readonly PeekedMessage[]): Promise<void> {
+    // All checks come first, so that a refusal does not leave half a batch in both queues.
+    const copies = await this.copiesOf(target, messages);
+    if (this.request.isDryRun) return;
+    const confirmed: string[] = [];
+    const confirms = [...copies].map(async ([id, copy]) => {
+      if (await target.publish(copy)) confirmed.push(id);
+    });
+    const isAnswered = (await within(ANSWER_MS, Promise.all(confirms))) !== null;
+    this.status.published += confirmed.length;
+    if (this.request.action === 'move') await this.remove([...confirmed]);
+    if (!isAnswered) throw unavailable(`the target did not confirm within ${ANSWER_MS} ms`);
+    if (confirmed.length < copies.size) throw unavailable('the target refused a message: it is full, down or deleted');
+  }
+
+  /** Returns the copies by the id of their original. */
+  private async copiesOf(target: TransferTarget, messages: readonly PeekedMessage[]): Promise<Map<string, Copy>> {
+    const copies = new Map<string, Copy>();
+    const turn = new Slices();
+    for (const peeked of messages) {
+      await turn.pause();
+      const body: Buffer[] = [];
+      if (!this.request.isDryRun) for await (const chunk of this.source.chunksOf(peeked)) body.push(chunk);
+      const copy = await whenDecided(() => target.copyOf(peeked, body));
+      if (copy === null) this.status.unroutable++;
+      // The body is incomplete if a consumer took the message meanwhile.
+      else if (copy.message.bodyBytes === peeked.bodyBytes) copies.set(peeked.id, copy);
+    }
+    return copies;
+  }
+
+  private async remove(ids: readonly string[]): Promise<void> {
+    if (ids.length > 0) this.status.removed += (await this.source.ask({ type: 'remove', ids })).count;
+  }
+}

@@ -1,0 +1,42 @@
+/** Limits for operations that wait for a queue: how long they wait, and how much memory they use meanwhile. */
+import { Refusal } from '../../broker/refusal.ts';
+
+/** Longest wait for an answer. It is enough for the election of a new leader. */
+export const ANSWER_MS = 30_000;
+export const RETRY_MS = 100;
+
+/** Returns the result of `promise`, or null if it takes longer than `timeoutMs`. */
+export async function within<T>(timeoutMs: number, promise: Promise<T>): Promise<T | null> {
+  let timer: NodeJS.Timeout | undefined;
+  const timeout = new Promise<null>((resolve) => {
+    timer = setTimeout(resolve, timeoutMs, null).unref();
+  });
+  try {
+    return await Promise.race([promise, timeout]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+export function unavailable(reason: string): Refusal {
+  return new Refusal('unavailable', reason);
+}
+
+/** Counts the bytes of messages that requests keep in memory. The last message that is admitted may exceed the limit. */
+export class MemoryBudget {
+  bytes = 0;
+  private readonly bytesMax: number;
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax;
+  }
+
+  get isFull(): boolean {
+    return this.bytes >= this.bytesMax;
+  }
+
+  /** @throws Refusal unavailable */
+  check(): void {
+    if (this.isFull) throw unavailable(`other requests are using ${this.bytes} bytes for messages: try again later`);
+  }
+}

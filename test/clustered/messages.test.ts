@@ -1,0 +1,74 @@
+/** Peeks and transfers in a cluster of three processes, through nodes that do not lead the queue. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { test } from 'node:test';
+import {
+  download,
+  drainTexts,
+  endOf,
+  fill,
+  messagesPath,
+  numbers,
+  peekAll,
+  peekTexts,
+  transfer,
+} from '../management/messages/support.ts';
+import { ApiClient } from '../management/support/api.ts';
+import { clientOf, control, eventually, LocalCluster } from './support/local-cluster.ts';
+
+const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
+
+test('messages in a cluster', async (context) => {
+  const [first, second, third] = await new LocalCluster(context).start();
+  assert.ok(first && second && third);
+  const [api, otherApi] = [new ApiClient(second.ports.management!), new ApiClient(third.ports.management!)];
+  const { channel: onFirst } = await clientOf(context, first);
+  const { channel } = await clientOf(context, third);
+  for (const name of ['from', 'large', 'small']) await onFirst.assertQueue(name, QUORUM);
+  await onFirst.assertQueue('single');
+  for (const name of ['to', 'copies']) await channel.assertQueue(name, QUORUM);
+  const statusOf = async (queue: string) => String((await api.request('GET', messagesPath(queue))).status);
+  await eventually('200', () => statusOf('copies'));
+
+  await context.test('a large body is found on disk, moved and downloaded through other nodes', async () => {
+    const bodies = numbers(4).map(() => randomBytes(3_000_000));
+    await fill(onFirst, 'large', bodies);
+    const { id } = (await peekAll(api, 'large'))[2];
+    await transfer(api, 'move', 'large', { ids: [id], target: { queue: 'copies' } });
+    assert.equal((await peekAll(otherApi, 'large')).length, 3);
+    assert.ok((await download(api, 'copies', (await peekAll(api, 'copies'))[0].id)).equals(bodies[2]!));
+  });
+
+  await context.test('publish, warrenctl and get work on another node', async () => {
+    for (const payload of ['a', 'b\x1b[2J']) {
+      const message = { routing_key: 'small', properties: {}, payload, payload_encoding: 'string' };
+      await api.ok('POST', '/api/exchanges/%2F/amq.default/publish', message);
+    }
+    const printed = await control(second, 'move_messages', 'small', '--body', 'a', '--to-exchange', '');
+    assert.match(printed, /^finished\t1\t0\t1\t1$/m);
+    const shown = await control(second, 'peek_messages', 'small', '--exchange', '');
+    assert.ok(/\tb.+\n.*\ta\n$/.test(shown) && !shown.includes('\x1b'), shown);
+    const get = { count: 5, ackmode: 'ack_requeue_true', encoding: 'auto' };
+    await api.ok('POST', '/api/queues/%2F/small/get', get);
+    const [again] = await otherApi.ok('POST', '/api/queues/%2F/small/get', get);
+    assert.deepEqual(again.properties.headers, { 'x-delivery-count': 1 });
+  });
+
+  await context.test('a move loses nothing when the leader of its source is killed', async () => {
+    await fill(onFirst, 'from', numbers(2000), (i) => ({ headers: { odd: i % 2 } }));
+    const request = { target: { queue: 'to' }, filter: { headers: { odd: 1 } }, rate: 600 };
+    const started = await api.ok('POST', `${messagesPath('from')}/move`, request);
+    process.kill(first.pid, 'SIGKILL');
+    assert.equal((await endOf(otherApi, started)).state, 'finished');
+    const [even, odd] = [0, 1].map((rest) => numbers(2000).filter((_, i) => i % 2 === rest));
+    assert.deepEqual(await peekTexts(api, 'from'), even);
+    assert.deepEqual(await drainTexts(channel, 'from'), even);
+    assert.deepEqual([...new Set(await drainTexts(channel, 'to'))], odd);
+  });
+
+  await context.test('a queue whose only node is down is unavailable as source and as target', async () => {
+    assert.equal(await statusOf('single'), '503');
+    assert.equal((await transfer(api, 'move', 'small', { target: { queue: 'single' } })).state, 'failed');
+    assert.equal((await peekAll(api, 'small')).length, 2);
+  });
+});
