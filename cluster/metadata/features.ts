@@ -25,6 +25,7 @@ const FEATURES = {
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   random_exchange: { level: 2, description: 'Exchange type x-random' },
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },
+  remote_peek: { level: 2, description: 'Peek, copy and move for queues that another node leads' },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 export type FeatureName = keyof typeof FEATURES;

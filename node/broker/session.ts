@@ -106,7 +106,7 @@ export interface Publisher {
   /**
    * Gives a message to the queues of a route. Hot path.
    * @param route must be current
-   * @param message from `MessageDoor`, with the address of the route
+   * @param message from `MessageDoor`, with the address of the route (a moved message may keep its former one)
    * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
    */
   publish(route: Route, message: Message, token: number): PublishResult;

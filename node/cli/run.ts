@@ -21,6 +21,7 @@ import { limitCommands } from './commands-limits.ts';
 import { listCommands } from './commands-list.ts';
 import { memberCommands } from './commands-members.ts';
 import { membershipCommands } from './commands-membership.ts';
+import { messageCommands } from './commands-messages.ts';
 import { nodeCommands } from './commands-node.ts';
 import { podCommands } from './commands-pod.ts';
 import { replicaCommands } from './commands-replicas.ts';
@@ -35,6 +36,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...nodeCommands,
   ...healthCommands,
   ...tlsCommands,
+  ...messageCommands,
   ...explainCommands,
   ...clusterCommands,
   ...podCommands,

@@ -4,6 +4,7 @@ import { administrationRoutes } from './administration/all.ts';
 import { authRoutes } from './auth.ts';
 import { cliRoutes } from './cli.ts';
 import { healthRoutes } from './health.ts';
+import { messageRoutes } from './messages/all.ts';
 import { nodeRoutes } from './nodes.ts';
 import { objectRoutes } from './objects/all.ts';
 import { overviewRoutes } from './overview.ts';
@@ -18,6 +19,7 @@ export const apiRoutes: readonly Route[] = [
   ...authRoutes,
   ...cliRoutes,
   ...traceRoutes,
+  ...messageRoutes,
   ...nodeRoutes,
   ...healthRoutes,
   ...warningRoutes,
