@@ -253,8 +253,8 @@ export class ReadyLane {
 
   /** Marks a message from disk as redelivered if it may have been delivered before. */
   restoreFlags(item: QueuedMessage): void {
-      if (item.position < this.handedOutBelow) item.isRepeated = true;
-      if (item.isRepeated || item.deliveryCount > 0) item.isRedelivered = true; // rule 36
+    if (item.position < this.handedOutBelow) item.isRepeated = true;
+    if (item.isRepeated || item.deliveryCount > 0) item.isRedelivered = true; // rule 36
   }
 
   private refillRequeued(items: QueuedMessage[]): void {
