@@ -69,12 +69,19 @@ export class TransferTarget {
 
   /** Resolves with true when the copy is safe in its queues. */
   async publish({ route, message }: Copy): Promise<boolean> {
-    if ((await this.confirmed.publish(route, message)) !== PublishResult.accepted) return false;
-    const { publisher } = this.confirmed;
-    if (publisher.isCurrent(route)) return true;
+    const current = this.currentRoute(route);
+    if (current === null || (await this.confirmed.publish(current, message)) !== PublishResult.accepted) return false;
     // A queue that is deleted confirms its pending messages, too.
+    const after = this.currentRoute(current);
+    return after === current || (after !== null && this.confirmed.publisher.wouldRoute(after, message));
+  }
+
+  /** Returns the route, renewed if the topology has changed. Null if its exchange was deleted. */
+  private currentRoute(route: Route): Route | null {
+    const { publisher } = this.confirmed;
+    if (publisher.isCurrent(route)) return route;
     const again = publisher.routeAgain(route.address.exchange, route.address.routingKey);
-    return !(again instanceof Refusal) && publisher.wouldRoute(again, message);
+    return again instanceof Refusal ? null : again;
   }
 
   close(): void {
