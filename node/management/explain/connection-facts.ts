@@ -33,7 +33,7 @@ export function connectionStateOf(
   cells: readonly Cell[],
   channels: readonly (readonly Cell[])[],
   nowMs: number,
-): Omit<ConnectionState, 'alarms' | 'userExists'> {
+): Omit<ConnectionState, 'alarms'> {
   const [name, user, vhost, state, heldBy, heldSince, heartbeat, unread] = cells;
   return {
     name: String(name),

@@ -34,7 +34,6 @@ export interface ConnectionState {
   readonly unreadBytes: number;
   readonly channels: readonly ChannelState[];
   readonly alarms: readonly NodeAlarmState[];
-  readonly userExists: boolean;
 }
 
 export function explainConnection(connection: ConnectionState): Explanation {
@@ -47,7 +46,6 @@ const rules: readonly ((connection: ConnectionState) => Finding | null)[] = [
   held,
   login,
   unread,
-  user,
   globalPrefetch,
   uncommitted,
   unconfirmed,
@@ -109,16 +107,6 @@ function unread({ unreadBytes }: ConnectionState): Finding | null {
   );
 }
 
-function user({ userExists, user: name }: ConnectionState): Finding | null {
-  if (userExists) return null;
-  return warning(
-    'user-deleted',
-    `User '${name}' has been deleted since the login.`,
-    [],
-    'Close the connection with close_connection.',
-  );
-}
-
 function globalPrefetch({ channels }: ConnectionState): Finding | null {
   const full = channels.filter(({ globalPrefetch: most, unsettled }) => most > 0 && unsettled >= most);
   if (full.length === 0) return null;
@@ -164,8 +152,8 @@ function unconfirmed({ channels }: ConnectionState): Finding | null {
   );
 }
 
-function heartbeat({ heartbeatSeconds }: ConnectionState): Finding | null {
-  if (heartbeatSeconds > 0) return null;
+function heartbeat({ heartbeatSeconds, state }: ConnectionState): Finding | null {
+  if (heartbeatSeconds > 0 || state === 'starting') return null;
   const text = 'Heartbeats are off: if the client disappears, its messages stay unacknowledged until TCP notices.';
   return warning('no-heartbeat', text, [], 'Set a heartbeat of 10 to 60 seconds in the client.');
 }

@@ -21,7 +21,8 @@ function length(queue: QueueState): Finding | null {
     { name: 'x-max-length', used: numbers.ready, max: settings.maxLength, unit: 'messages' },
     { name: 'x-max-length-bytes', used: numbers.readyBytes, max: settings.maxBytes, unit: 'bytes' },
   ];
-  for (const { name, used, max, unit } of limits) {
+  const reached = limits.filter(({ used, max }) => max !== null && used >= max * FULL);
+  for (const { name, used, max, unit } of reached.length > 0 ? reached : limits) {
     if (max === null || used < max * NEARLY_FULL) continue;
     const isFull = used >= max * FULL;
     const origin = originOf(queue, name);

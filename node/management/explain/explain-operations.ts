@@ -9,9 +9,10 @@ import {
   rowKey,
 } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal, type Cell, type ClusterOperations } from '../../admin/operations.ts';
 import type { PeerReports } from '../../admin/peers/peer-reports.ts';
 import { oneConnection } from '../../admin/peers/report-answers.ts';
@@ -20,6 +21,8 @@ import type { ReplicaRows } from '../../admin/replica-rows.ts';
 import type { LocalRows, PolicyNames } from '../../admin/table-operations.ts';
 import { policyProblem, queueProblem } from '../../broker/definition-problems.ts';
 import type { ConnectionRegistry } from '../../broker/front-end.ts';
+import { MessageDoor } from '../../broker/message-door.ts';
+import { Refusal } from '../../broker/refusal.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
 import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection-facts.ts';
@@ -134,7 +137,6 @@ export class NodeExplainOperations implements ExplainOperations {
     return explainConnection({
       ...state,
       alarms: alarms.filter((node) => node.nodeName === state.nodeName),
-      userExists: state.user === '' || view.get('users', state.user) !== null,
     });
   }
 
@@ -168,13 +170,14 @@ export class NodeExplainOperations implements ExplainOperations {
       throw new AdminRefusal('no-exchange', `exchange '${name}' in vhost '${vhostName}' does not exist`);
     }
     const { definition, type } = exchange;
+    const message = messageWith(name, routingKey, headers);
     return explainRoute({
       vhost: vhostName,
       exchange: name,
       routingKey,
       isInternal: definition.isInternal,
       headers,
-      walk: walkRoute(vhost, exchange, routingKey, messageWith(name, routingKey, headers)),
+      walk: walkRoute(vhost, exchange, routingKey, message),
       knownKeys: name === '' ? firstOf(vhost.queues.keys()) : this.keysOf(definition),
       expected:
         queue === null ? null : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue) },
@@ -239,9 +242,27 @@ function firstOf(names: Iterable<string>): readonly string[] {
   return first;
 }
 
-/** A message that has only headers. */
+/** Returns a message that has only headers, checked as if a client had published it. @throws AdminRefusal invalid */
 function messageWith(exchange: string, routingKey: string, headers: Readonly<Record<string, unknown>>): Message {
-  const bytes = encodeProperties({ headers: fieldTable(headers) });
-  const end = bytes.length;
-  return new Message(new Address(exchange, routingKey), NO_KEYS, false, -1, -1, bytes, 0, end, end, end, [], 0, false);
+  if (Buffer.byteLength(routingKey) > 255) throw new AdminRefusal('invalid', 'routing key: expected at most 255 bytes');
+  try {
+    const bytes = encodeProperties({ headers: fieldTable(headers) });
+    const end = bytes.length;
+    const message = new MessageDoor('', []).admit(
+      new Address(exchange, routingKey),
+      bytes,
+      0,
+      end,
+      end,
+      end,
+      [],
+      0,
+      false,
+    );
+    if (message instanceof Refusal) throw message;
+    return message;
+  } catch (error) {
+    if (!(error instanceof RangeError || error instanceof AmqpError || error instanceof Refusal)) throw error;
+    throw new AdminRefusal('invalid', `headers: ${error.message}`);
+  }
 }

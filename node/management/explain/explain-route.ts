@@ -40,13 +40,14 @@ export interface RouteState {
 export function explainRoute(route: RouteState): Explanation {
   const { vhost, exchange, routingKey } = route;
   const subject = `a message to ${exchangeText(exchange)} in vhost '${vhost}' with routing key '${routingKey}'`;
-  return explanationOf(subject, [
+  const explanation = explanationOf(subject, [
     refused(route),
     internal(route),
     expected(route),
     result(route),
     ...route.walk.steps.map(alternate),
   ]);
+  return { ...explanation, walk: route.walk };
 }
 
 function exchangeText(name: string): string {
@@ -91,7 +92,12 @@ function adviceForUnroutable({ walk, exchange, routingKey, knownKeys }: RouteSta
   const hint = similar === null ? '' : ` Did you mean '${similar}'?`;
   if (exchange === '')
     return `The default exchange delivers to the queue whose name is the routing key, and there is none.${hint}`;
-  if ((walk.steps[0]?.boundCount ?? 0) === 0) return `Bind a queue to exchange '${exchange}'. It has no bindings.`;
+  const [first, ...later] = walk.steps;
+  if ((first?.matchCount ?? 0) > 0) {
+    return `Bind a queue to one of the exchanges that it reaches: ${names(later.map((step) => step.exchange))}.`;
+  }
+  if ((first?.boundCount ?? 0) === 0) return `Bind a queue to exchange '${exchange}'. It has no bindings.`;
+  if (first?.type === 'headers') return `Bind a queue to exchange '${exchange}' with headers that match.`;
   const keys = knownKeys.length === 0 ? '' : ` Its binding keys are ${names(knownKeys)}.`;
   return `Bind a queue to exchange '${exchange}' with a key that matches.${keys}${hint}`;
 }

@@ -2,6 +2,7 @@
  * What `explain` answers: findings about one queue, connection, policy or route, the most important first.
  * Each finding is a sentence, with the evidence for it and advice.
  */
+import type { RouteWalk } from './route-walk.ts';
 
 /**
  * problem: something does not work, or messages are lost. warning: it will not work soon, or probably is not
@@ -23,6 +24,8 @@ export interface Explanation {
   /** For example `queue 'orders' in vhost '/'`. */
   readonly subject: string;
   readonly findings: readonly Finding[];
+  /** Only for a route: the path of the message, for programs that draw it. */
+  readonly walk?: RouteWalk;
 }
 
 /** Operations of the group `explain`. They work on every node, for objects of the whole cluster. */

@@ -42,8 +42,11 @@ class Recorder extends Matches {
   readonly recorded: StepBinding[] = [];
   readonly queueNames = new Set<string>();
   readonly nextExchanges: Exchange[] = [];
+  private readonly taken = new Set<Binding>();
 
   override take(binding: Binding): void {
+    if (this.taken.has(binding)) return; // it matches several keys
+    this.taken.add(binding);
     this.found++;
     const { destination, definition } = binding;
     this.record({ kind: destination.kind, destination: definition.destination, routingKey: definition.routingKey });
@@ -68,6 +71,7 @@ class Recorder extends Matches {
 }
 
 export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, message: Message | null): RouteWalk {
+  const keys = [routingKey, ...(message?.extraRoutingKeys ?? [])];
   const steps: RouteStep[] = [];
   const queues = new Set<string>();
   const visited = new Set<Exchange>();
@@ -79,7 +83,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
     recorder.begin(exchange, message);
     // A random exchange chooses one of its bindings for each message: all of them are possible.
     if (exchange.type === randomType) for (const binding of exchange.bindingsFrom) recorder.take(binding);
-    else exchange.table.match(routingKey, recorder);
+    else for (const key of keys) exchange.table.match(key, recorder);
     for (const name of recorder.queueNames) queues.add(name);
     waiting.push(...recorder.nextExchanges);
     const alternate = recorder.found === 0 ? exchange.alternateExchange : null;

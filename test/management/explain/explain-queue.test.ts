@@ -76,6 +76,13 @@ const situations: readonly (readonly [
 ])[] = [
   ['nothing is wrong', {}, 'note', 'delivering', '1 consumer can take messages; 100 are ready.'],
   [
+    'one limit is nearly reached and the other one is reached',
+    settings({ maxLength: 105, maxBytes: 5000 }),
+    'problem',
+    'full',
+    'The queue is full: 5000 of 5000 bytes. With each new message, the oldest one is deleted.',
+  ],
+  [
     'nobody consumes',
     { consumers: [] },
     'problem',

@@ -1,0 +1,51 @@
+/** Situations of a connection, and what `explain connection` finds in addition to its summary. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  type ChannelState,
+  type ConnectionState,
+  explainConnection,
+} from '../../../node/management/explain/explain-connection.ts';
+
+function channel(change: Partial<ChannelState>): Pick<ConnectionState, 'channels'> {
+  const idle = { number: 3, consumers: 1, unsettled: 0, unconfirmed: 0, uncommitted: 0, globalPrefetch: 0 };
+  return { channels: [{ ...idle, ...change }] };
+}
+
+const healthy: ConnectionState = {
+  name: 'X',
+  nodeName: 'rabbit@a',
+  user: 'alice',
+  vhost: '/',
+  state: 'running',
+  heldBy: null,
+  heldMs: null,
+  heartbeatSeconds: 60,
+  unreadBytes: 0,
+  alarms: [],
+  ...channel({}),
+};
+const alarms = [{ nodeName: 'rabbit@a', alarms: ['disk'] }];
+
+const situations: readonly (readonly [what: string, Partial<ConnectionState>, found: string, text: RegExp])[] = [
+  ['nothing is wrong', channel({ globalPrefetch: 5, unsettled: 4 }), '', /1 consumer, 4 unacknowledged messages/],
+  ['it published in an alarm', { state: 'blocked', alarms, heldMs: 3000 }, 'problem blocked', /3 seconds.*Free disk/],
+  ['it has not published in an alarm', { state: 'blocking', alarms }, 'warning blocking', /rabbit@a: disk/],
+  ['a queue throttles it', { state: 'flow', heldBy: 'a queue is full' }, 'warning held', /Use explain queue/],
+  ['it has not logged in', { state: 'starting', heartbeatSeconds: 0 }, 'warning starting', /handshake_timeout/],
+  ['the client does not read', { unreadBytes: 65_536 }, 'warning client-not-reading', /64 KiB/],
+  ['the prefetch is used up', channel({ globalPrefetch: 5, unsettled: 5 }), 'problem global-prefetch', /3: 5 of 5/],
+  ['a transaction is open', channel({ uncommitted: 1 }), 'warning uncommitted', /1 message waits for tx.commit/],
+  ['few confirms are pending', channel({ unconfirmed: 999 }), 'note unconfirmed', /999 unconfirmed/],
+  ['many confirms are pending', channel({ unconfirmed: 1000 }), 'warning unconfirmed', /replicas may be missing/],
+  ['heartbeats are off', { heartbeatSeconds: 0 }, 'warning no-heartbeat', /Set a heartbeat/],
+];
+
+for (const [what, change, found, text] of situations) {
+  test(`explain connection notices that ${what}`, () => {
+    const { findings } = explainConnection({ ...healthy, ...change });
+    const others = findings.filter(({ code }) => code !== 'summary');
+    assert.equal(others.map(({ severity, code }) => `${severity} ${code}`).join(), found);
+    assert.match(JSON.stringify(findings[0]), text);
+  });
+}
