@@ -3,6 +3,7 @@ import type { Route } from '../route.ts';
 import { administrationRoutes } from './administration/all.ts';
 import { authRoutes } from './auth.ts';
 import { cliRoutes } from './cli.ts';
+import { explainRoutes } from './explain.ts';
 import { healthRoutes } from './health.ts';
 import { messageRoutes } from './messages/all.ts';
 import { nodeRoutes } from './nodes.ts';
@@ -20,6 +21,7 @@ export const apiRoutes: readonly Route[] = [
   ...cliRoutes,
   ...traceRoutes,
   ...messageRoutes,
+  ...explainRoutes,
   ...nodeRoutes,
   ...healthRoutes,
   ...warningRoutes,

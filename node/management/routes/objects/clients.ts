@@ -135,7 +135,7 @@ async function showChannel(
 }
 
 /** Finds a connection or channel. The user must be its owner or have the tag. @throws ApiError 401, 404 */
-async function ownClient(
+export async function ownClient(
   reader: ObjectReader,
   kind: ClientKind,
   name: string,
