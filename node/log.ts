@@ -33,7 +33,7 @@ export interface LogOptions {
   readonly stream: TextStream;
 }
 
-/** A reader that does not keep up loses lines from here on: the node neither waits for it nor keeps them all. */
+/** Output that may wait for a slow reader. Further lines are dropped, so that the node never waits for its log. */
 const UNREAD_BYTES_MAX = 1024 * 1024;
 
 export async function createLog(options: LogOptions): Promise<Log> {
@@ -59,7 +59,7 @@ export async function createLog(options: LogOptions): Promise<Log> {
   return log;
 }
 
-/** Counts the lines that could not be written, and says so in the first moment in which it can. */
+/** Counts the lines that could not be written, and reports their number after the next successful write. */
 class LineOutlet {
   private readonly stream: TextStream;
   private readonly onLinesLost: (lines: number, error: Error | null) => void;
@@ -93,7 +93,7 @@ class LineOutlet {
 const hiddenNames = /pass|secret|cookie|token|body|payload|content|response/i;
 const depthMax = 4;
 
-/** Copies fields without what must not be seen: by name, and bytes of any name. */
+/** Copies fields. Hides buffers, secrets, and fields whose name suggests a secret or a message body. */
 export function redact(fields: LogFields): Record<string, unknown> {
   return redactObject(fields, 0);
 }
@@ -134,8 +134,15 @@ export function plainLine(line: string, isColored: boolean): string {
   const clock = new Date(typeof time === 'number' ? time : 0).toISOString().slice(0, 23).replace('T', ' ');
   const pairs = Object.entries(fields).map(([name, value]) => `${name}=${shown(value)}`);
   const color = isColored ? (colorByLevel[String(level)] ?? '') : '';
-  const head = `${clock} ${color}${String(level).padEnd(5)}${color === '' ? '' : '\x1b[0m'} ${String(msg ?? '')}`;
-  return `${[head, ...pairs].join('  ')}\n`;
+  const head = `${clock} ${color}${String(level).padEnd(5)}${color === '' ? '' : '\x1b[0m'}`;
+  return `${head} ${printable([String(msg ?? ''), ...pairs].join('  '))}\n`;
+}
+
+/** Names come from clients. Further lines are indented and control characters escaped, so that no name can forge an entry. */
+function printable(text: string): string {
+  return text.replace(/\p{Cc}/gu, (control) =>
+    control === '\n' ? '\n    ' : `\\x${control.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  );
 }
 
 /** Returns a text with its fields, without secrets: `text  key=value`. */

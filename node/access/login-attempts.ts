@@ -4,6 +4,7 @@
  *
  * Source: RabbitMQ's auth attempt metrics and its setting track_auth_attempt_source.
  */
+import { hideCredentials } from '../config/secret.ts';
 import { dropOldest } from './drop-oldest.ts';
 
 /** Clients choose the user names, so the oldest source is dropped at this limit. */
@@ -58,7 +59,7 @@ export class LoginAttempts {
   }
 
   private ofSource(protocol: string, address: string, fullName: string): SourceAttemptCounts {
-    const user = Buffer.from(fullName).toString('utf8', 0, USER_BYTES_MAX);
+    const user = Buffer.from(hideCredentials(fullName)).toString('utf8', 0, USER_BYTES_MAX);
     const key = `${protocol} ${address} ${user}`;
     const counts = this.bySource.get(key) ?? { protocol, address, user, succeeded: 0, failed: 0 };
     this.bySource.set(key, counts);

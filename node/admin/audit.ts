@@ -4,6 +4,7 @@
  *
  * Callers describe the change; passwords, keys and contents must not be part of the description.
  */
+import { hideCredentials } from '../config/secret.ts';
 import type { Log } from '../log.ts';
 
 /** Longer texts are cut: a client chooses names, and a refusal may list a thousand mistakes. */
@@ -29,11 +30,13 @@ export class AuditLog {
   }
 
   record({ user, address, via, action, result }: AuditEntry): void {
-    const fields = { category: 'audit', user, address, via, action: cut(action), result: cut(result) };
+    const fields = { category: 'audit', user, address, via, action: shown(action), result: shown(result) };
     this.log.info(result === 'ok' ? 'changed by an operator' : 'a change by an operator failed', fields);
   }
 }
 
-function cut(text: string): string {
+/** Credentials are hidden first, because they can't be recognised in a URI that was cut. */
+function shown(original: string): string {
+  const text = hideCredentials(original);
   return text.length <= TEXT_CHARS_MAX ? text : `${text.slice(0, TEXT_CHARS_MAX)}...`;
 }

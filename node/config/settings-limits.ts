@@ -2,7 +2,7 @@
  * Declares the settings of limits and alarms. The defaults are those of RabbitMQ 3.13, unless a `doc` text
  * says otherwise.
  */
-import { family, scalar } from './setting.ts';
+import { family, type Setting, scalar } from './setting.ts';
 import { byteSize, fraction, integer } from './values.ts';
 
 /** A limit in bytes, or as a share of a size that is measured later. */
@@ -15,7 +15,27 @@ const diskDefault: Watermark = { type: 'absolute', bytes: 50_000_000 };
 const memoryFraction = fraction(0, 1);
 const diskFraction = fraction(0, 1000);
 
+function countLimit(key: string, doc: string): Setting<number> {
+  const type = {
+    expected: 'an integer from 0, or infinity',
+    parse: (text: string) => (text === 'infinity' ? Infinity : integer(0, Number.MAX_SAFE_INTEGER).parse(text)),
+  };
+  return scalar({ key, type, default: Infinity, defaultText: 'infinity', doc });
+}
+
 export const limitSettings = {
+  nodeChannelsMax: countLimit(
+    'channel_max_per_node',
+    'Maximum number of channels on this node; 0 means no limit. A connection that opens another one is closed with 530.',
+  ),
+  channelConsumersMax: countLimit(
+    'consumer_max_per_channel',
+    'Maximum number of consumers on one channel. A connection that starts another one is closed with 530.',
+  ),
+  vhostsMax: countLimit(
+    'vhost_max',
+    'Maximum number of vhosts that operators can create through this node. `load_definitions` is not limited.',
+  ),
   maxMessageBytes: scalar({
     key: 'max_message_size',
     type: { ...byteSize, parse: (text) => limited(byteSize.parse(text), 512 * 1024 * 1024) },

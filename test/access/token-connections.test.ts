@@ -73,3 +73,8 @@ test('the HTTP API takes a Bearer token with a tag, and says if it has expired',
   const { status, json } = await get('/api/whoami', { scope, exp: 1 });
   assert.deepEqual([status, json.reason], [401, 'the token has expired']);
 });
+
+test('two tokens of one user do not share the answers of the HTTP API', async () => {
+  assert.notDeepEqual((await get('/api/exchanges', { scope: `mq.tag:management ${ALL}` })).json, []);
+  assert.deepEqual((await get('/api/exchanges', { scope: 'mq.tag:management' })).json, []);
+});

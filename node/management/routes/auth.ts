@@ -1,5 +1,7 @@
-/** Routes about logins: the counters of login attempts. */
+/** Routes about logins: how a browser gets a token, and the counters of login attempts. */
+
 import { attemptRows } from '../../admin/login-operations.ts';
+import { hideCredentials } from '../../config/secret.ts';
 import { json, NO_CONTENT, type Route } from '../route.ts';
 
 function attemptRoutes(path: string, by: 'protocol' | 'source'): readonly Route[] {
@@ -26,6 +28,23 @@ function attemptRoutes(path: string, by: 'protocol' | 'source'): readonly Route[
 }
 
 export const authRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/auth',
+    tag: null,
+    summary: 'Returns whether browsers log in with OAuth 2, and the public settings for it.',
+    handle: (_request, { node }) => {
+      const { values } = node.config;
+      if (!values.oauthBrowserEnabled) return json({ oauth_enabled: false });
+      return json({
+        oauth_enabled: true,
+        oauth_resource_id: values.oauthResourceServerId ?? '',
+        oauth_client_id: values.oauthBrowserClientId ?? '',
+        oauth_provider_url: hideCredentials(values.oauthBrowserProviderUrl ?? values.oauthIssuer ?? ''),
+        oauth_scopes: values.oauthBrowserScopes ?? '',
+      });
+    },
+  },
   ...attemptRoutes('/api/auth/attempts/:node', 'protocol'),
   ...attemptRoutes('/api/auth/attempts/:node/source', 'source'),
 ];

@@ -8,6 +8,7 @@ import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { HolderId } from '../../broker/queue/queue.ts';
 import type { Session } from '../../broker/session.ts';
+import type { FrontEndSettings } from '../front-end-context.ts';
 import type { Outbox } from '../outbox.ts';
 import type { Timers } from '../timers.ts';
 import type { UnfinishedShare } from '../unfinished-contents.ts';
@@ -34,7 +35,7 @@ export interface ChannelHost {
   readonly keptBudget: KeptBudget;
   readonly unfinished: UnfinishedShare;
   readonly maxMessageBytes: number;
-  readonly consumerTimeoutMs: number;
+  readonly settings: Pick<FrontEndSettings, 'consumerTimeoutMs' | 'channelConsumersMax'>;
   /** Hardly any memory is left. */
   readonly isMemoryCritical: boolean;
   nextHolderId(): HolderId;

@@ -126,8 +126,8 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
     return this.context.settings.maxMessageBytes;
   }
 
-  get consumerTimeoutMs(): number {
-    return this.context.settings.consumerTimeoutMs;
+  get settings() {
+    return this.context.settings;
   }
 
   get receivedBytes(): number {

@@ -142,6 +142,11 @@ export function get(channel: Channel, method: BasicGet, bytes: Buffer, start: nu
 // basic.consume and basic.cancel
 
 export function consume(channel: Channel, method: BasicConsume): void {
+  const { channelConsumersMax } = channel.host.settings;
+  if (channel.consuming.consumerCount >= channelConsumersMax) {
+    const text = `reached maximum (${channelConsumersMax}) of consumers per channel`;
+    throw connectionError(ReplyCode.notAllowed, text, MethodId.basicConsume);
+  }
   if (method.queue === REPLY_NAME) {
     consumeReplies(channel, method);
     return;
@@ -177,7 +182,7 @@ function subscribeRequest(channel: Channel, method: BasicConsume, asked: Consume
     isCancelledOnFailover: asked.isCancelledOnFailover,
     priority: asked.priority,
     prefetch: consuming.prefetch,
-    ackTimeoutMs: host.consumerTimeoutMs,
+    ackTimeoutMs: host.settings.consumerTimeoutMs,
     description: { connectionName, channelNumber: number, user, arguments: plainTable(method.arguments) },
   };
 }

@@ -1,0 +1,27 @@
+/** Lists the value of every setting for operators, without passwords, keys, or the credentials and queries of URLs. */
+import { type ResolvedConfig, settingNames, settings } from './config.ts';
+import { HIDDEN, hideCredentials, isSecretName } from './secret.ts';
+
+export type EffectiveSetting = readonly [key: string, value: string, source: 'configured' | 'default'];
+
+/** Sorted by key. A value that is made from several keys is written as JSON. */
+export function effectiveSettings({ values, isSet }: ResolvedConfig): readonly EffectiveSetting[] {
+  const rows = settingNames().map((name): EffectiveSetting => {
+    const { key, defaultText, isSecret } = settings[name];
+    const source = isSet.has(name) ? 'configured' : 'default';
+    if (isSecret && values[name] !== null) return [key, HIDDEN, source];
+    return [key, source === 'default' ? defaultText : textOf(values[name]), source];
+  });
+  return rows.sort(([a], [b]) => (a < b ? -1 : 1));
+}
+
+function textOf(value: unknown): string {
+  return typeof value === 'object' ? JSON.stringify(value, shown) : String(shown('', value));
+}
+
+function shown(name: string, value: unknown): unknown {
+  if (value instanceof Map) return Object.fromEntries(value);
+  if (value instanceof Set) return [...value];
+  if (typeof value !== 'string') return value;
+  return isSecretName(name) ? HIDDEN : hideCredentials(value).replace(/(:\/\/[^?]*\?).*/, `$1${HIDDEN}`);
+}

@@ -1,0 +1,53 @@
+/** The limits that the configuration sets for a node: channels, consumers of a channel, and vhosts. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { test } from 'node:test';
+import amqp from 'amqplib';
+import { startApiNode } from '../management/support/api.ts';
+
+test('channel_max_per_node counts the open channels of all connections', async (t) => {
+  const { amqpUrl } = await startApiNode(t, { config: { channel_max_per_node: 2 } });
+  const [first, second, third] = [
+    await amqp.connect(amqpUrl),
+    await amqp.connect(amqpUrl),
+    await amqp.connect(amqpUrl),
+  ];
+  await first.createChannel();
+  const channel = await second.createChannel();
+  const failed = once(third, 'error');
+  await assert.rejects(third.createChannel());
+  assert.match(
+    String(await failed),
+    /530.*channels opened on node '.+' has reached the maximum allowed limit of \(2\)/,
+  );
+  await Promise.all([first.close(), channel.close()]);
+  await second.createChannel();
+  await second.createChannel();
+  await second.close();
+});
+
+test('consumer_max_per_channel counts the current consumers of one channel', async (t) => {
+  const { amqpUrl } = await startApiNode(t, { config: { consumer_max_per_channel: 1 } });
+  const connection = await amqp.connect(amqpUrl);
+  const failed = once(connection, 'error');
+  const [first, second] = [await connection.createChannel(), await connection.createChannel()];
+  await first.assertQueue('q');
+  await first.cancel((await first.consume('q', () => {})).consumerTag);
+  await first.consume('q', () => {});
+  await second.consume('q', () => {});
+  await assert.rejects(first.consume('q', () => {}));
+  assert.match(String(await failed), /530.*reached maximum \(1\) of consumers per channel/);
+});
+
+test('vhost_max refuses a further vhost, also in an import, but not changes of existing ones', async (t) => {
+  const { api } = await startApiNode(t, { config: { vhost_max: 2 } });
+  await api.ok('PUT', '/api/vhosts/second');
+  await api.ok('POST', '/api/definitions', { vhosts: [{ name: 'second' }] });
+  const refused = [
+    await api.request('PUT', '/api/vhosts/third'),
+    await api.request('POST', '/api/definitions', { vhosts: [{ name: 'third' }] }),
+  ];
+  for (const { status, text } of refused) assert.match(`${status} ${text}`, /^400.*vhost limit of 2 is reached/);
+  await api.ok('DELETE', '/api/vhosts/second');
+  await api.ok('PUT', '/api/vhosts/third');
+});
