@@ -169,6 +169,7 @@ function contextOf(
         sanIndex: values.certificateLoginSanIndex,
       },
       maxMessageBytes: values.maxMessageBytes,
+      channelConsumersMax: values.channelConsumersMax,
       consumerTimeoutMs: values.consumerTimeoutMs,
     },
     product: {

@@ -148,6 +148,7 @@ export class WarrenNode implements RunningNode {
         remote,
         stamp: stampOf(values, name, () => clock.wallMs()),
         limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
+        channelsMax: values.nodeChannelsMax,
         random: pooledRandom(randomBytes),
         wake: brokerClock.wake,
         onNote,

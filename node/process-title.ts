@@ -4,11 +4,12 @@
  */
 import { HIDDEN, hideCredentials, isSecretName } from './config/secret.ts';
 
-/** Commands of warrenctl whose arguments contain a password. */
+/** Commands of warrenctl whose arguments may contain a password. */
 const SECRET_COMMANDS: ReadonlySet<string> = new Set([
   'add_user',
   'change_password',
-  'authenticate_user',
+  'set_parameter',
+  'set_global_parameter',
   'hash_password',
 ]);
 

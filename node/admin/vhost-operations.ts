@@ -1,24 +1,29 @@
 /**
  * Adds, changes and deletes virtual hosts. As in rabbitmqctl, adding an existing virtual host succeeds.
  */
+
 import type { VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { namedVhostLimits, parseVhostLimits, vhostLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal, type NewVhost, type VhostOperations } from './operations.ts';
+import { checkVhostMax } from './vhost-max.ts';
 
 export type VhostChanges = Partial<Omit<VhostDefinition, 'name'>>;
 
 export class MetadataVhostOperations implements VhostOperations {
   private readonly metadata: MetadataClient;
+  private readonly vhostsMax: number;
 
-  constructor(metadata: MetadataClient) {
+  constructor(metadata: MetadataClient, vhostsMax = Infinity) {
+    this.vhostsMax = vhostsMax;
     this.metadata = metadata;
   }
 
   async add(vhost: NewVhost & VhostChanges): Promise<void> {
     if (vhost.name === '') throw new AdminRefusal('invalid', 'virtual host name cannot be empty');
     checkQueueType(vhost);
+    checkVhostMax(this.metadata.view, [vhost.name], this.vhostsMax);
     await propose(this.metadata, {
       type: 'put-vhost',
       vhost: { isTracing: false, maxConnections: -1, maxQueues: -1, ...vhost },

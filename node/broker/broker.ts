@@ -64,6 +64,8 @@ export interface BrokerParts {
   readonly nodeName: string;
   /** Increases with each start of the node. */
   readonly incarnation: number;
+  /** Maximum number of channels on this node. Absent or 0: no limit. */
+  readonly channelsMax?: number;
   readonly limits: QueueMemoryLimits;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
@@ -144,7 +146,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeId,
       incarnation,
       random,
-      channelLimits: new ChannelLimits(metadata.view),
+      channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,
       churn: this.churn,
       meters: this.meters,

@@ -1,12 +1,17 @@
-/** How many channels each user has open on this node, against the user's max-channels (behaviour 147). */
+/** Counts the open channels on this node, for each user's max-channels (behaviour 147) and for channel_max_per_node. */
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import { Refusal } from './refusal.ts';
 
 export class ChannelLimits {
   private readonly view: MetadataView;
   private readonly countByUser = new Map<string, number>();
+  private readonly nodeName: string;
+  private readonly totalMax: number;
+  private total = 0;
 
-  constructor(view: MetadataView) {
+  constructor(view: MetadataView, nodeName: string, totalMax: number) {
+    this.nodeName = nodeName;
+    this.totalMax = totalMax;
     this.view = view;
   }
 
@@ -22,11 +27,17 @@ export class ChannelLimits {
       const what = `number of channels opened for user '${user}' has reached the maximum allowed user limit of (${max})`;
       throw new Refusal('not-allowed', what);
     }
+    if (this.total >= this.totalMax) {
+      const what = `number of channels opened on node '${this.nodeName}' has reached the maximum allowed limit of (${this.totalMax})`;
+      throw new Refusal('not-allowed', what);
+    }
+    this.total++;
     this.countByUser.set(user, count + 1);
   }
 
   /** @param channels number of channels that have closed */
   close(user: string, channels: number): void {
+    this.total -= channels;
     const left = this.countOf(user) - channels;
     if (left > 0) this.countByUser.set(user, left);
     else this.countByUser.delete(user);

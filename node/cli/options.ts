@@ -51,6 +51,7 @@ const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['-E, --enabled', 'enabled'],
   ['--implicitly-enabled', 'implicitlyEnabled'],
   ['--local', 'local'],
+  ['--by-source', 'bySource'],
   ['--global', 'global'],
   ['--user <username>', 'user'],
   ['-e, --if-empty', 'ifEmpty'],

@@ -7,6 +7,7 @@ import { type Fields, textOf } from '../admin/admin-codec.ts';
 import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.ts';
 import { nearest } from '../config/did-you-mean.ts';
 import { shortHostName } from '../node-name.ts';
+import { withoutSecrets } from '../process-title.ts';
 import { rabbitmqVersion, warrenVersion } from '../version.ts';
 import type { AdminLink } from './admin-link.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
@@ -19,12 +20,14 @@ import { explainCommands } from './commands-explain.ts';
 import { healthCommands } from './commands-health.ts';
 import { limitCommands } from './commands-limits.ts';
 import { listCommands } from './commands-list.ts';
+import { loginCommands } from './commands-logins.ts';
 import { memberCommands } from './commands-members.ts';
 import { membershipCommands } from './commands-membership.ts';
 import { messageCommands } from './commands-messages.ts';
 import { nodeCommands } from './commands-node.ts';
 import { podCommands } from './commands-pod.ts';
 import { replicaCommands } from './commands-replicas.ts';
+import { reportCommands } from './commands-report.ts';
 import { tlsCommands } from './commands-tls.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
 import { createTableSink, isForPeople } from './formatters.ts';
@@ -47,6 +50,8 @@ export const cliCommands: readonly CliCommand[] = [
   ...memberCommands,
   ...listCommands,
   ...accessCommands,
+  ...loginCommands,
+  ...reportCommands(commandOf),
   ...limitCommands,
   ...changeCommands,
   ...administrationCommands,
@@ -315,19 +320,6 @@ function mistakeOf(command: CliCommand, args: readonly string[], options: CliOpt
   return `Invalid options for this command:\n${lines.join('\n')}`;
 }
 
-const secretCommands = new Set([
-  'add_user',
-  'change_password',
-  'hash_password',
-  'set_parameter',
-  'set_global_parameter',
-]);
-
-/** Returns the words of the command line without passwords. */
-function shownWords(words: readonly string[], command: CliCommand | null): string {
-  return command !== null && secretCommands.has(command.name) ? `${command.name} ...` : words.join(' ');
-}
-
 function usageFailure(
   world: CliWorld,
   words: readonly string[],
@@ -336,9 +328,7 @@ function usageFailure(
   head = 'Error (argument validation)',
 ): ExitCode {
   const usage = command === null ? `${usageHead} <command> [<command options>]` : usageOf(command);
-  world.writeErr(
-    `${head}: ${text}\nArguments given:\n\t${shownWords(words, command)}\n\n\x1b[1mUsage\x1b[0m\n\n${usage}\n`,
-  );
+  world.writeErr(`${head}: ${text}\nArguments given:\n\t${withoutSecrets(words)}\n\n\x1b[1mUsage\x1b[0m\n\n${usage}\n`);
   return ExitCode.usage;
 }
 

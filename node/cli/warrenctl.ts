@@ -1,9 +1,11 @@
 /**
  * The process of warrenctl: provides files, output and transport, and ends with the command's exit code.
  */
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
+import { hideSecretsInTitle } from '../process-title.ts';
 import { isReaderGone, writeText } from '../standard-output.ts';
 import type { CliWorld } from './command.ts';
 import { ExitCode } from './exit-code.ts';
@@ -45,6 +47,7 @@ const world: CliWorld = {
 
 /** @param words without node and script. */
 export async function main(words: readonly string[]): Promise<void> {
+  hideSecretsInTitle('warrenctl', words);
   const code = await runCli(words, world);
   if (process.exitCode !== ExitCode.output) process.exitCode = code;
 }

@@ -33,8 +33,16 @@ export class Secret {
   }
 }
 
-/** Replaces the credentials in all URIs of a text: `amqp://user:pass@host` becomes `amqp://***@host`. */
-export function hideCredentials(text: string): string {
+/** Returns whether the key of a setting, or an option of a command, has a secret as its value. */
+export function isSecretName(name: string): boolean {
+  return /(pass|password|secret|cookie)$|inline_signing_keys/i.test(name);
+}
+
+/** Replaces JSON Web Tokens, and the credentials in URIs: `amqp://user:pass@host` becomes `amqp://***@host`. */
+export function hideCredentials(original: string): string {
+  const text = original.includes('eyJ')
+    ? original.replace(/(?<![\w-])eyJ[\w-]+\.eyJ[\w-]+\.[\w-]+/g, HIDDEN)
+    : original;
   if (!text.includes('://')) return text;
   // The last @ before the path ends the credentials: an unescaped one may be part of a password.
   return text.replace(/([a-z][a-z0-9+.-]{0,30}:\/\/)[^\s/?#"'<>]*@/gi, `$1${HIDDEN}@`);

@@ -20,6 +20,7 @@ export interface FrontEndSettings {
   /** Largest frame before the client has answered connection.tune. Bytes. */
   readonly initialFrameMax: number;
   readonly channelMax: number;
+  readonly channelConsumersMax: number;
   /** Proposed; 0 for none. */
   readonly heartbeatSeconds: number;
   readonly handshakeTimeoutMs: number;

@@ -2,12 +2,14 @@
  * Imports and exports definitions.json. An import is one batch of the metadata log, which is applied completely or not
  * at all. All work is done in slices, so that clients are served meanwhile.
  */
+
 import { randomUUID } from 'node:crypto';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import type { NewQueuePlacement } from '../../broker/session-context.ts';
 import { AdminRefusal } from '../operations.ts';
+import { checkVhostMax } from '../vhost-max.ts';
 import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionChange, previewChanges } from './preview.ts';
 import { type DefinitionItem, readDefinitions } from './reader.ts';
@@ -40,6 +42,7 @@ export interface DefinitionOperations {
 export class MetadataDefinitionOperations implements DefinitionOperations {
   private readonly metadata: MetadataClient;
   private readonly nodeId: string;
+  private readonly vhostsMax: number;
   private readonly placement: NewQueuePlacement | null;
   private readonly hashPassword: (password: string) => PasswordHash;
 
@@ -49,7 +52,9 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     nodeId: string,
     placement: NewQueuePlacement | null,
     hashPassword: (password: string) => PasswordHash,
+    vhostsMax = Infinity,
   ) {
+    this.vhostsMax = vhostsMax;
     this.metadata = metadata;
     this.hashPassword = hashPassword;
     this.nodeId = nodeId;
@@ -78,7 +83,10 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
       incarnation: view.get('nodes', this.nodeId)?.incarnation ?? 0,
       hashPassword: (user: string, password: string) => this.hashOf(user, password),
     };
-    return yield* planImport(view, yield* readDefinitions(json, node, vhost));
+    const plan = yield* planImport(view, yield* readDefinitions(json, node, vhost));
+    const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
+    checkVhostMax(view, vhosts, this.vhostsMax);
+    return plan;
   }
 
   /** Keeps the stored hash if it matches the password, so that importing a file again changes nothing. */

@@ -1,8 +1,10 @@
 /** The routes of the management API. Each resource has its own file. */
+
 import type { Route } from '../route.ts';
 import { administrationRoutes } from './administration/all.ts';
 import { authRoutes } from './auth.ts';
 import { cliRoutes } from './cli.ts';
+import { configRoutes } from './config.ts';
 import { explainRoutes } from './explain.ts';
 import { healthRoutes } from './health.ts';
 import { messageRoutes } from './messages/all.ts';
@@ -18,6 +20,7 @@ export const apiRoutes: readonly Route[] = [
   ...overviewRoutes,
   ...administrationRoutes,
   ...authRoutes,
+  ...configRoutes,
   ...cliRoutes,
   ...traceRoutes,
   ...messageRoutes,

@@ -35,6 +35,7 @@ export const defaultSettings: FrontEndSettings = {
   mechanisms: ['PLAIN', 'AMQPLAIN'],
   certificateLogin: { from: 'distinguished_name', sanType: 'dns', sanIndex: 0 },
   maxMessageBytes: 1_000_000,
+  channelConsumersMax: Infinity,
   consumerTimeoutMs: 0,
 };
 
