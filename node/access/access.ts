@@ -1,6 +1,6 @@
 /**
- * Who may do what. `Access` checks logins; an accepted login has `Rights`, which sessions ask for each object that the
- * client uses. Which backends answer is a matter of the configuration.
+ * The interfaces of access control. `Access` checks logins. An accepted login has `Rights`, which sessions ask for
+ * each object that the client uses. The configuration selects the backends that answer.
  */
 
 export type AuthResult =
@@ -35,11 +35,7 @@ export interface Access {
   authenticateProven(user: string, peerAddress: string): Promise<AuthResult>;
 }
 
-/**
- * What one login may do. The answer may have to be fetched from another server first.
- *
- * The first three: @throws Undecided, see there
- */
+/** The permissions of one login. The three checks throw `Undecided` if another server has to be asked first. */
 export interface Rights {
   /** True if the user has any permission in the vhost. */
   mayEnterVhost(vhost: string): boolean;
@@ -50,7 +46,7 @@ export interface Rights {
     exchange: string,
     kind: 'write' | 'read',
     routingKey: string,
-    /** For {client_id}: MQTT's. Null if the protocol has none. */
+    /** The value of {client_id}. Null if the protocol has no client ids. */
     clientId: string | null,
   ): boolean;
   /** Wall clock milliseconds from which on nothing is allowed; Infinity for never. */
@@ -88,7 +84,7 @@ export async function whenDecided<T>(ask: () => T | Promise<T>): Promise<T> {
   }
 }
 
-/** Of a client that has not logged in. */
+/** The rights of a client that has not logged in. */
 export const noRights: Rights = {
   mayEnterVhost: () => false,
   isAllowed: () => false,

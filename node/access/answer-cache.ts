@@ -12,7 +12,7 @@ import { Undecided } from './access.ts';
 
 /** The oldest answers are dropped first. Routing keys come from clients. */
 const ANSWERS_MAX = 20_000;
-/** Shorter, a method that needs several answers might never have all of them. */
+/** Shortest lifetime of an answer. With less, a method that needs several answers might never have all of them. */
 const TTL_MS_MIN = 1000;
 
 interface Answer {
@@ -77,12 +77,12 @@ export class AnswerCache {
     this.onExpired();
   }
 
-  /** Drops what is older than half of the lifetime. Called at the same intervals, so nothing gets older than all of it. */
+  /** Drops answers older than half the lifetime. It runs every half lifetime, so no answer exceeds the lifetime. */
   sweep(): void {
     const oldestMs = this.clock.monotonicMs() - this.ttlMs / 2;
     const before = this.answers.size;
     for (const [key, { atMs }] of this.answers) {
-      if (atMs > oldestMs) break; // in the order in which they came
+      if (atMs > oldestMs) break; // the map is ordered by age
       this.answers.delete(key);
     }
     if (this.answers.size < before || this.isFull) this.onExpired();

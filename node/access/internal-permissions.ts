@@ -1,9 +1,8 @@
 /**
- * The permissions of internal users, from the tables of the metadata. Verdicts are kept per question until users, permissions or
- * vhosts change; the node subscribes this object to the metadata.
+ * The permissions of internal users, from the metadata. Results are cached until users, permissions or vhosts change;
+ * the node subscribes this object to the metadata.
  *
- * A pattern that takes too many steps, or that does not compile (an import may
- * hold anything), refuses, and says so to `onNote`.
+ * A pattern that is invalid or takes too many steps allows nothing, and is reported to `onNote`.
  *
  * Source: RabbitMQ's access control; behaviours 9, 14, 142 to 145.
  */
@@ -59,7 +58,7 @@ export class InternalPermissions implements MetadataListener {
   private readonly verdicts = new Map<string, boolean>();
   private readonly patterns = new Map<string, Pattern | null>();
 
-  /** @param onNote for the log: a pattern that could not be judged */
+  /** @param onNote logs a pattern that could not be evaluated */
   constructor(view: MetadataView, onNote: (note: string) => void) {
     this.view = view;
     this.onNote = onNote;
@@ -100,7 +99,7 @@ export class InternalPermissions implements MetadataListener {
     return this.keep(key, this.matches(pattern, routingKey, place));
   }
 
-  /** Verdicts depend on nothing else. */
+  /** Empties the cache if one of the tables that it depends on has changed. */
   onChanges(changes: readonly Change[]): void {
     for (const { table } of changes) {
       if (table === 'users' || table === 'permissions' || table === 'topicPermissions' || table === 'vhosts') {

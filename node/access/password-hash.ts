@@ -18,14 +18,14 @@ const algorithms: ReadonlyMap<string, { readonly hash: string; readonly digestBy
 
 export const DEFAULT_HASHING_ALGORITHM = 'rabbit_password_hashing_sha256';
 
-/** What a made-up user's password is compared with, so that unknown users cost as much as known ones. */
+/** Passwords of unknown users are compared with this hash, so that the time does not reveal whether a user exists. */
 const NOBODYS_HASH = Buffer.alloc(SALT_BYTES + 32, 0x5a);
 
 export function isHashingAlgorithm(name: string): boolean {
   return algorithms.has(name);
 }
 
-/** As the metadata keeps it. */
+/** A password as it is stored in the metadata. */
 export interface PasswordHash {
   readonly passwordHash: string;
   readonly hashingAlgorithm: string;
@@ -54,9 +54,8 @@ function digest(hash: string, salt: Buffer, password: string): Buffer {
 }
 
 /**
- * True when `password` is the one of `passwordHash`. An empty hash, an empty
- * password, a hash that is not of its algorithm's length and an algorithm that
- * nobody knows never match. Takes the same time whatever differs.
+ * Compares a password with a hash in constant time. An empty password, a hash of the wrong length and an unknown
+ * algorithm never match.
  */
 export function isPasswordOf(password: string, passwordHash: string, algorithm: string): boolean {
   const known = algorithms.get(algorithm);
@@ -69,7 +68,10 @@ export function isPasswordOf(password: string, passwordHash: string, algorithm: 
   return timingSafeEqual(digest(known.hash, salt, password), stored.subarray(SALT_BYTES));
 }
 
-/** Why no password can match this hash; null when one can, or the hash is empty: the user then has no password on purpose. */
+/**
+ * Returns why no password can match this hash, or null if it is valid. An empty hash is valid: it disables the
+ * password.
+ */
 export function hashMistake(passwordHash: string, algorithm: string): string | null {
   const known = algorithms.get(algorithm);
   if (known === undefined) {
@@ -82,7 +84,7 @@ export function hashMistake(passwordHash: string, algorithm: string): string | n
   return length === expected ? null : `password_hash: expected base64 of ${expected} bytes, found ${length} bytes`;
 }
 
-/** The work of a comparison, for a user that does not exist. */
+/** Takes as long as a comparison. Used for users that do not exist. */
 export function compareWithNobody(password: string): void {
   const salt = NOBODYS_HASH.subarray(0, SALT_BYTES);
   timingSafeEqual(digest('sha256', salt, password), NOBODYS_HASH.subarray(SALT_BYTES));

@@ -1,15 +1,13 @@
 /**
- * Variables in topic permissions: {username}, {vhost} and {client_id} are
- * replaced by texts that match themselves and nothing else, wherever in the
- * pattern they stand: a client id of `.*` or a user `a-z` within [...] opens
- * nothing.
+ * Expands {username}, {vhost} and {client_id} in topic permissions. The values are escaped, so a client id `.*`, or a
+ * user `a-z` within brackets, matches only itself.
  *
- * Source: RabbitMQ's topic authorisation; the escaping is stricter than its own.
+ * Source: RabbitMQ's topic authorisation, with stricter escaping.
  */
 export interface TopicVariables {
   readonly username: string;
   readonly vhost: string;
-  /** Null: there is none, the variable stays as it is written. */
+  /** If null, the variable is not replaced. */
   readonly clientId: string | null;
 }
 

@@ -1,27 +1,26 @@
 /**
- * Who may use the admin service: whoever knows the cookie, shown in two steps
- * so that the cookie never travels. `challenge` proves that the server knows
- * it, `authenticate` checks the client's proof and hands out a token, good for
- * ten minutes and only from the connection (peer) that asked for it. Each connection
- * has its own room: none makes another's challenge be forgotten.
+ * Authenticates clients of the admin service by the cookie, without sending it. `challenge` proves that the server
+ * knows the cookie. `authenticate` checks the client's proof and returns a token that is valid for ten minutes, on
+ * the same connection (peer) only. Limits apply per connection, so that one client can't evict the challenge of
+ * another.
  *
- * Pure but for the randomness and the clock it is given. Knows no gRPC.
+ * Clock and randomness are injected. Independent of gRPC.
  */
 import { type Challenge, deriveKey, isProofOf, makeProof, NONCE_BYTES } from '../../cluster/drivers/peer-auth.ts';
 import type { Clock } from '../../proto/base/clock.ts';
 
 const challengeLifetimeMs = 30_000;
-/** Of one connection. */
+/** Limits per connection. */
 const challengesMax = 100;
 const tokensMax = 1000;
 export const tokenLifetimeMs = 600_000;
 
-/** What both sides prove that they know the cookie for. */
+/** Returns the data that both sides sign with the cookie. */
 export function adminChallenge(clientNonce: Uint8Array, serverNonce: Uint8Array): Challenge {
   return { clientNonce, serverNonce, clientName: 'warrenctl', serverName: 'warren-admin' };
 }
 
-/** What one connection was given, and until when it is good. Oldest first. */
+/** The challenges and tokens of one connection with their expiry times, oldest first. */
 interface Given {
   /** By nonces; used once. */
   readonly challenges: Map<string, number>;
@@ -65,12 +64,12 @@ export class AdminAuth {
     return given !== undefined && this.isGood(given.tokens, token);
   }
 
-  /** True when somebody on that connection knows the cookie, whatever his token is worth by now. */
+  /** Returns whether this connection has proven the cookie, even if its token has expired since. */
   hasProved(peer: string): boolean {
     return (this.givenByPeer.get(peer)?.tokens.size ?? 0) > 0;
   }
 
-  /** The connection is over: nothing that it was given is good any more. */
+  /** Invalidates the challenges and tokens of a closed connection. */
   forget(peer: string): void {
     this.givenByPeer.delete(peer);
   }
@@ -87,7 +86,7 @@ export class AdminAuth {
     return (given.get(key) ?? 0) > this.clock.monotonicMs();
   }
 
-  /** The oldest go first, expired ones and those beyond the limit. */
+  /** Adds an entry. Drops expired entries, and the oldest ones above the limit. */
   private remember(given: Map<string, number>, key: string, lifetimeMs: number, max: number): void {
     const nowMs = this.clock.monotonicMs();
     for (const [oldKey, expiresAtMs] of given) {

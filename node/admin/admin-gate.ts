@@ -1,14 +1,12 @@
 /**
- * Who is let through to a method of the admin service: whoever has a token,
- * which the cookie gives, or on an encrypted listener an administrator with name
- * and password in each call, as HTTP's basic authentication has them.
+ * Decides whether a call may reach the admin service. It needs a token, which is obtained with the cookie, or on a
+ * listener with TLS the name and password of an administrator:
  *
  *   warren-token: TOKEN
  *   authorization: Basic base64(name:password)
  *
- * Decided by the headers, before grpc-js hears of the call and before anything of
- * its message is read. Who proved nothing gets answers of one frame; the two
- * methods that make the proof are open, small and not compressed.
+ * The decision uses only the headers, before grpc-js sees the call or its message is read. A refusal is a single
+ * frame. The two methods that prove the cookie are open to everyone; their messages must be small and uncompressed.
  */
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { status } from '@grpc/grpc-js';
@@ -20,16 +18,16 @@ import { failureOf, NotAdmitted } from './admin-failures.ts';
 import type { AdminOperations } from './operations.ts';
 
 export const tokenKey = 'warren-token';
-/** Set by the gate for the handlers: the administrator's name as encodeURIComponent has it, '' if the cookie was used. */
+/** Header that the gate sets for the handlers: the URL-encoded name of the administrator, or '' for the cookie. */
 export const userKey = 'warren-user';
 
 export interface AdminGateOptions {
   readonly listener: Pick<GuardedListener, 'strangerAt' | 'admit'>;
-  /** Of the methods before a proof. */
+  /** Paths of the methods that need no authentication. */
   readonly openPaths: ReadonlySet<string>;
   readonly auth: AdminAuth;
   readonly operations: Pick<AdminOperations, 'logins'>;
-  /** False: nobody gets in by password, since others could read it on the way. */
+  /** Passwords are accepted only if this is true. */
   readonly isEncrypted: boolean;
   readonly log: Log;
 }
@@ -47,7 +45,7 @@ export class AdminGate {
     if (auth.hasProved(address)) listener.admit(address);
     const stranger = listener.strangerAt(address);
     if (stranger !== null && !stranger.countStream()) return cut(stream);
-    stream.on('error', () => {}); // of a caller who goes before grpc-js has his call
+    stream.on('error', () => {}); // the caller may disconnect before grpc-js takes over
     headers[userKey] = '';
     const token = headers[tokenKey];
     if (typeof token === 'string' && auth.isValid(address, token)) {
@@ -76,7 +74,7 @@ export class AdminGate {
         headers[userKey] = encodeURIComponent(login.name);
         if (!stream.destroyed) serve();
       },
-      (error: unknown) => this.refuse(stream, error), // a refusal; a bug is told to the log
+      (error: unknown) => this.refuse(stream, error), // a refusal; a bug is logged
     );
   }
 
@@ -92,7 +90,7 @@ export class AdminGate {
     throw new NotAdmitted('name or password are wrong, or this user is no administrator');
   }
 
-  /** As grpc-js would: a status without a message. Node then ends the stream, whatever more the caller has to say. */
+  /** Sends a status without a message, as grpc-js does. Node.js then ends the stream and discards further input. */
   private refuse(stream: ServerHttp2Stream, error: unknown): void {
     const { code, details, metadata } = failureOf(error, this.options.log);
     if (stream.destroyed) return;
@@ -112,7 +110,7 @@ interface Login {
   readonly password: string;
 }
 
-/** Null: there is none, or it is of another form. */
+/** Returns null if the header is missing or is not Basic authentication. */
 function loginOf(value: string | undefined): Login | null {
   const encoded = value === undefined ? undefined : /^basic +([A-Za-z0-9+/=]+)$/i.exec(value)?.[1];
   if (encoded === undefined) return null;

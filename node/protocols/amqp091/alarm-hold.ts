@@ -1,13 +1,10 @@
 /**
- * What an alarm of the node does to one connection: from its first publish on
- * it is not read and told `connection.blocked`; who does not publish works on.
- * Also tells when hardly any memory is left.
+ * Applies the alarms of the node to one connection. At its first publish during an alarm, the connection is paused
+ * and gets `connection.blocked`. Connections that do not publish continue. Also reports when memory is critical.
  *
- * What a blocked client sends is read a little further, only to see whether it
- * ends: who closes its connection gets an answer, and what it sent before is taken
- * (while hardly any memory is left it waits). A client that is gone may hold what
- * the alarm is about. So who is blocked and has agreed on no heartbeats gets some
- * all the same: writing to a client that is gone fails.
+ * A blocked connection is read a little further, to detect `connection.close`. If there is one, the frames before it
+ * are processed and the client gets its answer, unless memory is critical. A dead client may hold the memory that
+ * caused the alarm, so blocked clients get heartbeats even if they negotiated none: writing to a dead client fails.
  *
  * Source: behaviour 150.
  */
@@ -18,14 +15,14 @@ import type { AlarmBoard, AlarmListener } from '../../broker/front-end.ts';
 import type { TimerHandle, Timers } from '../timers.ts';
 import type { ClientCapabilities } from './channel-host.ts';
 
-/** Between two heartbeats to a blocked client that has agreed on none: the second after its end fails. */
+/** Interval of heartbeats to a blocked client that negotiated none. The second write after its death fails. */
 export const BLOCKED_PROBE_MS = 2000;
 
-/** So much is read of a blocked client. */
+/** Bytes that are read from a blocked client in search of `connection.close`. */
 const LOOK_AHEAD_BYTES_MAX = 64 * 1024;
 
 export interface AlarmHoldOwner {
-  /** As agreed; 0 for none. */
+  /** The negotiated interval; 0 for none. */
   readonly heartbeatSeconds: number;
   readonly parser: Pick<FrameParser, 'unparsed' | 'stopBefore'>;
   readonly socket: { pause(): void; resume(): void };
@@ -47,7 +44,7 @@ export class AlarmHold implements AlarmListener {
   private isAlarmed = false;
   private isBlockedSaid = false;
   private probe: TimerHandle | null = null;
-  /** Of what came behind the publish that is held; null within a body. */
+  /** Searches the input after the blocked publish. Null if the connection was blocked within a body. */
   private search: CloseSearch | null = null;
 
   constructor(owner: AlarmHoldOwner, board: AlarmBoard) {
@@ -55,7 +52,7 @@ export class AlarmHold implements AlarmListener {
     this.board = board;
   }
 
-  /** The connection is open. */
+  /** Call it when the connection is open. */
   start(): void {
     this.board.subscribe(this);
     this.isAlarmed = this.board.reason !== null;
@@ -77,24 +74,24 @@ export class AlarmHold implements AlarmListener {
     this.letGoIfClosing();
   }
 
-  /** Hot path: a whole message comes in. @returns false: it comes again when the alarm is over */
+  /** Hot path: called for a complete message. If it returns false, the message is parsed again after the alarm. */
   mayTake(argsStart: number): boolean {
     if (this.onPublishing()) return true;
     this.owner.parser.stopBefore(argsStart);
     return false;
   }
 
-  /** Hot path: content comes in. @returns false: nothing more may be taken */
+  /** Hot path: called when content arrives. Returns false if this has blocked the connection. */
   onPublishing(): boolean {
     return !this.isAlarmed || this.isBlocked || !this.block();
   }
 
-  /** As `onPublishing`, for a part of a large body, which is taken. */
+  /** Like `onPublishing`, for a part of a large body. The part is still accepted. */
   onBody(): void {
     if (this.isAlarmed && !this.isBlocked) this.hold(null);
   }
 
-  /** More of a blocked client has been read, and is kept by the parser. */
+  /** Called with input of a blocked client. The parser keeps the chunk. */
   onUnparsed(chunk: Buffer): void {
     if (this.search === null) return;
     this.search.push(chunk);
@@ -102,7 +99,7 @@ export class AlarmHold implements AlarmListener {
     this.letGoIfClosing();
   }
 
-  /** It publishes nothing more behind what it has sent. */
+  /** Unblocks a client that has sent `connection.close`, because it can't publish anything after that. */
   private letGoIfClosing(): void {
     if (!this.isBlocked || this.search?.isFound !== true || this.isMemoryCritical) return;
     this.isAlarmed = false;
@@ -111,7 +108,7 @@ export class AlarmHold implements AlarmListener {
     this.owner.release('alarm');
   }
 
-  /** @returns false: it is not worth it, the client has closed its connection already */
+  /** Returns false, without blocking, if the client has already sent `connection.close`. */
   private block(): boolean {
     const search = new CloseSearch();
     for (const bytes of this.owner.parser.unparsed) search.push(bytes);

@@ -48,10 +48,10 @@ class HeldDelivery {
   }
 }
 
-/** Unsettled deliveries that one channel may hold, some 300 bytes each; and when hardly any memory is left. */
+/** Unsettled deliveries that one channel may hold (about 300 bytes each): normally, and while memory is critical. */
 export const UNSETTLED_MAX = 1_000_000;
 export const UNSETTLED_CRITICAL_MAX = 2000;
-/** Of one `multiple`: 1,000,000 at once took 240 ms, in which nobody else was served. */
+/** Deliveries that one `multiple` settles per turn. Settling 1,000,000 at once blocked the event loop for 240 ms. */
 export const SETTLES_PER_TURN_MAX = 3_000;
 
 const TWO_TO_32 = 4_294_967_296;
@@ -72,11 +72,11 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   private deferredCancels: Consumer[] = [];
   /** Unsettled deliveries that count against the limit. */
   private limitedCount = 0;
-  /** Of the channel: what the client asked for or we can hold. */
+  /** The lower of the client's global prefetch and our own limit. */
   private limit = UNSETTLED_MAX;
-  /** It was reached: settles let the consumers go on. */
+  /** While true, consumers are paused until deliveries are settled. */
   private isAtLimit = false;
-  /** Got the delivery that reached it: the others come first afterwards. */
+  /** The consumer whose delivery reached the limit. The other consumers are served first afterwards. */
   private lastServed: Consumer | null = null;
   private isClosed = false;
 
@@ -121,7 +121,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     events.listener?.onConsumer(identity, consumer.queue.definition.name, consumer.request, isCreated);
   }
 
-  /** The client's cancel was answered, or the broker ended it. What it holds can still be settled (behaviour 115). */
+  /** Removes a cancelled consumer. Its unsettled deliveries can still be settled (behaviour 115). */
   removeConsumer(consumer: Consumer): void {
     consumer.state = 'ended';
     this.consumersByTag.delete(consumer.consumerTag);
@@ -155,7 +155,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     if (consumer.isAutoAck) {
       tag = this.unsettled.skip();
       counters.deliverNoAck++;
-      // Whom it was delivered to before may still be sent it from there.
+      // The parts of a redelivered message may still be in the output of its previous consumer.
       if (message.lentParts.length > 0 && !isRedelivered) host.outbox.giveWhenSent(message.lentParts);
     } else {
       tag = this.unsettled.add(consumer, epoch, position);
@@ -192,7 +192,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     return this.unsettled.add(holding, epoch, position);
   }
 
-  /** Who holds what basic.get takes from this queue. */
+  /** Returns the holder of the messages that basic.get takes from this queue. */
   getHolder(queue: Queue): HolderId {
     return this.getsByQueueId.get(queue.id)?.holder ?? this.channel.host.nextHolderId();
   }
@@ -234,7 +234,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.refill();
   }
 
-  /** So many in a turn; the channel takes nothing else before the last of them. */
+  /** Settles up to SETTLES_PER_TURN_MAX per turn. The channel processes no other frame until all are settled. */
   private settleThrough(tag: number, outcome: SettleOutcome, onDone: (() => void) | null): void {
     for (let left = SETTLES_PER_TURN_MAX; left > 0; left--) {
       const entry = this.unsettled.takeOldest(tag);
@@ -256,7 +256,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     else this.apply(entry.holding!, entry.epoch, entry.position, outcome);
   }
 
-  /** Tells the queue. Also what tx.commit does with what it kept. */
+  /** Passes a settle to the queue. Also called by tx.commit. */
   apply(holding: Holding, epoch: number, position: number, outcome: SettleOutcome): void {
     if (outcome === SettleOutcome.accept) this.channel.counters.ack++;
     holding.queue.settle(holding.holder, epoch, position, outcome);
@@ -276,7 +276,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.updateLimit();
   }
 
-  /** What the client asked for has changed, or how much memory there is. */
+  /** Call it when the global prefetch or the state of memory has changed. */
   updateLimit(): void {
     const max = this.channel.host.isMemoryCritical ? UNSETTLED_CRITICAL_MAX : UNSETTLED_MAX;
     this.limit = this.globalPrefetch === 0 ? max : Math.min(this.globalPrefetch, max);
@@ -297,7 +297,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     throw preconditionFailed(text, MethodId.basicGet);
   }
 
-  /** After settles: hands out what was held, then lets the queues go on. */
+  /** After settles: sends the deliveries that were held back, then resumes the consumers. */
   refill(): void {
     if (!this.isAtLimit) return;
     while (this.held.length > 0 && this.limitedCount < this.limit) {
@@ -329,7 +329,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     return consumer.isAutoAck || this.limitedCount < this.limit;
   }
 
-  // What consumers say.
+  // Calls from consumers.
 
   findAgain(queue: Queue): Queue | null {
     return this.channel.host.session.findAgain(queue);
@@ -385,12 +385,12 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.replySubscription = null;
   }
 
-  /** The connection has ended: what still comes is not handed out, its queue has it back when it is released. */
+  /** Called when the connection has ended. Later deliveries are not sent; they are requeued on release. */
   end(): void {
     this.isClosed = true;
   }
 
-  /** After `end`: the queues look for somebody else. */
+  /** After `end`: pauses the consumers, so that their queues choose other ones. */
   stop(): void {
     for (const consumer of this.consumersByTag.values()) consumer.setFlow(false);
     this.replySubscription?.setFlow(false);
@@ -408,10 +408,10 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     return count;
   }
 
-  /** Everything goes back to its queue, in order; the queues know what is whose. */
+  /** Releases all consumers. The queues requeue their unsettled messages in order. */
   close(): void {
     this.isClosed = true;
-    // First those who take without acks: what the others give back would be lost with them.
+    // Consumers without acks go first. Otherwise, they would receive and lose the messages that the others requeue.
     for (const consumer of this.consumersByTag.values()) if (consumer.isAutoAck) this.releaseConsumer(consumer);
     for (const consumer of this.consumersByTag.values()) if (!consumer.isAutoAck) this.releaseConsumer(consumer);
     for (const consumer of this.lingering.values()) this.releaseConsumer(consumer);
@@ -433,7 +433,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.tell(consumer, false);
   }
 
-  /** The client does not know this consumer any more. */
+  /** Requeues a delivery for a consumer that the client no longer knows. */
   private giveBack(consumer: Consumer, epoch: number, position: number): void {
     if (!consumer.isAutoAck) consumer.queue.settle(consumer.holder, epoch, position, SettleOutcome.requeue);
   }

@@ -1,7 +1,4 @@
-/**
- * What a channel needs of its connection. Belongs to the channel: tests give it
- * a host of their own.
- */
+/** The interface through which a channel uses its connection. */
 
 import type { AmqpError } from '../../../proto/amqp091/errors.ts';
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
@@ -17,7 +14,7 @@ import type { Channel } from './channel.ts';
 import type { RouteBudget } from './route-cache.ts';
 import type { KeptBudget } from './waiting.ts';
 
-/** What the client said it can do, in connection.start-ok. */
+/** The capabilities that the client announced in connection.start-ok. */
 export interface ClientCapabilities {
   readonly consumerCancelNotify: boolean;
   readonly connectionBlocked: boolean;
@@ -40,18 +37,18 @@ export interface ChannelHost {
   readonly isMemoryCritical: boolean;
   nextHolderId(): HolderId;
   send(channelNumber: number, method: Method): void;
-  /** Told of what is published: during an alarm the connection is not read any further. */
+  /** Notified of publishes, so that it can pause the connection during an alarm. */
   readonly alarmHold: Pick<AlarmHold, 'onPublishing' | 'onBody'>;
   /** Stops reading the client's socket until every reason is released. `what` is shown to operators. */
   hold(reason: string, what: string): void;
   release(reason: string): void;
-  /** The connection ends with this error. */
+  /** Closes the connection with this error. */
   fail(error: AmqpError): void;
-  /** The socket is closed without a word. */
+  /** Closes the socket without sending anything. */
   drop(reason: string): void;
-  /** The channel was closed with an error by us, or by the client: its number may be used again (after close-ok). */
+  /** Called when the broker closes a channel with an error. `onChannelClosed` follows when its number is free again. */
   onChannelClosing(channel: Channel, error: AmqpError): void;
   onChannelClosed(channel: Channel): void;
-  /** The channel waited, and waits no more. */
+  /** Called when a channel has stopped waiting for an answer. */
   onChannelIdle(): void;
 }

@@ -1,29 +1,30 @@
 /**
- * How fast clients may open channels by the thousand. Each comes with a queue
- * and a consumer, as a rule, and all of it stays: V8 has to copy it and to get
- * memory for it, and everybody else waited for that. So beyond the first ones of
- * a connection, all connections together get so many in a second; who is ahead
- * of that is not read for a moment.
+ * Limits the rate at which clients open thousands of channels. Each channel usually comes with a queue and a
+ * consumer, and garbage collection for so many long-lived objects delays all clients. Beyond the first channels of
+ * each connection, all connections therefore share one rate. A connection that exceeds it is paused briefly.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 
-/** Of one connection, as fast as it likes: programs have one for each thread, or each task. */
+/** Channels that a connection may open at any rate. Programs often use one per thread or task. */
 export const CHANNELS_AT_ONCE = 256;
-/** 4,000 a second: half of a processor's time with queue and consumer. */
+/** 4,000 channels per second. With their queues and consumers, they use half of a core. */
 export const CHANNEL_EVERY_MS = 0.25;
-/** A pause for less is not worth its timer. */
+/** Shorter pauses are skipped, because the timer would cost more. */
 const PAUSE_MS_MIN = 2;
 
 export class ChannelPace {
   private readonly clock: Clock;
-  /** When all that were opened had their time. */
+  /** Each opened channel moves this time forward by CHANNEL_EVERY_MS. */
   private paidUntilMs = 0;
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
-  /** One is opened. @param count of its connection, with it. @returns for how many milliseconds no other may be; 0 for none */
+  /**
+   * Counts a new channel and returns the pause for its connection in milliseconds, or 0.
+   * @param count channels of the connection, including the new one
+   */
   open(count: number): number {
     if (count <= CHANNELS_AT_ONCE) return 0;
     const nowMs = this.clock.monotonicMs();

@@ -29,7 +29,7 @@ import { CachedRoute, RouteCache } from './route-cache.ts';
 import { Transaction, type TransactionPublish } from './transaction.ts';
 import { NextTurn } from './waiting.ts';
 
-/** Of one transaction: 100,000 at once took 60 ms, in which nobody else was served. */
+/** Publishes of a transaction that are applied per turn. 100,000 at once blocked the event loop for 60 ms. */
 export const COMMITTED_PER_TURN_MAX = 4096;
 /** The reserved ticket before exchange and routing key. */
 const TICKET_BYTES = 2;
@@ -46,7 +46,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   private readonly channel: Channel;
   private readonly publisher: Publisher;
   private readonly routes: RouteCache;
-  /** Made for the first content whose frames do not come as one unit. */
+  /** Created for the first message whose frames do not arrive in one chunk. */
   private content: ContentAssembler | null = null;
   private confirms: Confirms | null = null;
   private commit: Commit | null = null;
@@ -55,7 +55,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   /** Token of the last publish before confirm.select or the last tx.commit: later ones are answered to the client. */
   private tokenBase = 0;
   private isConfirmHeld = false;
-  /** Of the content that is under way. */
+  /** Bytes of the message that has arrived only in part. */
   private unfinishedBytes = 0;
 
   constructor(channel: Channel) {
@@ -94,7 +94,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   }
 
   onBody(bytes: Buffer, start: number, end: number): void {
-    this.channel.host.alarmHold.onBody(); // an alarm that comes in the middle counts: many large bodies may be under way
+    this.channel.host.alarmHold.onBody(); // an alarm also blocks within a body, because many large bodies may be arriving
     const content = this.assembler();
     if (content.onBody(bytes, start, end)) this.publishGathered(content);
     else if (content.isGathering) this.holdUnfinished(end - start);
@@ -234,7 +234,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
 
   onPublishDone(token: number, isAccepted: boolean): void {
     const tag = token - this.tokenBase;
-    if (tag <= 0) return; // published before confirm.select: nobody waits
+    if (tag <= 0) return; // published before confirm.select, so it gets no confirm
     if (this.confirms !== null) this.confirms.settle(tag, isAccepted);
     else if (this.commit !== null) this.commit.onPublished(isAccepted);
   }
@@ -286,8 +286,8 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   }
 
   /**
-   * Applies what was published, in order; what is not answered at once is added to `commit`. All in one turn when any of
-   * it may be stored: then it is on disk whole or not at all.
+   * Applies the publishes in order, and adds those without an immediate result to `commit`. If any of them may be
+   * stored, all are applied in one turn, so that they are written atomically.
    */
   commitPublishes(transaction: Transaction, commit: Commit): void {
     this.commit = commit;
@@ -307,7 +307,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     commit.seal();
   }
 
-  /** So many in a turn; also when the channel ends meanwhile. */
+  /** Applies up to COMMITTED_PER_TURN_MAX per turn. Continues even if the channel closes meanwhile. */
   private commitSome(commit: Commit, publishes: readonly TransactionPublish[], from: number): void {
     const end = Math.min(publishes.length, from + COMMITTED_PER_TURN_MAX);
     for (let i = from; i < end; i++) this.commitOne(commit, publishes[i]!);
@@ -335,12 +335,12 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     return this.publisher.publish(route, message, ++this.lastToken);
   }
 
-  /** Before the channel is closed: what is safe is said. */
+  /** Sends the confirms that are due. Called before the channel closes. */
   flushConfirms(): void {
     this.confirms?.flush();
   }
 
-  /** Nothing is confirmed any more. */
+  /** Stops sending confirms. */
   end(): void {
     this.confirms?.close();
   }

@@ -39,7 +39,7 @@ import {
   type Question,
 } from './waiting.ts';
 
-/** The end of a channel is told after this at the latest: the metadata may take no changes now. */
+/** Longest time that closing waits for the deletion of auto-delete queues. The metadata may be unavailable. */
 const LEFT_QUEUES_MS_MAX = 5000;
 
 export class Channel implements QueueReplySink {
@@ -56,7 +56,7 @@ export class Channel implements QueueReplySink {
   private isWaiting = false;
   private isWaitingForRoom = false;
   private question: Question | null = null;
-  /** Whom `question` was put to: its queue, or that one's new self. */
+  /** The queue that got `question`: the original one, or its replacement after a move. */
   private asked: Queue | null = null;
   private token = 0;
   private movedCount = 0;
@@ -115,14 +115,14 @@ export class Channel implements QueueReplySink {
 
   // Waiting.
 
-  /** Takes `frame` again when a backend has decided whether the client may do what it asks for. */
+  /** Processes `frame` again after a backend has decided about the permission. */
   private takeWhenDecided({ decided }: Undecided, frame: KeptFrame): void {
     this.kept.unshift(frame);
     this.countKept(frame.keptBytes);
     this.waitFor(decided, 0, () => {});
   }
 
-  /** Waits for the metadata: no further method is taken until `promise` is settled. A Refusal closes as `methodId`'s. */
+  /** Pauses the channel until `promise` settles. A Refusal is reported as an error of the method `methodId`. */
   waitFor<T>(promise: Promise<T>, methodId: number, onDone: (value: T) => void): void {
     this.isWaiting = true;
     promise.then(
@@ -131,7 +131,7 @@ export class Channel implements QueueReplySink {
     );
   }
 
-  /** Takes no further frame until `run`, in the next turn. */
+  /** Pauses the channel until `run` has been called in the next turn. */
   waitForTurn(run: () => void): void {
     this.isWaiting = true;
     this.host.turn.markDirty(new NextTurn(() => this.endPromise(run)));
@@ -164,7 +164,7 @@ export class Channel implements QueueReplySink {
     this.drainKept();
   }
 
-  /** Output has room again: what waited for that is taken now. */
+  /** Called when the output has room again. Resumes work that waited for it. */
   onRoom(): void {
     this.consuming.updateFlow();
     if (this.isWaitingForRoom) {
@@ -174,7 +174,7 @@ export class Channel implements QueueReplySink {
     }
   }
 
-  /** Takes `method` again once the client has read some of what it asked for: answers of any size stay bounded. */
+  /** Processes the method again after the client has read some output. This limits the memory for large answers. */
   waitForRoom(methodId: number, bytes: Buffer): void {
     this.isWaiting = true;
     this.isWaitingForRoom = true;
@@ -193,14 +193,14 @@ export class Channel implements QueueReplySink {
     this.consuming.end();
   }
 
-  /** The client sent channel.close: everything unsettled goes back, then it is answered. */
+  /** Handles the client's channel.close: requeues unsettled deliveries, then answers. */
   closeForClient(): void {
     this.publishing.flushConfirms();
     this.releaseAll();
     this.closeWith({ name: 'channel.close-ok' });
   }
 
-  /** Sends `method` when the queues that go with their last consumer are gone. */
+  /** Sends `method` after the auto-delete queues that lost their last consumer have been deleted. */
   private closeWith(method: Method): void {
     this.state = 'closing';
     let isSent = false;
@@ -225,12 +225,12 @@ export class Channel implements QueueReplySink {
   closeAgain(): void {
     if (this.isWaiting) {
       this.isWaiting = false;
-      this.close(); // nothing has been sent that it would answer
+      this.close(); // our channel.close was not sent, so no close-ok will come
     }
     this.send({ name: 'channel.close-ok' });
   }
 
-  /** It is closed on both sides, or its connection ends: everything unsettled goes back. Sends nothing. */
+  /** Releases the channel and requeues its unsettled deliveries. Sends nothing. */
   close(): void {
     if (this.state === 'closed') return;
     if (this.state !== 'closing') this.releaseAll();
@@ -238,7 +238,7 @@ export class Channel implements QueueReplySink {
     this.host.onChannelClosed(this);
   }
 
-  /** We close it: error to the client, then silence until close-ok. */
+  /** Closes the channel with an error, and ignores its frames until close-ok. */
   fail(error: AmqpError): void {
     if (this.state !== 'open') return;
     this.publishing.flushConfirms();
@@ -248,7 +248,7 @@ export class Channel implements QueueReplySink {
     this.host.onChannelClosing(this, error);
   }
 
-  /** @throws AmqpError not found, locked, refused: blamed on `methodId`. */
+  /** @throws AmqpError for `methodId` if the queue is missing, locked or not permitted */
   queueForReading(name: string, methodId: number): Queue {
     try {
       return this.host.session.queueForReading(name);
@@ -270,7 +270,7 @@ export class Channel implements QueueReplySink {
     this.host.send(this.number, method);
   }
 
-  /** `run` after a short while, if the channel is open then. */
+  /** Calls `run` after a short delay, if the channel is still open. */
   later(run: () => void): void {
     this.host.timers.after(MOVED_RETRY_MS, () => {
       if (this.state === 'open') run();
@@ -299,7 +299,7 @@ export class Channel implements QueueReplySink {
     };
   }
 
-  /** What went wrong while a frame or an answer was handled. Anything but the client's doing is a bug and goes on up. */
+  /** Handles an error from a frame or an answer. Errors that the client did not cause are bugs, and are rethrown. */
   onError(error: unknown): void {
     if (error instanceof AmqpError) {
       if (error.scope === 'channel') this.fail(error);
@@ -365,7 +365,7 @@ export class Channel implements QueueReplySink {
     if (!this.isBusy) this.host.onChannelIdle();
   }
 
-  /** What is kept asks for more answers, and the client does not read those it has. */
+  /** Stops processing kept frames while the client does not read the answers to earlier ones. */
   private pauseKept(): null {
     if (this.kept.length === 0) return null;
     this.isWaiting = true;
@@ -431,7 +431,7 @@ export class Channel implements QueueReplySink {
     this.countKept(-this.keptBytes);
     if (this.isHeld) this.releaseHold();
     this.publishing.close();
-    if (holder !== null) this.asked?.release(holder); // the answer, and what comes with it, finds nobody here
+    if (holder !== null) this.asked?.release(holder); // nobody will take what the answer delivers
     this.asked = null;
     this.consuming.close();
     const { session } = this.host;

@@ -1,7 +1,6 @@
 /**
- * The channels of one connection by number: opens them, finds the one a frame
- * is for, answers for those that are not there, and ends them with the
- * connection, some at a time.
+ * The channels of one connection by number. Opens channels, passes each frame to its channel, and refuses frames for
+ * unknown ones. When the connection ends, releases the channels in batches.
  *
  * Source: behaviours 23 to 31.
  */
@@ -15,7 +14,7 @@ import type { ChannelPace } from './channel-pace.ts';
 import { LeftQueues } from './left-queues.ts';
 import { connectionError, DropConnection, expectedChannelOpen, unexpectedFrame } from './method-errors.ts';
 
-/** What opening a channel counts as, in bytes of input: it takes as long as publishing so much, and leaves 1.7 KB. */
+/** The cost of opening a channel, expressed as bytes of published input. A new channel also keeps 1.7 KB. */
 export const CHANNEL_INPUT_BYTES = 4096;
 
 export interface ChannelsHost extends ChannelHost {
@@ -30,10 +29,10 @@ export class Channels implements Ending {
   private readonly byNumber = new Map<number, Channel>();
   /** The channel of the last frame: most frames are for the same one. */
   private last: Channel | null = null;
-  /** While the connection ends: those whose consumers take more, and those that are not released. */
+  /** While the connection ends: the channels whose consumers have not been stopped yet. */
   private unstopped: IterableIterator<Channel> | null = null;
   private mostOpen = 0;
-  /** Not read for a moment, see ChannelPace. */
+  /** True while ChannelPace has paused the connection. */
   private isPausing = false;
 
   constructor(host: ChannelsHost, pace: ChannelPace) {
@@ -94,7 +93,7 @@ export class Channels implements Ending {
     this.byNumber.delete(channel.number);
   }
 
-  /** Output is full: consumers get no more; or it has room again. */
+  /** Pauses consumers when the output is full, and resumes them when it has room. */
   onOutputFlow(isOpen: boolean): void {
     for (const channel of this.byNumber.values()) {
       if (channel.state !== 'open') continue;
@@ -108,7 +107,7 @@ export class Channels implements Ending {
     for (const channel of this.byNumber.values()) if (channel.state === 'open') channel.onRoom();
   }
 
-  /** Hardly any memory is left, or there is some again. */
+  /** Called when memory becomes critical, and when it recovers. */
   onMemory(): void {
     for (const channel of this.byNumber.values()) if (channel.state === 'open') channel.consuming.updateLimit();
   }
@@ -164,7 +163,7 @@ export class Channels implements Ending {
     return channel;
   }
 
-  /** Everything but the end of it is dropped (behaviour 28). */
+  /** A closing channel ignores all methods except close and close-ok (behaviour 28). */
   private onClosingMethod(channel: Channel, methodId: number): void {
     if (methodId === MethodId.channelCloseOk) channel.close();
     else if (methodId === MethodId.channelClose) channel.closeAgain();
@@ -195,7 +194,7 @@ export class Channels implements Ending {
 
   private keepPace(): void {
     const { host } = this;
-    if (this.byNumber.size <= this.mostOpen) return; // there is memory for it
+    if (this.byNumber.size <= this.mostOpen) return; // it reuses the memory of a closed channel
     this.mostOpen = this.byNumber.size;
     const pauseMs = this.pace.open(this.mostOpen);
     if (pauseMs === 0 || this.isPausing) return;

@@ -1,7 +1,6 @@
 /**
- * One tx.commit under way: everything is applied, in one turn unless none of it
- * is stored; commit-ok waits until every publish has been answered and every
- * queue concerned says that what it was given is safe.
+ * Tracks one tx.commit. Its commit-ok waits until every publish has a result, and every affected queue has stored its
+ * operations.
  */
 import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
 import { MOVED_RETRIES_MAX } from './waiting.ts';
@@ -18,7 +17,7 @@ export class Commit implements QueueReplySink {
   readonly result: Promise<CommitResult>;
   private resolve: (result: CommitResult) => void = () => {};
   private readonly owner: CommitOwner;
-  private outstanding = 1; // itself, until `seal`
+  private outstanding = 1; // starts at 1, which `seal` removes
   private isPartial = false;
   private movedCount = 0;
 
@@ -49,7 +48,7 @@ export class Commit implements QueueReplySink {
     queue.barrier(this, 0);
   }
 
-  /** Nothing more is added. */
+  /** Call it after the last operation was added. */
   seal(): void {
     this.countDown();
   }
@@ -58,7 +57,7 @@ export class Commit implements QueueReplySink {
     if (reply.type === 'moved') this.askAgain(queue);
     else {
       if (reply.type === 'refused') this.isPartial = true;
-      this.countDown(); // stored, or the queue is gone and what was in it too
+      this.countDown(); // stored, or the queue was deleted with its messages
     }
   }
 

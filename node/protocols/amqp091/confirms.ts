@@ -1,6 +1,6 @@
 /**
- * Publisher confirms of one channel: which tags are safe, and in how few acks
- * that can be said.
+ * Publisher confirms of one channel: tracks the result of each publish, and
+ * reports the results in as few frames as possible.
  *
  * In: `accept`, `reject` or `expect` once per publish in the order of tags,
  * later `settle` for each expected one in any order. Out: once per turn,
@@ -21,7 +21,10 @@ import { ACK_FRAME_BYTES, writeAckFrame, writeNackFrame } from '../../../proto/a
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Outbox } from '../outbox.ts';
 
-/** Distance from the oldest unconfirmed publish of a channel to its newest above which its connection is no longer read: their ring is then 1 MiB. */
+/**
+ * Maximum distance between the oldest unconfirmed publish of a channel and its newest. Above it, the connection is
+ * paused. The ring then has 1 MiB.
+ */
 export const UNCONFIRMED_SPAN_MAX = 1024 * 1024;
 
 const PENDING = 0;
@@ -36,7 +39,7 @@ export interface ConfirmCounters {
 }
 
 export interface ConfirmsOwner {
-  /** Tags may have been answered: `span` may be smaller. */
+  /** Called after confirms were sent, which may have reduced `span`. */
   onConfirmsSent(): void;
 }
 
@@ -50,7 +53,7 @@ export class Confirms implements Flushable {
   private readonly owner: ConfirmsOwner;
   /** Oldest tag whose answer has not been sent, apart from those in `ring` that were sent alone. */
   private base = 1;
-  /** All from `base` to here are accepted, without a look at the ring. */
+  /** All tags from `base` to this one are accepted, regardless of the ring. */
   private acceptedThrough = 0;
   /** Newest tag. */
   private last = 0;

@@ -1,4 +1,4 @@
-/** What a connection is to its parts, each of which names what it needs. */
+/** The interfaces through which the parts of a connection use it. */
 import type { OutboxOwner } from '../outbox.ts';
 import type { UnfinishedOwner } from '../unfinished-contents.ts';
 import type { AlarmHoldOwner } from './alarm-hold.ts';

@@ -1,11 +1,11 @@
-/** A connection as operators see it. */
+/** Describes a connection for lists and statistics. */
 
 import { plainTable } from '../../admin/plain-table.ts';
 import type { ConnectionStatus, TlsStatus } from '../../broker/front-end.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { Connection } from './connection.ts';
 
-/** As RabbitMQ names it. */
+/** Returns the name in RabbitMQ's format. */
 export function connectionName({ peerHost, peerPort, host, port }: ClientSocket): string {
   return `${peerHost}:${peerPort} -> ${host}:${port}`;
 }

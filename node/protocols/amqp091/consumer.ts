@@ -31,9 +31,9 @@ export interface ConsumerOwner {
     isRedelivered: boolean,
     deliveryCount: number,
   ): void;
-  /** The queue's leader moved or is back: where is it now? Null when the queue is no more. */
+  /** Looks the queue up again after its leader has changed. Returns null if it was deleted. */
   findAgain(queue: Queue): Queue | null;
-  /** Ended by the broker, and so not by the client: tell the client. */
+  /** Called when the broker cancels the consumer, so that the client is notified. */
   onConsumerCancelled(consumer: Consumer): void;
   onAckTimeout(timeoutMs: number): void;
   onHoldingEmpty(holding: Holding): void;
@@ -42,7 +42,7 @@ export interface ConsumerOwner {
   isFlowOpenFor(consumer: Consumer): boolean;
 }
 
-/** `moved` in a row after which a consumer is told that its queue is unavailable: about five seconds. */
+/** Consecutive `moved` answers after which the queue counts as unavailable: about five seconds. */
 export const MOVED_MAX = 100;
 
 export class Consumer implements ConsumerSink, QueueReplySink, Holding {
@@ -115,7 +115,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     if (this.state === 'active') this.currentQueue.setFlow(this.holder, isOpen);
   }
 
-  /** The subscription is in force; a flow that was closed meanwhile is said now. */
+  /** Called when the queue has accepted the subscription. Passes on a pause that was requested meanwhile. */
   activate(): void {
     this.state = 'active';
     this.movedCount = 0;

@@ -1,19 +1,15 @@
 /**
- * Joins the frames of one publish: method, header, body frames, for contents
- * that did not arrive as one unit.
+ * Joins the frames of one publish (method, header, body frames) that did not arrive in one chunk.
  *
  *   method -- basic.publish --> header -- size 0 --> method
- *                                 \---- size > 0 --> body -- all there --> method
+ *                                 \---- size > 0 --> body -- complete --> method
  *
- * Body bytes are gathered into parts of at most 256 KiB, which grow as the
- * bytes come: an announced size costs nothing. The parts of a body of megabytes
- * are lent by the pool, which may have them back when the message was sent:
- * memory asked of the system for each would be collected as often as V8 looks,
- * every 64 MiB, and be zeroed again (of a 64 MiB body that was a third of the
- * broker's time). Of a body above the limit
- * nothing is kept, it is only counted (behaviour 105). A body longer than
- * announced leaves the channel waiting for more of it for ever, as in RabbitMQ
- * (behaviour 40).
+ * The body is collected in parts of at most 256 KiB. They grow as bytes arrive, so an announced size costs no memory.
+ * Bodies of 1 MiB or more use parts from a pool: allocating, zeroing and collecting them took a third of the broker's
+ * time for a body of 64 MiB.
+ *
+ * A body above the size limit is counted but not kept (behaviour 105). After a body that is longer than announced,
+ * the channel waits for more of it forever, as in RabbitMQ (behaviour 40).
  *
  * Source: AMQP 0-9-1 §4.2.6 (content framing), behaviours 36 to 40.
  */
@@ -21,9 +17,9 @@ import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { type BufferPool, PART_BUFFER_BYTES } from '../buffer-pool.ts';
 import { PUBLISH_ID, unexpectedFrame } from './method-errors.ts';
 
-/** No value, peer frame or copy is larger: see Message.bodyTail. */
+/** Largest part of a body, and so of a stored value, a peer frame or a copy. See Message.bodyTail. */
 export const BODY_PART_BYTES_MAX = PART_BUFFER_BYTES;
-/** Bodies at least this large lie in parts that the pool lends. */
+/** Bodies of at least this size use parts from the pool. */
 export const LENT_BODY_BYTES_MIN = 1024 * 1024;
 const PART_BYTES_MIN = 4 * 1024;
 /** Frames of a large body at least this large are not copied. */
@@ -39,13 +35,13 @@ export interface Content {
   readonly head: Buffer;
   readonly propertiesEnd: number;
   readonly tail: readonly Buffer[];
-  /** Which of the tail the pool has lent. */
+  /** The parts of the tail that belong to the pool. */
   readonly lent: readonly Buffer[];
 }
 
 export class ContentAssembler {
   state: 'method' | 'header' | 'body' = 'method';
-  /** Arguments of the basic.publish, an own copy. */
+  /** A copy of the arguments of basic.publish. */
   args: Buffer = NO_BYTES;
   /** The whole body as announced. */
   bodyBytes = 0;
@@ -69,12 +65,12 @@ export class ContentAssembler {
     return this.bodyBytes > this.bodyBytesMax;
   }
 
-  /** Nothing of the body frames is kept where it lies. */
+  /** True if no reference to the buffers of body frames is kept. */
   get isCopying(): boolean {
     return this.state === 'body' && this.bodyBytes >= LENT_BODY_BYTES_MIN;
   }
 
-  /** The body frames are kept: it is neither above the limit nor longer than announced. */
+  /** True if the body is collected: it is neither above the limit nor longer than announced. */
   get isGathering(): boolean {
     return !this.isTooLarge && this.receivedBytes <= this.bodyBytes;
   }
@@ -93,7 +89,7 @@ export class ContentAssembler {
   onHeader(bytes: Buffer, start: number, end: number): boolean {
     if (this.state === 'method') throw unexpectedFrame('method frame, got non method frame instead', 0);
     if (this.state === 'body') throw this.notContent();
-    // A weight (always 0) makes it something else than a content header.
+    // The weight of a content header is always 0.
     if (bytes.readUInt16BE(start + 2) !== 0) throw this.notContent();
     const classId = bytes.readUInt16BE(start);
     if (classId !== BASIC_CLASS) {
@@ -164,7 +160,7 @@ export class ContentAssembler {
     this.lent.push(this.part);
   }
 
-  /** Whether the frame may stay where it is: most of its buffer is this body. */
+  /** Returns whether the frame is kept without a copy, because this body fills most of its buffer. */
   private isKept(bytes: Buffer, start: number, end: number): boolean {
     const isHeadFull = this.parts.length > 0 || this.filledBytes === this.partBytes;
     if (!isHeadFull) return false;

@@ -1,8 +1,7 @@
 /**
- * Messages onto a socket: what fits one output buffer is written into it, by
- * copying the frames as they came where that is possible; of anything larger
- * the body stays where it lies and only frame headers are written between its
- * pieces, so that a body of 128 MiB is neither copied nor held twice.
+ * Writes messages to a socket. A message that fits into one output buffer is copied there, as its original frames if
+ * possible. For a larger one, only frame headers are written between the existing parts of the body, so that a body
+ * of 128 MiB is not copied.
  *
  * Source: behaviours 35 to 37 (cut at frame_max - 8), 137 (x-delivery-count).
  */

@@ -1,9 +1,9 @@
 /**
- * The prepared basic.deliver methods of one consumer, one per address, found by
- * identity: all messages of a cached route share one Address.
+ * Caches the encoded basic.deliver methods of one consumer by address. Addresses are compared by identity: all
+ * messages of a cached route share one Address.
  *
- * With more addresses than are kept, one template is written anew for each of
- * the others: with keys that go round, forgetting all would mean keeping none.
+ * When the cache is full, further addresses share one template that is rewritten each time. Evicting instead would
+ * give no hits for routing keys that are used in rotation.
  */
 import { DeliverTemplate } from '../../../proto/amqp091/frame-writer.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
@@ -11,7 +11,7 @@ import type { Address } from '../../../proto/entry/address.ts';
 
 /** About 64 KiB per consumer. */
 const TEMPLATES_MAX = 256;
-/** So many that were not among those kept: others are in use now. */
+/** Misses after which a full cache is emptied, because other addresses are evidently in use. */
 const STRANGERS_MAX = 16 * TEMPLATES_MAX;
 /** Two short strings. */
 const ADDRESS_BYTES_MAX = 512;
@@ -30,7 +30,7 @@ export class DeliverTemplates {
     this.consumerTag = consumerTag;
   }
 
-  /** To be used before the next call. */
+  /** The result is valid until the next call. */
   templateFor(address: Address): DeliverTemplate {
     if (this.last !== null && this.lastAddress === address) return this.last;
     const template = this.byAddress.get(address) ?? this.make(address);
@@ -48,7 +48,7 @@ export class DeliverTemplates {
     const template = new DeliverTemplate(this.channelNumber, this.consumerTag, address.bytes.length);
     template.readdress(address.bytes);
     const { last, lastAddress } = this;
-    if (last === null) return template; // one address is all that most consumers see: it is found without a table
+    if (last === null) return template; // most consumers see only one address, which needs no table
     if (this.byAddress.size === 0 && last !== this.reused) this.byAddress.set(lastAddress!, last);
     this.byAddress.set(address, template);
     return template;

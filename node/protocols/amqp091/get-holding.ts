@@ -1,6 +1,6 @@
 /**
- * A channel's use of basic.get on one queue: the holder of what it took and has
- * not settled. Exists only while there is such a thing.
+ * The holder of the unsettled messages that a channel took from one queue with basic.get. It exists only while there
+ * are such messages.
  */
 import type { HolderId, Queue } from '../../broker/queue/queue.ts';
 import type { Holding } from './holding.ts';

@@ -1,11 +1,10 @@
 /**
- * The conversation on channel 0 until the connection is open:
+ * The methods on channel 0 until the connection is open:
  *
  *   connection.start -> start-ok -> (authenticate) -> tune -> tune-ok, open -> open-ok
  *
- * Decides; its host sends and closes. Until the client has logged in nothing is
- * explained to it: a wrong step ends in silence after three seconds, so that
- * guessing costs time (behaviours 10, 11, 15, 16).
+ * This class decides; its host sends and closes. A client that has not logged in gets no explanations: after a wrong
+ * step, the socket is closed three seconds later (behaviours 10, 11, 15, 16).
  *
  * Source: AMQP 0-9-1 §2.2.4 and §1.4, behaviours 1 to 18.
  */
@@ -24,7 +23,7 @@ import type { ProtocolVersion } from './protocol.ts';
 import { amqPlainCredentials, type Credentials, plainCredentials } from './sasl.ts';
 import { serverProperties } from './server-properties.ts';
 
-/** RabbitMQ's FRAME_MIN_SIZE: what every peer must be able to take. */
+/** The frame size that every peer must accept (FRAME_MIN_SIZE in RabbitMQ). */
 export const FRAME_MAX_MIN = 4096;
 
 export interface HandshakeHost {
@@ -33,10 +32,10 @@ export interface HandshakeHost {
   readonly socket: Pick<ClientSocket, 'host' | 'peerPort' | 'isTls' | 'accessHost' | 'peerNames'>;
   readonly context: { readonly broker: { readonly events: ClientEvents } };
   sendMethod(method: Method): void;
-  /** Nothing is said, and after three seconds the socket is closed. */
+  /** Sends nothing, and closes the socket after three seconds. */
   closeSilently(reason: string): void;
   drop(reason: string): void;
-  /** connection.close although it was never open (behaviour 9). The reason is for the log. */
+  /** Sends connection.close before the connection is open (behaviour 9). The reason is for the log. */
   refuseLogin(text: string, reason: string): void;
   onTuned(channelMax: number, frameMax: number, heartbeatSeconds: number): void;
   /** Throws AmqpError when the vhost cannot be entered, and Undecided. */
@@ -78,7 +77,9 @@ export class Handshake {
     });
   }
 
-  /** @throws AmqpError 504 for a method that has no place here; before login the connection turns that into silence. */
+  /**
+   * @throws AmqpError 504 for an unexpected method. Before the login, the connection does not send it to the client.
+   */
   onMethod(method: Method, methodId: number): void {
     if (this.state === 'starting' && method.name === 'connection.start-ok') this.onStartOk(method);
     else if (this.state === 'tuning' && method.name === 'connection.tune-ok') this.onTuneOk(method);
@@ -151,7 +152,7 @@ export class Handshake {
     this.host.sendMethod({ name: 'connection.tune', channelMax, frameMax, heartbeat: heartbeatSeconds });
   }
 
-  /** Lower than offered is fine, "no limit" (0) is more than offered (behaviours 15 to 17). */
+  /** The client may only lower the offered limits. 0 means no limit, and so is refused (behaviours 15 to 17). */
   private onTuneOk({ channelMax, frameMax, heartbeat }: ConnectionTuneOk): void {
     const { settings } = this;
     if (channelMax === 0 || channelMax > settings.channelMax) {
@@ -183,7 +184,7 @@ export class Handshake {
     try {
       this.onOpen(vhost);
     } catch (error) {
-      // As if it had been thrown at once: a refusal, or a bug that goes on up.
+      // Handled like an error of the first attempt: a refusal closes the connection, and a bug is rethrown.
       this.host.onInputError(error);
     }
   }

@@ -1,15 +1,13 @@
 /**
- * Heartbeats of one connection, both ways.
+ * Sends and checks the heartbeats of one connection.
  *
- * Sends one when nothing was sent for half the interval; tells its owner that
- * the client is silent when nothing came for two whole checks after the last
- * sign of life, that is between two and three intervals (behaviour 42).
- * While we ourselves do not read (alarm, back-pressure), silence proves nothing
- * and is not judged.
+ * A heartbeat is sent if nothing was sent for half the interval. The client is considered dead after two consecutive
+ * checks without input, which takes two to three intervals (behaviour 42). Checks do not count while the broker has
+ * paused the connection.
  */
 import type { TimerHandle, Timers } from '../timers.ts';
 
-/** Checks in a row without a byte from the client after which it counts as gone. */
+/** Consecutive checks without input after which the client is considered dead. */
 const SILENT_CHECKS_MAX = 2;
 
 export interface HeartbeatOwner {
@@ -54,7 +52,7 @@ export class Heartbeat {
     this.timer = this.timers.after(this.intervalSeconds * 500, this.onHalfInterval);
     if (this.owner.writtenBytes === this.writtenBytes) this.owner.sendHeartbeat();
     this.writtenBytes = this.owner.writtenBytes;
-    // Every second half interval is a whole one.
+    // The timer fires every half interval, and input is checked every second time.
     this.isCheckDue = !this.isCheckDue;
     if (!this.isCheckDue) this.checkForLife();
   };

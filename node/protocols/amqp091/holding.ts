@@ -1,7 +1,4 @@
-/**
- * Whoever can hold unsettled deliveries of a queue on behalf of a channel: a
- * consumer, or the channel's use of basic.get on that queue.
- */
+/** A holder of unsettled deliveries of one queue on a channel: a consumer, or the channel's use of basic.get. */
 import type { HolderId, Queue } from '../../broker/queue/queue.ts';
 
 export interface Holding {

@@ -1,19 +1,19 @@
 /**
- * How long one turn may be at what comes in, of all connections together: ten
- * connections that each have their four milliseconds make a turn of forty.
+ * Limits the time that all connections together spend on input in one turn. A limit per connection is not enough,
+ * because the times of busy connections add up.
  *
- * Only those that had their share before and have more are asked to wait; they go
- * on in later turns, first come, first served. Who sends little is not asked.
+ * Only connections that have recently used up their own share wait. They continue in later turns, in the order in
+ * which they began to wait.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 
-/** From here on the others wait; the last one begun may take INPUT_MS_PER_TURN more. */
+/** Time after which busy connections wait for the next turn. The last one may take INPUT_MS_PER_TURN more. */
 export const INPUT_MS_OF_ALL_PER_TURN = 3;
 
 export interface InputWaiter {
-  /** It is its turn. */
+  /** Called when the connection may continue. */
   goOn(): void;
 }
 
@@ -23,7 +23,7 @@ export class InputTurn implements Flushable {
   private readonly turn: TurnQueue;
   private readonly clock: Clock;
   private readonly waiting = new RingQueue<InputWaiter>();
-  /** Null until somebody goes on in this turn. */
+  /** Null until a busy connection continues in this turn. */
   private startedAtMs: number | null = null;
 
   constructor(turn: TurnQueue, clock: Clock) {
@@ -31,7 +31,7 @@ export class InputTurn implements Flushable {
     this.clock = clock;
   }
 
-  /** @returns false when `waiter` has to wait: `goOn` follows */
+  /** Returns false if `waiter` has to wait. Its `goOn` is then called later. */
   mayGoOn(waiter: InputWaiter): boolean {
     if (this.waiting.length === 0 && this.hasTime) return true;
     this.waiting.push(waiter);
@@ -49,7 +49,7 @@ export class InputTurn implements Flushable {
     const nowMs = this.clock.monotonicMs();
     if (this.startedAtMs === null) {
       this.startedAtMs = nowMs;
-      this.turn.markDirty(this); // the next turn begins anew
+      this.turn.markDirty(this); // resets the time at the end of the turn
     }
     return nowMs - this.startedAtMs < INPUT_MS_OF_ALL_PER_TURN;
   }

@@ -1,18 +1,16 @@
 /**
- * What comes in on one connection's socket, on its way to the parser: chunks
- * that are the connection's own, and chunks that are only lent.
+ * Passes the chunks of one socket to the parser. There are two kinds:
  *
- *   mine: gate -> parser, which keeps what is incomplete or has to wait
- *   lent: only body frames of one large content, whose bytes are copied to where they stay
+ *   owned: the parser may keep them, for frames that are incomplete or have to wait
+ *   lent:  they contain only body frames of one large message, whose bytes are copied at once
  *
- * So megabytes of body pass through one buffer of the socket instead of a new
- * one for each read. Everything else may be kept, and is copied by the socket.
+ * Large bodies thus pass through one reused buffer instead of a new one for each read.
  */
 import type { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import type { Channels } from './channels.ts';
 import type { ReadingGate } from './reading-gate.ts';
 
-/** Bytes of a large body are only copied: one megabyte of them counts as what 256 KiB of small publishes do. */
+/** Lent bytes are only copied, so they count a quarter towards the input limit of a turn. */
 const LENT_WEIGHT = 1 / 4;
 
 export interface InputOwner {
@@ -41,7 +39,7 @@ export class Input {
     }
   }
 
-  /** Parses on with what was kept. */
+  /** Continues parsing the kept input. */
   goOn(): void {
     try {
       this.parser.resume();
@@ -50,7 +48,7 @@ export class Input {
     }
   }
 
-  /** @returns false when something of `chunk` would be kept: nothing was done then */
+  /** Returns false, without parsing anything, if a part of `chunk` would have to be kept. */
   borrow(chunk: Buffer): boolean {
     if (!this.channels.isCopying(this.parser.bodyChannel) || !this.parser.isBodyOnly(chunk)) return false;
     try {

@@ -1,7 +1,6 @@
 /**
- * The auto-delete queues that consumers of a connection have left by the end of
- * their channel. A client that hears of that end may declare them again at once:
- * it is told when those that go with their last consumer are gone.
+ * The auto-delete queues that lost a consumer because its channel closed. A client may declare such a queue again
+ * right after the close, so the close is reported only after the unused ones have been deleted.
  */
 import type { Queue, QueueReplySink } from '../../broker/queue/queue.ts';
 
@@ -13,7 +12,7 @@ export class LeftQueues {
     if (queue.definition.isAutoDelete) this.queues.add(queue);
   }
 
-  /** Calls `done` at once where no queue was left, else when the leader of each has answered. */
+  /** Calls `done` when the leader of each queue has answered, or at once if there are no queues. */
   whenGone(done: () => void): void {
     const queues = [...this.queues];
     this.queues.clear();
@@ -24,7 +23,7 @@ export class LeftQueues {
         if (--waiting === 0) done();
       },
     };
-    // The leader of a queue that is being deleted answers when that has ended.
+    // For a queue that is being deleted, the leader answers after the deletion.
     for (const queue of queues) queue.counts(sink, 0);
   }
 }

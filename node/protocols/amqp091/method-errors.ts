@@ -1,6 +1,6 @@
 /**
- * Errors of channel methods in RabbitMQ's words, each blamed on a method given
- * as class id * 65536 + method id (`MethodId`).
+ * Errors of channel methods, with RabbitMQ's texts. Each names the failed method as class id * 65536 + method id
+ * (`MethodId`).
  *
  * Source: behaviours 23 to 41 and 64 to 124.
  */
@@ -44,7 +44,7 @@ export function noQueue(name: string, vhost: string, methodId: number): AmqpErro
   return channelError(ReplyCode.notFound, `no queue '${name}' in vhost '${vhost}'`, methodId);
 }
 
-/** The client's stream makes no sense and RabbitMQ answers nothing: the socket is dropped (behaviour 31). */
+/** Invalid input for which RabbitMQ closes the socket without an answer (behaviour 31). */
 export class DropConnection extends Error {
   constructor(reason: string) {
     super(reason);

@@ -1,7 +1,4 @@
-/**
- * AMQP 0-9-1 among the protocols: its header, and those of its predecessors
- * that are taken too (behaviour 6).
- */
+/** The entry of AMQP 0-9-1 in the registry of protocols. Headers of earlier versions are accepted too (behaviour 6). */
 import type { Protocol } from '../protocol.ts';
 import { Connection } from './connection.ts';
 

@@ -1,28 +1,27 @@
 /**
- * Why one client's socket is not read at the moment. Reading stops with the
- * first reason and goes on when the last one is released, in the next turn.
+ * Pauses and resumes the reading of one socket. Reading stops with the first reason, and resumes in the turn after
+ * the last reason was released.
  *
- * Also bounds the work per turn: after INPUT_BYTES_PER_TURN, or when what came in
- * those bytes has taken INPUT_MS_PER_TURN (a message for ten thousand queues, a
- * key that is hard to match), the connection waits until the others had theirs;
- * and until another turn when they have taken long together (`InputTurn`).
+ * It also limits the work per turn. After INPUT_BYTES_PER_TURN or INPUT_MS_PER_TURN, the connection waits until the
+ * other connections were served. The time limit covers expensive input, such as a message for ten thousand queues.
+ * `InputTurn` limits all connections together.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { InputTurn, InputWaiter } from './input-turn.ts';
 
-/** Input handled of one connection per turn: about a millisecond of small publishes. */
+/** Input of one connection per turn: about a millisecond of small publishes. */
 export const INPUT_BYTES_PER_TURN = 256 * 1024;
-/** Twice what 256 KiB of small publishes take: reached only by input that costs more than its size. */
+/** Time for one connection per turn. It is twice the time of 256 KiB of small publishes. */
 export const INPUT_MS_PER_TURN = 2;
-/** Frames from one look at the clock (some 35 ns) to the next; fewer while they are slow. */
+/** Frames between two readings of the clock (about 35 ns each). Slow frames are timed more often. */
 const FRAMES_PER_LOOK_MAX = 16;
-/** Frames that took longer since the last look are slow. */
+/** Frames count as slow if more time than this passed between two readings of the clock. */
 const SLOW_MS = 0.25;
 
 export interface ReadingGateOwner {
   stopReading(): void;
-  /** From the turn's end, never from within somebody's call. May stop reading again. */
+  /** Called only at the end of a turn. May stop reading again. */
   goOnReading(): void;
 }
 
@@ -42,11 +41,11 @@ export class ReadingGate implements Flushable, InputWaiter {
   private readonly reasons = new Map<string, HoldReason>();
   private turnBytes = 0;
   private isStopped = false;
-  /** Reading went on at the end of the last turn: what comes in until the end of this one is part of the same turn. */
+  /** True if reading resumed at the end of the last turn. Its time limit then also covers this turn. */
   private isResumed = false;
-  /** It had its share in this turn or the last one. */
+  /** True if the connection used up its share in this turn or the last one. */
   private isBusy = false;
-  /** `inputTurn` will call. */
+  /** True while the connection is queued in `inputTurn`. */
   private isWaiting = false;
   private startedAtMs = 0;
   private lookedAtMs = 0;

@@ -1,8 +1,7 @@
 /**
- * The bridge from the broker's refusals to AMQP 0-9-1: which reply code, and
- * how much of the conversation ends.
+ * Translates the broker's refusals to AMQP 0-9-1: the reply code, and whether the channel or the connection closes.
  *
- * Source: what RabbitMQ answers, behaviours 46 to 147.
+ * Source: RabbitMQ's answers, behaviours 46 to 147.
  */
 import { AmqpError, type CloseScope, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import type { Refusal, RefusalKind } from '../../broker/refusal.ts';
@@ -25,13 +24,13 @@ const replyCodes: Record<RefusalKind, ReplyCodeRow> = {
   'internal-error': { scope: 'connection', replyCode: ReplyCode.internalError },
 };
 
-/** @param classId and methodId of the method that was declined; 0 and 0 when none is to blame. */
+/** @param classId with `methodId`, the refused method; both are 0 if no method caused the refusal */
 export function refusalError(refusal: Refusal, classId: number, methodId: number): AmqpError {
   const { scope, replyCode } = replyCodes[refusal.kind];
   return new AmqpError(scope, replyCode, refusal.message, classId, methodId);
 }
 
-/** What connection.open is answered with, whatever the reason: 530 (behaviours 13, 14, 146, 147). */
+/** A refused connection.open always gets 530 (behaviours 13, 14, 146, 147). */
 export function openRefusedError(refusal: Refusal): AmqpError {
   return new AmqpError('connection', ReplyCode.notAllowed, refusal.message, 10, 40);
 }

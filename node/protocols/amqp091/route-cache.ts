@@ -1,28 +1,28 @@
 /**
- * What one channel published to lately: exchange, routing key and flags as raw
- * bytes of basic.publish, with the broker's answer. A hit makes no string.
+ * Caches the routes of one channel. The key is the raw bytes of exchange, routing key and flags in basic.publish, so
+ * a hit creates no string.
  *
- * Before: two strings and two map look-ups per publish, about 180 ns; the same
- * bytes as last time about 15 ns, another known key about 70 ns.
+ * Without the cache, a publish needs two strings and two map lookups: about 180 ns. With it, the previous key takes
+ * about 15 ns, and another known key about 70 ns.
  *
- * Validity is not judged here: ask `Publisher.isCurrent(route)`.
+ * Callers must check `Publisher.isCurrent(route)`.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Route } from '../../broker/session.ts';
 
 /**
- * Different (exchange, key, flags) remembered by all channels of one connection together, some 12 MB at most. What is
- * more is not kept: with keys that go round, forgetting all would mean keeping none. With half as many, ten thousand
- * queues used in turn cost a tenth more per message.
+ * Routes that all channels of a connection cache together: at most about 12 MB. Further routes are not cached,
+ * because evicting would give no hits for keys that are used in rotation. With half this limit, publishing to ten
+ * thousand queues in rotation costs 10 % more.
  */
 export const ROUTES_PER_CONNECTION_MAX = 16_384;
-/** Every channel may keep so many, whatever the others keep. */
+/** Routes that each channel may cache regardless of the connection's limit. */
 const ROUTES_PER_CHANNEL_MIN = 16;
-/** So many since were not among those kept: others are in use now. */
+/** Misses after which a full cache is emptied, because other routes are evidently in use. */
 const STRANGERS_MAX = 4 * ROUTES_PER_CONNECTION_MAX;
 
 export class CachedRoute {
-  /** Short strings exchange and routing key, then the flags octet: an own copy. */
+  /** A copy of the short strings exchange and routing key, and of the flags octet. */
   readonly key: Buffer;
   /** Replaced when it is no longer current. */
   route: Route;

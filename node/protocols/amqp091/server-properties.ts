@@ -1,13 +1,13 @@
 /**
- * What connection.start says about us. Clients branch on product and version
- * (behaviour 2), so these are RabbitMQ's; our own name stands beside them.
+ * The server properties in connection.start. Clients depend on product and version (behaviour 2), so these are
+ * RabbitMQ's. Warren's name is an additional property.
  *
  * Source: behaviours 2, 3, 6.
  */
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import type { ProductInfo } from '../front-end-context.ts';
 
-/** The RabbitMQ whose behaviour is offered, here and wherever a version is asked for. */
+/** The version of RabbitMQ whose behaviour Warren implements and reports. */
 export const RABBITMQ_VERSION = '3.13.7';
 
 const capabilities: readonly string[] = [

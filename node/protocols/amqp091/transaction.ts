@@ -14,7 +14,7 @@ import { UnsettledEntry } from './unsettled.ts';
 export const TRANSACTION_OPERATIONS_MAX = 100_000;
 export const TRANSACTION_BYTES_MAX = 256 * 1024 * 1024;
 
-/** What messages are copied to, one behind the other: a buffer for each made the collector stop for 30 ms at a time. */
+/** Size of the shared buffers into which messages are copied. One buffer per message caused GC pauses of 30 ms. */
 const SLAB_BYTES_MIN = 4 * 1024;
 const SLAB_BYTES_MAX = 64 * 1024;
 
@@ -41,7 +41,7 @@ export class Transaction {
   private publishes: TransactionPublish[] = [];
   private settles: TransactionSettle[] = [];
   private publishBytes = 0;
-  /** Goes on to be filled by the next transaction. */
+  /** The next transaction continues to fill it. */
   private slab: Buffer = NO_BYTES;
   private slabAt = 0;
 
@@ -72,7 +72,7 @@ export class Transaction {
     this.settles.push({ entry: copy, outcome });
   }
 
-  /** Everything, in order; the transaction is empty afterwards. */
+  /** Returns all operations in order, and empties the transaction. */
   take(): TransactionContent {
     const { publishes, settles } = this;
     this.publishes = [];
@@ -81,7 +81,7 @@ export class Transaction {
     return { publishes, settles };
   }
 
-  /** Out of the chunk it arrived in, which it may be a small part of. */
+  /** Copies the message, so that it does not keep a large input chunk alive. */
   private copy(message: Message): void {
     const { spanBytes } = message;
     if (spanBytes > SLAB_BYTES_MAX / 8) {

@@ -20,13 +20,13 @@ import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Holding } from './holding.ts';
 
-/** Small: taken at the first delivery, and many channels have few at a time. */
+/** Size of the ring at the first delivery. It is small, because most channels have few unsettled deliveries. */
 const SLOTS_MIN = 8;
-/** A ring at least this large with few entries is worth a clean-up instead of more room. */
+/** From this size on, a mostly empty ring is compacted instead of enlarged. */
 const SPARSE_SLOTS_MIN = 1024;
 /** The largest ring, and the size of every page. Growing to it costs 20 us. */
 export const PAGE_SLOTS = 4096;
-/** Where there are no pages: above every tag. */
+/** The value of `pagesFrom` without pages. It is above every tag. */
 const NO_PAGES = Number.POSITIVE_INFINITY;
 
 /** One unsettled delivery, read out. A single instance is reused by `take`: read it before the next call. */
@@ -49,7 +49,7 @@ class Straggler {
   }
 }
 
-/** Slots of as many tags as it is long; an entry is where `holdings` is not null. */
+/** One slot per tag. A slot is in use if its element of `holdings` is not null. */
 class Page {
   readonly holdings: (Holding | null)[];
   readonly epochs: number[];
@@ -64,7 +64,7 @@ class Page {
   }
 }
 
-/** Of all channels before their first delivery, never written: nothing lies below `end`. */
+/** The empty ring that all channels share before their first delivery. */
 const NO_SLOTS = new Page(0);
 
 export class Unsettled {

@@ -9,11 +9,11 @@
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { HolderId, Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
 
-/** Frames kept of one channel that waits. Beyond it the whole connection is not read. */
+/** Bytes of frames that one waiting channel keeps. Above this, the whole connection is paused. */
 export const KEPT_BYTES_MAX = 256 * 1024;
 /** The same for all channels of one connection together. */
 export const KEPT_BYTES_OF_CONNECTION_MAX = 1024 * 1024;
-/** Between two questions to a queue that keeps moving: about 5 s in all, then it counts as unavailable. */
+/** Delay between retries for a queue that keeps moving. After about 5 s, the queue counts as unavailable. */
 export const MOVED_RETRY_MS = 50;
 export const MOVED_RETRIES_MAX = 100;
 
@@ -24,18 +24,18 @@ export interface KeptBudget {
 
 /** One question to a queue's leader. */
 export interface Question {
-  /** Method to blame when it is refused: class id * 65536 + method id. */
+  /** The method that an error names: class id * 65536 + method id. */
   readonly methodId: number;
   readonly queue: Queue;
-  /** Who holds what the answer hands over: released when the channel ends before it has come. Null for nobody. */
+  /** The holder of messages that the answer delivers, or null. It is released if the channel closes first. */
   readonly holder: HolderId | null;
-  /** Called again with the queue's new self after `moved`. */
+  /** After `moved`, it is called again with the replacement of the queue. */
   ask(queue: Queue, sink: QueueReplySink, token: number): void;
   /** Any reply but `moved` and `refused`. May throw AmqpError. */
   onReply(reply: QueueReply, queue: Queue): void;
 }
 
-/** Work that goes on in the next turn, so that others are served in between. */
+/** Work that continues in the next turn, so that other clients are served in between. */
 export class NextTurn implements Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
@@ -85,15 +85,15 @@ export class KeptFrame {
   }
 
   /**
-   * What keeping it costs, roughly: this object, a Buffer, its bytes. So 600 small methods are kept of a channel, which
-   * is also what its answer lets loose in one turn, some 5 ms.
+   * Approximate memory of this object, its Buffer and its bytes. A channel thus keeps about 600 small methods, which
+   * take about 5 ms when it resumes.
    */
   get keptBytes(): number {
     return 400 + (this.kind === 'publish' ? this.bodyEnd + 1 : this.end) - this.start;
   }
 }
 
-/** A copy when the range is a small part of a large chunk that it would keep alive, else the chunk itself. */
+/** Keeps a frame. It is copied if it would otherwise keep a much larger chunk alive. */
 export function keptRange(kind: KeptKind, methodId: number, bytes: Buffer, start: number, end: number): KeptFrame {
   if (end - start >= bytes.length / 4) return new KeptFrame(kind, methodId, bytes, start, end);
   return new KeptFrame(kind, methodId, Buffer.from(bytes.subarray(start, end)), 0, end - start);

@@ -64,19 +64,19 @@ export function qos(channel: Channel, method: BasicQos): void {
   }
   channel.send({ name: 'basic.qos-ok' });
   if (!method.global) channel.consuming.prefetch = method.prefetchCount;
-  // As in RabbitMQ a limit for each consumer ends the channel's; to have both, the channel's is set last.
+  // As in RabbitMQ, a per-consumer limit removes the channel's limit. To have both, set the channel's limit last.
   channel.consuming.setGlobalPrefetch(method.global ? method.prefetchCount : 0);
 }
 
 // basic.get
 
-/** One small object per basic.get: it is the question, and remembers what the answer needs. */
+/** The request of one basic.get to the queue, with the state that its answer needs. */
 class GetQuestion implements Question {
   readonly methodId = MethodId.basicGet;
   readonly queue: Queue;
   private readonly channel: Channel;
   private readonly isAutoAck: boolean;
-  /** Given when it is asked: another queue may have another. */
+  /** Set for each attempt, because the holder depends on the queue. */
   holder = 0;
 
   constructor(channel: Channel, queue: Queue, isAutoAck: boolean) {

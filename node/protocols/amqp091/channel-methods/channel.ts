@@ -13,7 +13,7 @@ export function channelFlow(channel: Channel, method: ChannelFlow): void {
   channel.send({ name: 'channel.flow-ok', active: true });
 }
 
-/** What is unsettled is back in its queues before the close-ok is out. */
+/** Requeues unsettled deliveries before close-ok is sent. */
 export function channelClose(channel: Channel): void {
   channel.closeForClient();
 }

@@ -1,7 +1,4 @@
-/**
- * Which handler takes which method of an open channel. One handler per class;
- * what only servers send is refused here.
- */
+/** Dispatches the methods of an open channel to one handler per class. Refuses methods that only servers send. */
 import type { Method } from '../../../../proto/amqp091/methods.generated.ts';
 import type { Channel } from '../channel.ts';
 import { unimplementedMethod } from '../method-errors.ts';

@@ -18,10 +18,10 @@ import { REPLY_NAME } from '../../../broker/reply-to.ts';
 import type { Channel } from '../channel.ts';
 import { channelError, noQueue } from '../method-errors.ts';
 
-/** Others may delete the queue again and again; the client is then told what was true for a moment. */
+/** Attempts to declare a queue that other clients keep deleting. After that, the client gets an outdated answer. */
 const DECLARE_ATTEMPTS_MAX = 10;
 
-/** The queue a method means: an empty name is the one declared last on this channel (behaviour 64). */
+/** Returns the queue name of a method. An empty name means the queue last declared on this channel (behaviour 64). */
 export function queueNameOf(channel: Channel, name: string, methodId: number): string {
   if (name !== '') return name;
   if (channel.lastDeclaredQueue !== '') return channel.lastDeclaredQueue;
@@ -52,7 +52,7 @@ function declareAt(channel: Channel, method: QueueDeclare, gone: Queue | null, a
   });
 }
 
-/** The leader answers a queue that is being deleted when it is gone: then it is declared anew. */
+/** For a queue that is being deleted, the leader answers after the deletion. The queue is then declared again. */
 function askCounts(channel: Channel, method: QueueDeclare, queue: Queue, attempt: number): void {
   channel.ask({
     methodId: MethodId.queueDeclare,
@@ -76,7 +76,7 @@ function sendDeclareOk(channel: Channel, queue: string, messageCount: number, co
   channel.send({ name: 'queue.declare-ok', queue, messageCount, consumerCount });
 }
 
-/** Behaviour 127: a client looks whether somebody waits for a reply. */
+/** Lets a client check whether a direct reply-to address still has a consumer (behaviour 127). */
 function declareReplyAddress(channel: Channel, method: QueueDeclare): void {
   const { session } = channel.host;
   if (method.queue !== REPLY_NAME && !session.isReplyAddress(method.queue)) {

@@ -10,7 +10,7 @@ export function txSelect(channel: Channel): void {
   channel.send({ name: 'tx.select-ok' });
 }
 
-/** The answer when all of it is done, and safe. */
+/** Sends commit-ok when all operations are applied and stored. */
 export function txCommit(channel: Channel): void {
   const transaction = transactionOf(channel, MethodId.txCommit);
   const commit = new Commit(channel.consuming);
