@@ -1,17 +1,13 @@
 /**
- * One client's AMQP 0-9-1 connection: socket, parser, handshake, channels, and an end in good order, whoever began it.
+ * One client's AMQP 0-9-1 connection. It creates the parts of the connection and passes calls between them:
  *
- *   handshake -> running -> draining (client's close: channels finish, exclusive queues go) -> ended
- *        \           \----> closing  (our close: everything is dropped until close-ok)     -> ended
- *         \---------------> silent   (nothing is said; closed after three seconds)         -> ended
+ *   socket -> Input -> parser -> ConnectionFrames -> Handshake, Channels -> Outbox -> socket
  *
- * `ended` keeps the socket five seconds for the client to read the rest (behaviours 20, 21: it stays open).
+ * ReadingGate and AlarmHold pause the input. ConnectionLifecycle has the state, and closes the connection.
  */
-
 import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
-import { FrameParser, type FrameSink } from '../../../proto/amqp091/frame-parser.ts';
+import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import { HEARTBEAT_FRAME_BYTES, methodFrame, writeHeartbeatFrame } from '../../../proto/amqp091/frame-writer.ts';
-import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from '../../broker/front-end.ts';
 import { Refusal } from '../../broker/refusal.ts';
@@ -20,30 +16,24 @@ import type { ClientSocket, SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import type { PendingHandshake } from '../handshakes.ts';
 import { Outbox } from '../outbox.ts';
-import type { TimerHandle, Timers } from '../timers.ts';
+import type { Timers } from '../timers.ts';
 import { UnfinishedShare } from '../unfinished-contents.ts';
 import { AlarmHold } from './alarm-hold.ts';
 import type { Channel } from './channel.ts';
 import { Channels } from './channels.ts';
+import { ConnectionFrames } from './connection-frames.ts';
+import { ConnectionLifecycle, type ConnectionState } from './connection-lifecycle.ts';
 import type { ConnectionRoles } from './connection-roles.ts';
 import { connectionName, connectionStatus } from './connection-status.ts';
 import { Handshake } from './handshake.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { Input } from './input.ts';
-import { DropConnection, unexpectedFrame, unexpectedInStateRunning } from './method-errors.ts';
+import { DropConnection } from './method-errors.ts';
 import type { ProtocolVersion } from './protocol.ts';
 import { ReadingGate } from './reading-gate.ts';
-import { renewSecret } from './renew-secret.ts';
 import { openRefusedError, refusalError } from './reply-codes.ts';
 
-/** From a refused login, or a wrong step before it, to the end of the socket. */
-export const SILENT_CLOSE_DELAY_MS = 3000;
-/** How long a client may take to answer connection.close, or to close after our close-ok. */
-export const CLOSE_TIMEOUT_MS = 5000;
-
-type ConnectionState = 'handshake' | 'running' | 'draining' | 'closing' | 'silent' | 'ended' | 'gone';
-
-export class Connection implements ConnectionRoles, FrameSink, SocketListener, ClientConnection, PendingHandshake {
+export class Connection implements ConnectionRoles, SocketListener, ClientConnection, PendingHandshake {
   readonly context: FrontEndContext;
   readonly socket: ClientSocket;
   readonly handshake: Handshake;
@@ -56,7 +46,7 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
   readonly keptBudget = { bytes: 0 };
   readonly unfinished: UnfinishedShare;
   readonly connectedAtMs: number;
-  state: ConnectionState = 'handshake';
+  readonly lifecycle: ConnectionLifecycle = new ConnectionLifecycle(this);
   channelMax = 0;
   frameMax: number;
   heartbeatSeconds = 0;
@@ -66,8 +56,6 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
   private readonly input: Input;
   private heartbeat: Heartbeat | null = null;
   private openSession: Session | null = null;
-  /** Handshake time-out, then the one timer of the closing states. */
-  private timer: TimerHandle | null = null;
   private isReading = true;
   private isReleased = false;
 
@@ -79,7 +67,7 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
     this.version = version;
     this.connectedAtMs = broker.clock.wallMs();
     this.frameMax = settings.initialFrameMax;
-    this.parser = new FrameParser(this, settings.initialFrameMax);
+    this.parser = new FrameParser(new ConnectionFrames(this), settings.initialFrameMax);
     this.outbox = new Outbox(socket, buffers, broker.turn, this);
     this.gate = new ReadingGate(this, broker.turn, broker.clock, context.inputTurn);
     this.alarmHold = new AlarmHold(this, broker.alarms);
@@ -90,12 +78,16 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
   }
 
   start(handshakeMs: number): void {
-    this.timer = this.timers.after(handshakeMs, () => this.drop('handshake timed out'));
+    this.lifecycle.start(handshakeMs);
     this.socket.listen(this);
     this.handshake.start(this.version);
   }
 
-  // What channels and others ask for.
+  // State and services for the parts.
+
+  get state(): ConnectionState {
+    return this.lifecycle.state;
+  }
 
   get session(): Session {
     if (this.openSession === null) throw new Error('a session exists once connection.open was accepted');
@@ -167,7 +159,7 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
   onData(chunk: Buffer): void {
     this.counters.receivedBytes += chunk.length;
     if (this.alarmHold.isBlocked) this.alarmHold.onUnparsed(chunk);
-    if (!this.isDeaf) this.input.take(chunk);
+    if (!this.lifecycle.isIgnoringInput) this.input.take(chunk);
   }
 
   borrow(chunk: Buffer): boolean {
@@ -176,87 +168,15 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
     return true;
   }
 
-  private get isDeaf(): boolean {
-    return this.state === 'silent' || this.state === 'ended' || this.state === 'gone';
-  }
-
-  onMethod(channel: number, classId: number, methodId: number, bytes: Buffer, start: number, end: number): void {
-    this.counters.receivedFrames++;
-    this.gate.countFrame();
-    const id = classId * 65_536 + methodId;
-    if (channel !== 0 && this.state === 'running') {
-      this.channelSet.onMethod(channel, id, bytes, start, end);
-      return;
-    }
-    if (channel !== 0 && this.state !== 'handshake') return; // the connection is closing: dropped
-    const method = decodeMethod(classId, methodId, bytes, start, end);
-    if (method === null) throw new DropConnection(`unknown method ${classId},${methodId}`);
-    if (this.state === 'handshake') this.handshake.onMethod(method, id);
-    else this.onConnectionMethod(method, id);
-  }
-
-  onHeader(channel: number, bytes: Buffer, start: number, end: number): void {
-    this.onContent(channel, 'header', bytes, start, end);
-  }
-
-  onBody(channel: number, bytes: Buffer, start: number, end: number): void {
-    this.onContent(channel, 'body', bytes, start, end);
-  }
-
-  private onContent(channel: number, kind: 'header' | 'body', bytes: Buffer, start: number, end: number): void {
-    this.counters.receivedFrames++;
-    this.gate.countFrame();
-    if (this.state === 'running' && channel !== 0) this.channelSet.onContent(channel, kind, bytes, start, end);
-    else if (this.state === 'running' || this.state === 'handshake') {
-      throw unexpectedFrame('method frame, got non method frame instead', 0);
-    }
-  }
-
-  onPublish(
-    channel: number,
-    bytes: Buffer,
-    argsStart: number,
-    argsEnd: number,
-    headerStart: number,
-    headerEnd: number,
-    bodyStart: number,
-    bodyEnd: number,
-  ): void {
-    if (this.state !== 'running' || channel === 0) {
-      this.onMethod(channel, 60, 40, bytes, argsStart, argsEnd);
-      return;
-    }
-    if (!this.alarmHold.mayTake(argsStart)) return;
-    this.counters.receivedFrames += bodyEnd === bodyStart ? 2 : 3;
-    this.gate.countFrame();
-    this.channelSet.onPublish(channel, bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);
-  }
-
-  onHeartbeat(): void {
-    this.counters.receivedFrames++;
-  }
-
   onEnd(): void {
     this.socket.destroy();
   }
 
   onClosed(cause: string): void {
-    if (this.state === 'running') this.context.log.warning(`${this.name}: connection lost: ${cause}`);
-    this.setState('gone');
-    this.outbox.close();
-    this.timer?.cancel();
-    void this.releaseAll();
+    this.lifecycle.onSocketClosed(cause);
   }
 
-  // Channel 0.
-
-  private onConnectionMethod(method: Method, methodId: number): void {
-    if (method.name === 'connection.close-ok') this.onCloseOk();
-    else if (method.name === 'connection.close') this.onClose();
-    else if (this.state !== 'running') return;
-    else if (method.name === 'connection.update-secret') void renewSecret(this, method.newSecret.toString('utf8'));
-    else throw unexpectedInStateRunning(methodId);
-  }
+  // Handshake.
 
   onTuned(channelMax: number, frameMax: number, heartbeatSeconds: number): void {
     this.channelMax = channelMax;
@@ -279,8 +199,7 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
       if (error instanceof Refusal) throw openRefusedError(error);
       throw error;
     }
-    this.timer?.cancel();
-    this.setState('running');
+    this.lifecycle.onOpen();
     broker.connections.add(this);
     this.alarmHold.start();
     log.info(`${this.name}: user '${user}' connected to vhost '${vhost}'`);
@@ -319,7 +238,7 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
   }
 
   goOnReading(): void {
-    if (this.isDeaf) return;
+    if (this.lifecycle.isIgnoringInput) return;
     this.isReading = true;
     this.input.goOn();
     if (this.isReading) this.socket.resume();
@@ -357,91 +276,36 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
     this.fail(new AmqpError('connection', ReplyCode.resourceError, text));
   }
 
-  /** By an operator, or because vhost or user is gone, or the node stops (behaviour 149). */
   close(text: string): void {
-    if (this.state === 'running' || this.state === 'draining') {
-      this.sendClose(new AmqpError('connection', ReplyCode.connectionForced, text));
-    }
+    this.lifecycle.close(text);
   }
 
   fail(error: AmqpError): void {
-    const isTrusted = this.state === 'running' || this.state === 'draining' || this.handshake.state === 'opening';
-    if (isTrusted && !this.isDeaf && this.state !== 'closing') this.sendClose(error);
-    else if (this.state === 'handshake') this.closeSilently(error.replyText);
+    this.lifecycle.fail(error);
   }
 
   refuseLogin(text: string, reason: string): void {
-    this.context.log.warning(`${this.name}: login refused: ${reason}`);
-    this.sendClose(new AmqpError('connection', ReplyCode.accessRefused, text));
+    this.lifecycle.refuseLogin(text, reason);
   }
 
-  /** Behaviours 10, 11, 15, 16: who has not logged in is told nothing, late. */
   closeSilently(reason: string): void {
-    if (this.isDeaf) return;
-    this.context.log.warning(`${this.name}: closed in the handshake: ${reason}`);
-    this.setState('silent');
-    this.setTimer(SILENT_CLOSE_DELAY_MS, () => this.socket.destroy());
+    this.lifecycle.closeSilently(reason);
+  }
+
+  drop(reason: string): void {
+    this.lifecycle.drop(reason);
+  }
+
+  onChannelIdle(): void {
+    this.lifecycle.onChannelIdle();
   }
 
   giveUp(): void {
     this.drop('its place was needed while it had not logged in');
   }
 
-  drop(reason: string): void {
-    if (this.state === 'gone') return;
-    this.context.log.warning(`${this.name}: dropped: ${reason}`);
-    this.setState('gone');
-    this.outbox.close();
-    this.socket.destroy();
-    void this.releaseAll();
-  }
-
-  private sendClose(error: AmqpError): void {
-    if (this.isDeaf) return;
-    this.context.log.warning(`${this.name}: closed with ${error.replyCode}: ${error.replyText}`);
-    this.setState('closing');
-    void this.releaseAll();
-    const { replyCode, replyText, classId, methodId } = error;
-    this.sendMethod({ name: 'connection.close', replyCode, replyText, classId, methodId });
-    this.setTimer(CLOSE_TIMEOUT_MS, () => this.socket.destroy());
-  }
-
-  private onCloseOk(): void {
-    if (this.state !== 'closing') return;
-    this.setState('ended');
-    this.outbox.end();
-  }
-
-  /** The client is done. What its channels were still waiting for comes first, and what came after it on them. */
-  private onClose(): void {
-    if (this.state === 'closing') {
-      this.sendMethod({ name: 'connection.close-ok' });
-      return;
-    }
-    if (this.state !== 'running') return;
-    this.setState('draining');
-    this.setTimer(CLOSE_TIMEOUT_MS, () => void this.finishClose());
-    if (!this.channelSet.isBusy) void this.finishClose();
-  }
-
-  onChannelIdle(): void {
-    if (this.state === 'draining' && !this.channelSet.isBusy) void this.finishClose();
-  }
-
-  private async finishClose(): Promise<void> {
-    if (this.state !== 'draining') return;
-    this.context.log.info(`${this.name}: closed by the client`);
-    this.setState('ended');
-    this.setTimer(CLOSE_TIMEOUT_MS, () => this.socket.destroy());
-    // Exclusive and unused auto-delete queues are gone before the client hears that its connection is (behaviours 75, 76).
-    await this.releaseAll();
-    await new Promise<void>((resolve) => this.channelSet.leftQueues.whenGone(resolve));
-    this.sendMethod({ name: 'connection.close-ok' });
-    this.setTimer(CLOSE_TIMEOUT_MS, () => this.outbox.end());
-  }
-
-  /** Gives back everything the connection holds in the broker, once. */
-  private releaseAll(): Promise<void> {
+  /** Releases everything that the connection holds in the broker. Further calls do nothing. */
+  releaseAll(): Promise<void> {
     this.heartbeat?.stop();
     if (this.openSession === null || this.isReleased) return Promise.resolve();
     this.isReleased = true;
@@ -452,17 +316,7 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
     return new Promise((resolve) => endings.begin(this.channelSet, () => resolve(this.session.close())));
   }
 
-  private setState(state: ConnectionState): void {
-    if (this.state === 'handshake' && state !== 'handshake') this.context.handshakes.end(this);
-    this.state = state;
-  }
-
-  private setTimer(delayMs: number, run: () => void): void {
-    this.timer?.cancel();
-    if (this.state !== 'gone') this.timer = this.timers.after(delayMs, run);
-  }
-
-  /** What came out of parsing: the client's doing, or a bug that goes on up and ends the process. */
+  /** Handles an error from parsing. Errors that the client did not cause are bugs, and end the process. */
   onInputError(error: unknown): void {
     if (error instanceof AmqpError) this.fail(error);
     else if (error instanceof Refusal) this.fail(refusalError(error, 0, 0));
@@ -470,7 +324,7 @@ export class Connection implements ConnectionRoles, FrameSink, SocketListener, C
     else throw error;
   }
 
-  // Shown to operators.
+  // Log and statistics.
 
   onChannelClosing(channel: Channel, error: AmqpError): void {
     this.context.log.warning(`${this.name}: channel ${channel.number} closed: ${error.replyCode} ${error.replyText}`);
