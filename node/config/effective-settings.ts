@@ -1,6 +1,6 @@
 /** Lists the value of every setting for operators, without passwords, keys, or the credentials and queries of URLs. */
 import { type ResolvedConfig, settingNames, settings } from './config.ts';
-import { HIDDEN, hideCredentials, isSecretName } from './secret.ts';
+import { HIDDEN, hideUrlSecrets, isSecretName } from './secret.ts';
 
 export type EffectiveSetting = readonly [key: string, value: string, source: 'configured' | 'default'];
 
@@ -23,5 +23,5 @@ function shown(name: string, value: unknown): unknown {
   if (value instanceof Map) return Object.fromEntries(value);
   if (value instanceof Set) return [...value];
   if (typeof value !== 'string') return value;
-  return isSecretName(name) ? HIDDEN : hideCredentials(value).replace(/(:\/\/[^?]*\?).*/, `$1${HIDDEN}`);
+  return isSecretName(name) ? HIDDEN : hideUrlSecrets(value);
 }

@@ -7,7 +7,7 @@ import { after, before, beforeEach, test } from 'node:test';
 import { whenDecided } from '../../node/access/access.ts';
 import { startBroker, type TestBroker } from '../support/broker/broker.ts';
 import { connect } from '../support/raw-client/connect.ts';
-import { AuthServer } from './support/auth-server.ts';
+import { AuthServer, HANG_UP } from './support/auth-server.ts';
 import { openTestAccess } from './support/test-access.ts';
 import { TestView } from './support/test-view.ts';
 
@@ -139,4 +139,29 @@ test('answers are used for a limited time, then publishers are checked again', a
   answers.clear();
   assert.equal(await whenDecided(isAllowed), true);
   answers.stop();
+});
+
+test('a request is repeated if the server closes a reused connection, but not if it closes a new one', async () => {
+  const { access } = await openTestAccess(new TestView(), server.settings());
+  const answers = ['allow', HANG_UP, 'allow', HANG_UP, HANG_UP];
+  server.answer = () => answers.shift() ?? 'allow';
+  for (const expected of ['accepted', 'accepted', 'refused']) {
+    assert.equal((await access.authenticate('anna', 'secret', '::1')).type, expected);
+  }
+});
+
+test('an answer above 64 KiB refuses the login, and so does one that does not come in time', async () => {
+  const cases = [
+    ['allow'.padEnd(65_537), '600000', /longer than 65536 bytes/],
+    [null, '50', /no answer within 50 ms/],
+  ] as const;
+  for (const [answer, timeout, note] of cases) {
+    const { access, notes } = await openTestAccess(new TestView(), {
+      ...server.settings(),
+      'auth_http.request_timeout': timeout,
+    });
+    server.answer = () => answer;
+    assert.equal((await access.authenticate('anna', 'secret', '::1')).type, 'refused');
+    assert.match(notes.join(), note);
+  }
 });

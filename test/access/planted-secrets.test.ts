@@ -61,6 +61,8 @@ async function startWithSecrets(t: TestContext, outputFile: string): Promise<War
       'auth_http.ssl_options.password': MARK,
       'auth_oauth2.inline_signing_keys.shared': `{"kty":"MAC","value":"${MARK}"}`,
       'auth_oauth2.oauth_providers.other.https.password': MARK,
+      'auth_http.vhost_path': `${http.url}/vhost?key=${MARK}`,
+      'warren.otel.headers': `x-api-key=${MARK}`,
       'ssl_options.password': MARK,
       'management.oauth_enabled': 'true',
       'management.oauth_client_secret': MARK,

@@ -2,6 +2,9 @@
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
+/** As an answer: closes the connection instead. */
+export const HANG_UP = 'hang up';
+
 export class AuthServer {
   /** `GET /user?username=...`, or the form after the path for POST. */
   readonly questions: string[] = [];
@@ -19,6 +22,7 @@ export class AuthServer {
       this.questions.push(question);
       const answer = this.answer(question);
       if (answer === null) this.held.push(response);
+      else if (answer === HANG_UP) response.destroy();
       else response.end(answer);
       for (const wake of this.waiters.splice(0)) wake();
     });
