@@ -356,7 +356,7 @@ function help(world: CliWorld, name: string | null | undefined): ExitCode {
   const groups = [...new Set(cliCommands.map((command) => command.group))];
   const sections = groups.map((group) => {
     const own = cliCommands.filter((command) => command.group === group);
-    const lines = own.map((command) => `   ${command.name.padEnd(30)}${command.summary}`);
+    const lines = own.map((command) => `   ${command.name.padEnd(29)} ${command.summary}`);
     return `\x1b[1m${group}\x1b[0m:\n\n${lines.join('\n')}\n`;
   });
   world.writeOut(

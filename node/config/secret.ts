@@ -35,7 +35,7 @@ export class Secret {
 
 /** Returns whether the key of a setting, or an option of a command, has a secret as its value. */
 export function isSecretName(name: string): boolean {
-  return /(pass|password|secret|cookie)$|inline_signing_keys/i.test(name);
+  return /(pass|password|secret|cookie|otel\.headers)$|inline_signing_keys/i.test(name);
 }
 
 /** Replaces JSON Web Tokens, and the credentials in URIs: `amqp://user:pass@host` becomes `amqp://***@host`. */
@@ -46,4 +46,9 @@ export function hideCredentials(original: string): string {
   if (!text.includes('://')) return text;
   // The last @ before the path ends the credentials: an unescaped one may be part of a password.
   return text.replace(/([a-z][a-z0-9+.-]{0,30}:\/\/)[^\s/?#"'<>]*@/gi, `$1${HIDDEN}@`);
+}
+
+/** Like `hideCredentials`, for the value of a setting. Also hides the query of a URL, which often contains an API key. */
+export function hideUrlSecrets(value: string): string {
+  return hideCredentials(value).replace(/(:\/\/[^?]*\?).*/, `$1${HIDDEN}`);
 }

@@ -5,7 +5,7 @@
  * In: entries (key, text, and where it was written). Out: the typed value, and a problem for every invalid
  * text. Knows no files and no process.
  */
-import { hideCredentials } from './secret.ts';
+import { hideUrlSecrets } from './secret.ts';
 import type { ValueType } from './values.ts';
 
 /** Sources of a value. Higher ones win: a flag over --set, over the environment, over a file. */
@@ -76,7 +76,7 @@ function describe<T>(declaration: Declaration<T>): Omit<Setting<T>, 'expected' |
 }
 
 export function problemOf(entry: Entry, expected: string, isSecret = false): Problem {
-  const found = isSecret ? '(not shown)' : `'${hideCredentials(entry.text)}'`;
+  const found = isSecret ? '(not shown)' : `'${hideUrlSecrets(entry.text)}'`;
   return { origin: entry.origin, text: `${entry.key} = ${found}: expected ${expected}` };
 }
 
