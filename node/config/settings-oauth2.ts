@@ -100,6 +100,12 @@ export const oauth2Settings = {
     'auth_oauth2.default_oauth_provider',
     'Name of the entry in `oauth_providers` for audiences that name no provider.',
   ),
+  isBasicAuthDisabled: scalar({
+    key: 'management.disable_basic_auth',
+    type: boolean,
+    default: false,
+    doc: 'Whether the HTTP API accepts only Bearer tokens, and no passwords.',
+  }),
   oauthBrowserEnabled: scalar({
     key: 'management.oauth_enabled',
     type: boolean,

@@ -27,16 +27,26 @@ export type AccessOfUsers = Pick<Access, 'authenticate'>;
 export class Login {
   private readonly access: AccessOfUsers;
   private readonly view: MetadataView;
+  private readonly isTokenOnly: boolean;
   private readonly onRefused: (reason: string, address: string) => void;
 
-  constructor(access: AccessOfUsers, view: MetadataView, onRefused: (reason: string, address: string) => void) {
+  constructor(
+    access: AccessOfUsers,
+    view: MetadataView,
+    isTokenOnly: boolean,
+    onRefused: (reason: string, address: string) => void,
+  ) {
     this.access = access;
     this.view = view;
+    this.isTokenOnly = isTokenOnly;
     this.onRefused = onRefused;
   }
 
   /** @throws ApiError 400, 401 or 429 */
   async userOf(authorization: string | undefined, address: string): Promise<ApiUser> {
+    if (this.isTokenOnly && !/^bearer /i.test(authorization ?? '')) {
+      throw new ApiError(401, 'not_authorised', 'HTTP access denied: basic auth disabled, expected a Bearer token');
+    }
     if (authorization === undefined) throw new MissingCredentials();
     const { name, password } = credentialsOf(authorization);
     const result = await this.access.authenticate(name, password, address);

@@ -67,6 +67,18 @@ test('a user of the API sees the vhosts that the HTTP backend allows', async (t)
   const anna = api.as('anna', 'secret');
   assert.deepEqual(await anna.ok('GET', '/api/vhosts?columns=name'), [{ name: 'shop' }]);
   await anna.ok('PUT', '/api/queues/shop/orders', {});
+  await anna.ok('POST', '/api/exchanges/shop/amq.default/publish', {
+    routing_key: 'orders',
+    properties: {},
+    payload: 'x',
+    payload_encoding: 'string',
+  });
+  const got = await anna.ok('POST', '/api/queues/shop/orders/get', {
+    count: 1,
+    ackmode: 'ack_requeue_false',
+    encoding: 'auto',
+  });
+  assert.equal(got[0].payload, 'x');
   await anna.ok('DELETE', '/api/queues/shop/orders');
   assert.equal((await anna.request('GET', '/api/queues/%2F')).status, 401);
 });

@@ -6,7 +6,8 @@ import { startApiNode } from '../management/support/api.ts';
 import { TestSigner } from './support/tokens.ts';
 
 const signer = new TestSigner();
-const { amqpUrl, api } = await startApiNode({ after }, { config: signer.settings });
+const config = { ...signer.settings, 'auth_backends.2': 'internal', 'management.disable_basic_auth': true };
+const { amqpUrl, api } = await startApiNode({ after }, { config });
 const ALL = 'mq.configure:*/* mq.write:*/* mq.read:*/*';
 
 async function connect(claims: Readonly<Record<string, unknown>>) {
@@ -77,4 +78,10 @@ test('the HTTP API takes a Bearer token with a tag, and says if it has expired',
 test('two tokens of one user do not share the answers of the HTTP API', async () => {
   assert.notDeepEqual((await get('/api/exchanges', { scope: `mq.tag:management ${ALL}` })).json, []);
   assert.deepEqual((await get('/api/exchanges', { scope: 'mq.tag:management' })).json, []);
+});
+
+test('with disable_basic_auth, the HTTP API refuses a password that works for AMQP', async () => {
+  await (await amqp.connect(amqpUrl)).close();
+  const { status, json } = await api.request('GET', '/api/whoami');
+  assert.match(`${status} ${json.reason}`, /^401 .*basic auth disabled/);
 });
