@@ -91,7 +91,7 @@ test('a route refuses every user without its tag, and only reading needs no logi
   const failures: string[] = [];
   for (const route of apiRoutes) {
     const { method, tag } = route;
-    if (tag === null) assert.ok(method === 'GET' || route.path === '/api/login', route.path);
+    if (tag === null) assert.equal(method, 'GET', route.path);
     for (const [user, granted] of [[null, []] as const, ...Object.entries(GRANTS)]) {
       const isAllowed = tag === null || granted.some((own) => own === tag);
       if (isAllowed && method !== 'GET') continue;
