@@ -74,6 +74,7 @@ async function start(name, { certFile, keyFile }) {
     'ssl_options.versions.1 = tlsv1.3',
     'ssl_options.ciphers.1 = TLS_AES_256_GCM_SHA384',
   ];
+  if (name === 'warren') node.settings.push('management.tcp.port = 0', 'prometheus.tcp.listener = none');
   await node.start();
   await waitUntilListening(node.tlsPort); // opened after the port without TLS
   return node;

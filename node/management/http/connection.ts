@@ -2,7 +2,7 @@
  * The limits of one HTTP connection. Without a request in progress, it has a deadline, and the listener may close it
  * in favour of a new connection. Received bytes do not extend the deadline, so sending slowly gains nothing.
  */
-import type { ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { HttpOptions } from '../../config/settings-http.ts';
 import type { AcceptContext, Accepted } from '../../protocols/accept/acceptor.ts';
 import type { PendingHandshake } from '../../protocols/handshakes.ts';
@@ -46,6 +46,7 @@ export class HttpConnection implements PendingHandshake {
     if (!this.accepted.socket.writable) return false;
     this.cancelDeadline();
     this.responses.add(response);
+    response.prependOnceListener('finish', () => discardRest(response.req));
     response.once('close', () => this.onAnswered(response));
     return true;
   }
@@ -89,6 +90,19 @@ export class HttpConnection implements PendingHandshake {
     this.timer?.cancel();
     this.context.handshakes.end(this);
   }
+}
+
+/**
+ * Discards the unread part of a body, one chunk per turn of the event loop. Node.js would read up to 2 MiB per turn from
+ * each connection, which delays all other clients.
+ */
+function discardRest(request: IncomingMessage): void {
+  if (request.complete) return;
+  request.on('data', () => {
+    request.pause();
+    setImmediate(() => request.resume());
+  });
+  request.read(); // marks the body as being read, so that Node.js leaves it alone
 }
 
 function refusalText({ code, message }: NodeJS.ErrnoException): string {

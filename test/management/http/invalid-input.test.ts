@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { JSON_DEPTH_MAX, JSON_VALUES_MAX, parseJson } from '../../../node/management/json-input.ts';
 import { until } from '../../storage/support.ts';
-import { BODY_BYTES_MAX, put, startServer } from './support.ts';
+import { BODY_BYTES_MAX, GET, put, startServer } from './support.ts';
 
 const nested = (depth: number): string => `${'{"a":'.repeat(depth)}1${'}'.repeat(depth)}`;
 const withValues = (count: number): string => JSON.stringify({ a: Array(count - 1).fill(0) });
@@ -71,6 +71,14 @@ for (const [what, request, expected] of [
     assert.deepEqual(faults, []);
   });
 }
+
+test('the connection can be used again after a refused body', async (t) => {
+  const { send } = await startServer(t);
+  const body = 'x'.repeat(10 * BODY_BYTES_MAX);
+  for (const request of [put(`content-length: ${body.length}`) + body, chunked + chunk(body) + chunk('')]) {
+    await (await send(request + GET)).receives(/ 413 .*"ok"/s);
+  }
+});
 
 test('a body that arrives too slowly is refused', async (t) => {
   const { send } = await startServer(t, { requestMs: 20 });
