@@ -76,7 +76,7 @@ export class FrontEnds {
     const context = contextOf(options, broker, access, view, watch);
     const listeners: Listener[] = [];
     try {
-      for (const { address, listenerTls } of await placesOf(config.values, tls)) {
+      for (const { address, listenerTls } of await placesOf(options, tls)) {
         const listener = await openListener(address, listenerTls, config.values, context, log);
         if (listener !== null) listeners.push(listener);
       }
@@ -196,12 +196,15 @@ interface Place {
 }
 
 /** Returns the configured addresses, those without TLS first. @throws StartError for certificates that can't be used */
-async function placesOf(values: NodeConfig, tls: NodeTls): Promise<readonly Place[]> {
+async function placesOf({ config: { values }, plugins }: NodeOptions, tls: NodeTls): Promise<readonly Place[]> {
   const plain = values.tcpListeners.map((address) => ({ address, listenerTls: null }));
   if (values.tlsListeners.length === 0) return plain;
   const { trustStoreDirectory: directory, trustStoreRefreshSeconds: refreshSeconds } = values;
   const trustStore = directory === null ? null : await tls.openTrustStore(directory, refreshSeconds * 1000);
-  const certificates = await tls.open('ssl_options', values.tlsOptions, trustStore);
+  // RabbitMQ's plugin makes certificates mandatory. A configuration that relies on this must not admit all clients.
+  const isRequired = trustStore !== null || plugins.isEnabled('rabbitmq_trust_store');
+  const required = isRequired ? { isPeerVerified: true, isPeerCertRequired: true } : {};
+  const certificates = await tls.open('ssl_options', { ...values.tlsOptions, ...required }, trustStore);
   const listenerTls = { certificates, handshakeTimeoutMs: values.tlsHandshakeTimeoutMs };
   return [...plain, ...values.tlsListeners.map((address) => ({ address, listenerTls }))];
 }

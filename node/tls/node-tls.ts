@@ -39,13 +39,10 @@ export class NodeTls {
   /**
    * Reads the files of a kind of listener, and watches them from now on.
    * @param prefix of its settings, for messages: `ssl_options`, `management.ssl`
-   * @param trustStore if there is one, every client needs a certificate, as with RabbitMQ's plugin
    * @throws StartError if they can't be used
    */
-  async open(prefix: string, configured: TlsSettings, trustStore: TrustStore | null = null): Promise<ServerTls> {
+  async open(prefix: string, settings: TlsSettings, trustStore: TrustStore | null = null): Promise<ServerTls> {
     const { warnings, wallMs } = this.options;
-    const settings =
-      trustStore === null ? configured : { ...configured, isPeerVerified: true, isPeerCertRequired: true };
     const [{ ServerTls }, { TlsFault }] = await Promise.all([import('./server-tls.ts'), import('./tls-files.ts')]);
     try {
       const tls = await ServerTls.load({ prefix, settings, trustStore, warnings, wallMs });
