@@ -1,11 +1,7 @@
 /**
- * Whether there is room for one more connection of a client: `connection_max`,
- * and file descriptors that are left beside what the node needs itself. Where
- * there is none the oldest connection that has not logged in makes place;
- * without one the new connection is closed at once, and its client can try
- * another node.
- *
- * Of all listeners together.
+ * Limits the client connections of all AMQP listeners together, by `connection_max` and by the available file
+ * descriptors. At a limit, the oldest connection that has not logged in is closed. If there is none, the new
+ * connection is closed at once, so that its client can try another node.
  */
 import type { Handshakes } from './handshakes.ts';
 
@@ -23,9 +19,9 @@ export class ConnectionRoom {
   private readonly handshakes: Pick<Handshakes, 'giveUpOldest'>;
   private readonly onShortage: (shortage: Shortage) => void;
   private connections = 0;
-  /** Of them: with a number above the limit. */
+  /** Connections whose descriptor is above the limit. */
   private high = 0;
-  /** So many there were when descriptors ran short, without those above the limit; Infinity: there are enough. */
+  /** Number of connections below the limit when descriptors ran out; Infinity if there are enough. */
   private fitting = Infinity;
 
   /** @param onShortage called for each connection that takes another one's place or finds none */
@@ -66,7 +62,7 @@ export class ConnectionRoom {
     if (descriptor >= this.limits.descriptors) this.high--;
   }
 
-  /** Looks again at how many there may be. @param lowestFree descriptor. @returns what a connection would lack that came now */
+  /** Updates the limit from the lowest free descriptor. Returns the limit that a new connection would exceed. */
   look(lowestFree: number): Shortage | null {
     if (this.count >= this.limits.connections) return 'connections';
     if (lowestFree >= this.limits.descriptors) return 'descriptors';

@@ -1,13 +1,9 @@
 /**
- * What connections that ended still hold in the broker, given back in slices of
- * all of them together: 20,470 channels in one go took 270 ms, in which nobody
- * else was served.
+ * Releases the channels and consumers of ended connections, a limited number per turn. Releasing 20,470 channels at
+ * once blocks the event loop for 270 ms. A small connection is released immediately if no other one is waiting.
  *
- *   begin -> little, and nobody waits: at once
- *         -> stopping: consumers of all that end take no more -> releasing: in turns, one after the other
- *
- * All are stopped before anything is given back, so that nothing goes from one
- * that ends to another. Knows no protocol and no broker.
+ * The consumers of all ended connections are stopped before anything is released, so that a requeued message is not
+ * delivered to another ended connection. Knows no protocol and no broker.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 

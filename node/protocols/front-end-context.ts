@@ -57,7 +57,7 @@ export interface FrontEndContext {
   readonly room: ConnectionRoom;
   /** Connections that have not been opened yet, of all listeners. */
   readonly handshakes: Handshakes;
-  /** Connections that have ended and hold something, of all listeners. */
+  /** Connections that have ended but still hold resources, of all listeners. */
   readonly endings: Endings;
   readonly unfinished: UnfinishedContents;
   readonly inputTurn: InputTurn;

@@ -1,11 +1,10 @@
 /**
- * Connections that are not open yet, of all listeners: who has not logged in may
- * not take all our memory, and may not keep others out either. When there are too
- * many the oldest goes: an honest client is through in a moment, one that dawdles
- * is not.
+ * Connections that have not logged in yet. Their number is limited, so that they cannot use up the memory. At the
+ * limit, the oldest one is closed instead of the new one: a normal client logs in quickly, so slow clients cannot lock
+ * it out.
  */
 export interface PendingHandshake {
-  /** Its place is needed: closes the socket. */
+  /** Closes the socket to make room for a new connection. */
   giveUp(): void;
 }
 
@@ -41,7 +40,7 @@ export class Handshakes {
     if (this.pending.size <= this.max / 2) this.isCrowded = false;
   }
 
-  /** @returns false: all have logged in */
+  /** Returns false if there is no pending handshake. */
   giveUpOldest(): boolean {
     for (const oldest of this.pending) {
       this.pending.delete(oldest);

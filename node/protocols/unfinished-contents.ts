@@ -1,12 +1,7 @@
 /**
- * The memory of contents that were begun and are not complete, of all
- * connections, and its limit. What is complete is paged to disk, expires, is
- * dropped at a queue's limit; half a message does none of this, and during the
- * alarm that it causes its other half is not even read. So beyond the limit the
- * connection that holds most of it is closed.
- *
- * In: bytes that were gathered, or let go. Out: the text for who is closed. A
- * single message of the largest size always fits.
+ * Limits the memory of partly received messages, for all connections together. Unlike a complete message, such a part
+ * cannot be written to disk, and its rest is not read during a memory alarm. Above the limit, the connection with the
+ * most bytes is therefore closed. A single message of the maximum size always fits.
  */
 
 /** The limit where none is set: a share of the memory watermark. */
