@@ -40,6 +40,8 @@ if (options.help || brokers.length === 0 || scenarios.length !== wanted.filter((
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, options.load ?? null);
+// Over TLS, RabbitMQ buffers up to 100 MB of input. Consuming that after a run can take minutes on a slow machine.
+const patientLoad = { run: (node, words) => load.run(node, words, { withinMs: 600_000 }) };
 const seconds = Number(options.seconds);
 try {
   const certificate = makeCertificate();
@@ -85,7 +87,7 @@ async function measureIdle(nodes) {
   const cells = [];
   for (const node of nodes) {
     const idle = ['--idle-connections', options.connections, '--idle-channel', '--duration', seconds];
-    cells.push(number((await load.run(node, idle, { withinMs: 600_000 })).rss_per_connection_kb));
+    cells.push(number((await patientLoad.run(node, idle)).rss_per_connection_kb));
   }
   return ['idle connection with a channel, KiB', ...cells, ''];
 }
@@ -94,7 +96,7 @@ async function measure(scenario, nodes) {
   const runs = [];
   for (let round = 1; round <= Number(options.rounds); round++) {
     for (const node of round % 2 === 1 ? nodes : nodes.toReversed()) {
-      const figures = await scenario.run({ node, load, seconds, scale: 1 });
+      const figures = await scenario.run({ node, load: patientLoad, seconds, scale: 1 });
       console.error(`${scenario.key} ${node.name} round ${round}: ${number(figures.consumed_per_s)} messages/s`);
       runs.push({ ...figures, broker: node.name });
     }
