@@ -106,7 +106,7 @@ function rulesOf(application: string): Rules {
           ssl: value('management.listener.ssl'),
           ssl_opts: group(tls('management.listener.ssl_opts')),
         }),
-        path_prefix: value('management.path_prefix'),
+        ...values('management.', 'path_prefix', 'disable_basic_auth'),
         max_http_body_size: value('management.http.max_body_size'),
         cors_allow_origins: list('management.cors.allow_origins'),
         cors_max_age: value('management.cors.max_age', (term) => (term.type === 'number' ? scalarText(term) : null)),

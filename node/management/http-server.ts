@@ -10,7 +10,7 @@ import { type BrowserPolicy, checkOrigin, responseHeaders } from './http/browser
 import { acceptsGzip, complete, type EncodedAnswer, streamed, withoutBody } from './http/encoding.ts';
 import { RequestBodies } from './http/request-bodies.ts';
 import type { HttpClient, RequestHandler } from './http-listener.ts';
-import { JSON_VALUES_MAX, type JsonObject, parseBody } from './json-input.ts';
+import { parseBody } from './json-input.ts';
 import { checkTag, type Login } from './login.ts';
 import { type ApiRequest, type ApiUser, NOBODY, notAuthorised, notFound, type Route } from './route.ts';
 import { SharedAnswers, TooLargeToShare } from './shared-answers.ts';
@@ -164,7 +164,7 @@ class Routes {
       params: paramsOf(request),
       query: new URLSearchParams(queryAt === -1 ? '' : request.url.slice(queryAt + 1)),
       headers: request.headers,
-      body: bodyOf(route, rawBody),
+      body: route.takesAnyBody === true ? {} : parseBody(rawBody),
       rawBody,
       user,
       address: client.address,
@@ -209,11 +209,6 @@ class Routes {
 
 function paramsOf(request: FastifyRequest): ApiRequest['params'] {
   return request.params as ApiRequest['params']; // the router produces only strings
-}
-
-/** Routes for definitions parse the body themselves, with a higher limit of values. */
-function bodyOf(route: Route, rawBody: Buffer): JsonObject {
-  return route.takesAnyBody === true ? {} : parseBody(rawBody, JSON_VALUES_MAX);
 }
 
 /** Without the query, which may contain secrets. */

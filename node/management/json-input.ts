@@ -14,15 +14,13 @@ export interface JsonObject {
 
 /** Deeper values are refused. Arguments and definitions need about ten levels. */
 export const JSON_DEPTH_MAX = 64;
-/** Maximum number of values in a body. Definitions may have more, depending on their size. */
+/** Maximum number of values in a body. Definitions have their own parser and limits. */
 export const JSON_VALUES_MAX = 50_000;
-/** The most compact definitions have about 11 bytes per value. */
-const BYTES_PER_VALUE_MIN = 10;
 
 /** @throws ApiError 400 with RabbitMQ's texts */
-export function parseBody(raw: Buffer, valuesMax = valuesMaxOfDefinitions(raw)): JsonObject {
+export function parseBody(raw: Buffer): JsonObject {
   if (raw.length === 0) return {};
-  const value = parseJson(raw, valuesMax);
+  const value = parseJson(raw);
   if (value === null) return {};
   if (typeof value === 'string') {
     throw badRequest('invalid payload: the request body JSON-decoded to a string. Is the input doubly-JSON-encoded?');
@@ -32,9 +30,9 @@ export function parseBody(raw: Buffer, valuesMax = valuesMaxOfDefinitions(raw)):
 }
 
 /** @throws ApiError 400 */
-export function parseJson(raw: Buffer, valuesMax = valuesMaxOfDefinitions(raw)): JsonValue {
+export function parseJson(raw: Buffer): JsonValue {
   if (!isUtf8(raw)) throw badRequest('not_json: expected UTF-8');
-  checkStructure(raw, valuesMax);
+  checkStructure(raw);
   let value: JsonValue;
   try {
     value = JSON.parse(raw.toString('utf8').replace(/^\ufeff/, ''));
@@ -51,12 +49,8 @@ export function isObject(value: JsonValue | undefined): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function valuesMaxOfDefinitions(raw: Buffer): number {
-  return JSON_VALUES_MAX + Math.floor(raw.length / BYTES_PER_VALUE_MIN);
-}
-
 /** Counts a value for each comma and each opening bracket outside of strings. */
-function checkStructure(raw: Buffer, valuesMax: number): void {
+function checkStructure(raw: Buffer): void {
   let depth = 0;
   let values = 0;
   let isInString = false;
@@ -73,7 +67,7 @@ function checkStructure(raw: Buffer, valuesMax: number): void {
       if (depth > JSON_DEPTH_MAX) throw badRequest(`not_json: nested deeper than ${JSON_DEPTH_MAX} levels`);
     } else if (code === 0x5d || code === 0x7d) depth--;
   }
-  if (values > valuesMax) throw badRequest(`the body has ${values} values, expected at most ${valuesMax}`);
+  if (values > JSON_VALUES_MAX) throw badRequest(`the body has ${values} values, expected at most ${JSON_VALUES_MAX}`);
 }
 
 /** Refuses values that would change when they are stored or sent to another node. */

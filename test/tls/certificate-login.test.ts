@@ -1,8 +1,12 @@
 /** The login by client certificate (EXTERNAL). */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { test } from 'node:test';
 import { credentials } from 'amqplib';
+import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { TestCertificate } from '../support/certificates.ts';
+import { waitFor } from '../support/wait-for.ts';
 import { authority, clientOptions, listedAs, startTlsNode, type TlsNode } from './support/tls-node.ts';
 
 const alice = authority.issue('alice', {
@@ -52,3 +56,14 @@ for (const [what, settings, certificate, login] of [
     await assert.rejects(logIn(await startTlsNode(t, settings), certificate, login), /is not provided by the server/);
   });
 }
+
+test('a correct password is refused if its mechanism was not offered', async (t) => {
+  const { portOf, logged } = await startTlsNode(t, external);
+  const socket = connect(portOf('amqp'), '127.0.0.1');
+  socket.write('AMQP\x00\x00\x09\x01');
+  await once(socket, 'data');
+  const login = { mechanism: 'PLAIN', response: Buffer.from('\0guest\0guest'), locale: 'en_US' };
+  socket.write(methodFrame(0, { name: 'connection.start-ok', clientProperties: [], ...login }));
+  await waitFor(() => logged.join().includes('unknown authentication mechanism'));
+  socket.destroy();
+});

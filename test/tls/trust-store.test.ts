@@ -9,9 +9,9 @@ import { Warnings } from '../../node/alarms/warnings.ts';
 import { silentLog } from '../../node/log.ts';
 import { NodeTls } from '../../node/tls/node-tls.ts';
 import { FakeTimers } from '../protocols/support/fakes.ts';
-import { until } from '../storage/support.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
+import { waitFor } from '../support/wait-for.ts';
 import { authority, clientOptions, startTlsNode } from './support/tls-node.ts';
 
 const device = TestAuthority.create('device');
@@ -49,10 +49,10 @@ test('a refresh finds added and removed files, and warns of unusable ones', asyn
   copyFileSync(device.certFile, join(directory, 'device.pem'));
   writeFileSync(join(directory, 'large.pem'), Buffer.alloc(1024 * 1024 + 1));
   timers.advance(1000);
-  await until(() => store.has(fingerprint256));
+  await waitFor(() => store.has(fingerprint256));
   assert.match(warnings.list().join(), /large.pem has 1048577 bytes, expected at most 1048576/);
   for (const name of ['device.pem', 'large.pem']) rmSync(join(directory, name));
   timers.advance(1000);
-  await until(() => !store.has(fingerprint256));
+  await waitFor(() => !store.has(fingerprint256));
   assert.deepEqual(warnings.list(), []);
 });

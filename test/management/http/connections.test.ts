@@ -5,7 +5,7 @@ import { descriptorLimits } from '../../../cluster/drivers/peer/descriptors.ts';
 import { FIRST_REQUEST_MS, LINGER_MS, PIPELINED_MAX } from '../../../node/management/http/connection.ts';
 import { HttpRoom } from '../../../node/management/http/room.ts';
 import { type Answer, json } from '../../../node/management/route.ts';
-import { until } from '../../storage/support.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { CONNECTIONS_MAX, GET, put, startServer } from './support.ts';
 
 function text(pieces: AsyncIterable<string>): Answer {
@@ -77,7 +77,7 @@ test('the response to a client that does not read is abandoned', async (t) => {
   }
   const { send, faults } = await startServer(t, { inactivityMs: 20 }, () => text(endless()));
   (await send(GET)).socket.pause();
-  await until(() => isAbandoned);
+  await waitFor(() => isAbandoned);
   assert.deepEqual(faults, []);
 });
 
@@ -94,7 +94,7 @@ test('a stream that fails later is logged, and the response stays incomplete', a
   let isReceived = false;
   async function* failing(): AsyncIterable<string> {
     yield 'first';
-    await until(() => isReceived);
+    await waitFor(() => isReceived);
     throw new Error('broken');
   }
   const { send, faults } = await startServer(t, {}, () => text(failing()));

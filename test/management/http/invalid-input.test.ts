@@ -1,8 +1,8 @@
 /** Invalid requests get a status and an explanation, and bodies need a limited amount of memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JSON_DEPTH_MAX, JSON_VALUES_MAX, parseJson } from '../../../node/management/json-input.ts';
-import { until } from '../../storage/support.ts';
+import { JSON_DEPTH_MAX, JSON_VALUES_MAX } from '../../../node/management/json-input.ts';
+import { waitFor } from '../../support/wait-for.ts';
 import { BODY_BYTES_MAX, GET, put, startServer } from './support.ts';
 
 const nested = (depth: number): string => `${'{"a":'.repeat(depth)}1${'}'.repeat(depth)}`;
@@ -40,12 +40,6 @@ test('an invalid body is refused with an explanation', async (t) => {
     assert.equal(response.status, status);
     assert.match(response.json.reason, reason);
   }
-});
-
-test('definitions may have many values, but not many empty ones', () => {
-  const listOf = (value: object): Buffer => Buffer.from(JSON.stringify(Array(40_000).fill(value)));
-  assert.ok(parseJson(listOf({ name: 'q', vhost: '/', durable: true, auto_delete: false, arguments: {} })));
-  assert.throws(() => parseJson(listOf({})), /80000 values, expected at most 62000/);
 });
 
 const chunked = put('transfer-encoding: chunked');
@@ -92,6 +86,6 @@ test('during a large upload, other large bodies are refused and small ones are a
   await (await send(large)).receives(/ 503 .*try again/s);
   await api.ok('PUT', '/echo', ofSize(16 * 1024));
   upload.socket.destroy();
-  await until(() => changes.includes(400));
+  await waitFor(() => changes.includes(400));
   await api.ok('PUT', '/echo', ofSize(BODY_BYTES_MAX));
 });
