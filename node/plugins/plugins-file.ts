@@ -26,16 +26,32 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * Returns the plugins of a node that starts. An ephemeral node reads the file of the variable, and stores nothing.
- * @throws AdminRefusal if the file is invalid
+ * An invalid file enables no plugins, so that the node serves AMQP and opens no unwanted port.
  */
-export function loadPlugins(environment: Environment, dataDir: string, isEphemeral: boolean): Plugins {
+export function loadPlugins(
+  environment: Environment,
+  { dataDir, isEphemeral }: { readonly dataDir: string; readonly isEphemeral: boolean },
+  warn: (text: string) => void,
+): Plugins {
+  const readOrWarn = (read: () => readonly string[]): readonly string[] => {
+    try {
+      return read();
+    } catch (error) {
+      if (!(error instanceof AdminRefusal)) throw error;
+      warn(`no plugins are enabled: ${error.message}`);
+      return [];
+    }
+  };
   if (isEphemeral) {
     const path = namedPath(environment);
-    return new Plugins(path === null ? DEFAULT_PLUGINS : readList(path));
+    return new Plugins(path === null ? DEFAULT_PLUGINS : readOrWarn(() => readList(path)));
   }
   const file = new PluginsFile(environment, dataDir);
-  file.removeStaleOverride();
-  return new Plugins(file.read(), file);
+  const names = readOrWarn(() => {
+    file.removeStaleOverride();
+    return file.read();
+  });
+  return new Plugins(names, file);
 }
 
 export class PluginsFile implements PluginStore {

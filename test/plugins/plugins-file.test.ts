@@ -21,7 +21,8 @@ function stoppedNode(content: string | null) {
   return {
     path,
     dataDir,
-    load: () => loadPlugins(environment, dataDir, false),
+    load: (warn: (text: string) => void = assert.fail) =>
+      loadPlugins(environment, { dataDir, isEphemeral: false }, warn),
     cli: (line: string) => run(['--data-dir', dataDir, 'plugins', ...line.split(' ')], { environment, fault }),
   };
 }
@@ -44,10 +45,12 @@ test('the file determines the enabled plugins, with their dependencies', () => {
   }
 });
 
-test('an invalid file is refused with its path', async () => {
+test('an invalid file enables no plugins and causes a warning with its path', async () => {
   for (const content of ['[rabbitmq_management', 'rabbitmq_management.', '["a"].', '['.repeat(100_000)]) {
     const { load, cli } = stoppedNode(content);
-    assert.throws(load, /enabled_plugins-\d+ can't be read: /);
+    const warnings: string[] = [];
+    assert.deepEqual(load((text) => warnings.push(text)).enabled(), []);
+    assert.match(warnings.join(), /enabled_plugins-\d+ can't be read: /);
     assert.equal((await cli('list')).code, 78);
   }
 });
