@@ -120,16 +120,12 @@ export const knownKeys: readonly KnownKeys[] = [
     patterns: ['mqtt.**', 'stomp.**', 'web_mqtt.**', 'web_stomp.**', 'amqp1_0.**', 'stream.**'],
   },
   {
-    reason: 'management over HTTP and metrics are not built yet',
-    patterns: [
-      'management.**',
-      'management_agent.**',
-      'prometheus.**',
-      'collect_statistics',
-
-      'shovel.**',
-      'federation.**',
-    ],
+    reason: 'the management API and the metrics have no such setting here',
+    patterns: ['management.**', 'management_agent.**', 'prometheus.**', 'collect_statistics'],
+  },
+  {
+    reason: 'shovels and federation are not built yet',
+    patterns: ['shovel.**', 'federation.**'],
   },
   {
     reason: 'the backend has no such setting here; docs/configuration.md lists those that it has',
