@@ -271,8 +271,8 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     this.group?.hurryElection(leader, ticksLeft);
   }
 
-  proposeMembership(change: MembershipChange): string | null {
-    return this.group?.proposeMembership(change) ?? 'the node is still starting';
+  proposeMembership(change: MembershipChange): void {
+    this.group?.proposeMembership(change);
   }
 
   get isMembershipSettled(): boolean {
