@@ -1,19 +1,12 @@
 /**
- * Where messages go that died in a queue: to the queue's dead-letter exchange,
- * with their deaths written into the headers (behaviours 131 to 136).
+ * Publishes dead letters to the dead-letter exchange of their queue, with x-death (behaviours 131 to 136).
  *
- * The source queue keeps its copy until every target has answered, so nothing
- * is lost between two queues; what comes again after a failover is delivered as
- * redelivered. A target that refuses (it is full and rejects) loses its copy, as
- * in RabbitMQ, unless the queue's strategy is at-least-once (`PatientLetters`);
- * one whose leader moved or is away is asked again, while there is room. No
- * exchange, no queue, a circle that nobody would end, or no room for one more
- * death: the message is dropped and counted; of the last two an operator is told
- * once for each queue.
+ * The source keeps a message until all targets have answered. A repetition after a failover is marked as redelivered.
+ * If a target rejects its copy, the copy is lost as in RabbitMQ, unless the strategy is at-least-once
+ * (`PatientLetters`). A target without a leader is retried while there is room. A message is dropped and counted if
+ * it has no exchange or queue, would cycle for ever, or has a full x-death.
  *
- * A target may overflow and dead-letter in turn, a target of that again, and so
- * on: such calls are put in a line and worked off by the first one, so the depth
- * of the stack does not depend on what queues are declared.
+ * A target can overflow and dead-letter in turn. Such nested calls are queued, which bounds the depth of the stack.
  */
 
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
@@ -32,7 +25,7 @@ import { countDeaths, DEATH_BYTES_MAX, DEATHS_MAX, isAutomaticCycle, withDeath }
 import { PatientLetters } from './patient-letters.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
-/** Queues and reasons that were told about; beyond it they are told again. */
+/** Number of logged warnings that are remembered, so that each is logged only once. */
 const TOLD_MAX = 1000;
 
 const REFUSED = 'a queue that they go to refuses them: it is full, or its node is down';
@@ -41,7 +34,7 @@ interface DeadMessage {
   readonly queue: Queue;
   readonly message: Message;
   readonly reason: DeathReason;
-  /** It may have been sent already: it says so. */
+  /** The message may have been dead-lettered before, and is marked as repeated. */
   readonly isSecond: boolean;
   readonly sink: DeadLetterSink | null;
   readonly token: number;
@@ -50,7 +43,7 @@ interface DeadMessage {
 interface DeadCopy {
   readonly message: Message;
   readonly headers: FieldTable;
-  /** Entries of x-death that say whether it goes round in a circle. */
+  /** Number of entries of x-death that are checked for a cycle. */
   readonly ownCount: number;
 }
 
@@ -75,7 +68,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   private readonly onNote: (text: string) => void;
   private readonly told = new Set<string>();
 
-  /** @param onNote something an operator wants to read; never per message */
+  /** @param onNote logs a text for operators */
   constructor(context: FeederContext, topology: Topology, router: Router, onNote: (text: string) => void = () => {}) {
     this.onNote = onNote;
     this.clock = context.clock;
@@ -117,7 +110,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     waiting.sink.onDeadLettered(waiting.token);
   }
 
-  /** The sources keep their copies and hand over no more until then. */
+  /** During back-pressure, the sources keep their messages and send no more. */
   onPublisherFlow(isOpen: boolean): void {
     this.isFeederOpen = isOpen;
     this.tellRoom();
@@ -147,7 +140,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     else sink.onDeadLettered(dead.token);
   }
 
-  /** The message goes nowhere, or not everywhere. */
+  /** Counts a lost dead letter, and logs the reason once per queue. */
   private lose(queue: Queue, why: string | null): 'done' {
     queue.counters.deadLettersLost++;
     if (why === null) return 'done';
@@ -160,7 +153,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     return 'done';
   }
 
-  /** @returns pending: a target has still to answer; patient: the same, and the source is told by somebody else */
+  /** @returns pending if a target has yet to answer; patient if `PatientLetters` will answer the source */
   private route(dead: DeadMessage, token: number): 'done' | 'pending' | 'patient' {
     const { definition } = dead.queue;
     const settings = this.topology.queuesById.get(dead.queue.id)?.queue.settings ?? null;
@@ -208,7 +201,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
       expiration: properties.expiration,
     };
     const former = properties.headers ?? [];
-    // While members of an earlier release could not read the number, all entries count, as they do there.
+    // Members of an earlier release cannot read the count. While there are any, all entries count.
     const isCounted = this.topology.countsDeaths;
     const ownCount = isCounted ? countDeaths(former, death, message.deaths) : Number.POSITIVE_INFINITY;
     const headers = withDeath(former, death, keepsKeys, ownCount);
@@ -237,7 +230,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   }
 }
 
-/** Null when the routing key is longer than any delivery could show: the message goes nowhere. */
+/** Returns null if the exchange or the routing key is too long for a delivery. */
 function deadAddress(exchange: string, routingKey: string | null, message: Message): Address | null {
   const key = routingKey ?? message.address.routingKey;
   const isTooLong =

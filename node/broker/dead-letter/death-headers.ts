@@ -24,23 +24,23 @@ export interface Death {
   readonly expiration: string | null;
 }
 
-/** Entries of x-death: different queues and reasons that one message has died in and of. */
+/** Maximum number of entries in x-death. There is one for each pair of queue and reason. */
 export const DEATHS_MAX = 256;
-/** x-death as bytes. A header cannot be cut into frames, and clients take 128 KiB at a time. */
+/** Maximum size of x-death. The headers must fit into one frame, which is 128 KiB for most clients. */
 export const DEATH_BYTES_MAX = 64 * 1024;
-/** Of the broker's own deaths: what a message's entry on disk has room for. */
+/** Maximum of `Message.deaths`, which has one byte on disk. */
 const OWN_DEATHS_MAX = 255;
-/** Copies listed in one death. */
+/** Maximum number of CC keys in one entry. */
 export const COPIES_LISTED_MAX = 64;
 
 /**
- * The headers of the dead-lettered copy. Where x-death has no room for one more, the oldest deaths make place when the
- * message was rejected; when it died by itself, only those that came with the publish do: without its history since then
- * nobody would see it going round in a circle.
+ * Returns the headers of a dead letter, or null if they would be too large.
  *
- * @param keepsCopies false removes CC: a dead-letter routing key takes the place of all keys
- * @param ownCount entries that will be the broker's own, this death included: see `countDeaths`
- * @returns null when there is no room
+ * If x-death is full, its oldest entries are removed. Entries that the broker wrote are removed only after a
+ * rejection, because they are needed to detect cycles.
+ *
+ * @param keepsCopies false removes CC, because a dead-letter routing key replaces all keys
+ * @param ownCount the result of `countDeaths`
  */
 export function withDeath(
   headers: FieldTable,
@@ -68,8 +68,8 @@ export function withDeath(
 }
 
 /**
- * How many entries at the head of the next x-death are the broker's own, which a publisher cannot have made up.
- * @param before that number for the message that died: `Message.deaths`
+ * Returns how many entries at the head of the new x-death were written by the broker and not by a publisher.
+ * @param before `Message.deaths` of the message that died
  */
 export function countDeaths(headers: FieldTable, death: Death, before: number): number {
   const isAgain = deathsIn(headers)
@@ -87,7 +87,7 @@ function isOf(entry: FieldValue, queue: string | null, reason: string | null): b
   return entry.t === 'F' && textOf(entry.v, 'queue') === queue && textOf(entry.v, 'reason') === reason;
 }
 
-/** One entry for each queue and reason, in the place of the first. What is no death stays as it is. */
+/** Merges entries with the same queue and reason into the first one. Other values stay unchanged. */
 function merged(deaths: readonly FieldValue[]): readonly FieldValue[] {
   const places = new Map<string, number>();
   const result: FieldValue[] = [];
@@ -126,12 +126,12 @@ function deathsWith(
 }
 
 function hasRoom(deaths: readonly FieldValue[]): boolean {
-  // Three are below the limit whatever stands in them.
+  // Up to three entries are accepted without computing their size.
   if (deaths.length <= 3) return true;
   return deaths.length <= DEATHS_MAX && encodeTable([['x-death', { t: 'A', v: deaths }]]).length <= DEATH_BYTES_MAX;
 }
 
-/** As the decoder counts them: what it would not take back must not be written. */
+/** Counts values as the decoder does, so that no table is written that it would refuse. */
 function valuesIn(table: FieldTable): number {
   return table.reduce((sum, [, value]) => sum + valuesOf(value), 0);
 }
@@ -142,10 +142,9 @@ function valuesOf(value: FieldValue): number {
 }
 
 /**
- * True when `queue` has seen this message die already, and since then it died of age, length or delivery limit only:
- * nobody will stop it going round. A rejection in between is a client's wish and goes on.
- * @param headers those of the dead-lettered copy
- * @param ownCount only so many entries count: those after them came with a client's publish
+ * Returns whether the message has died in `queue` before, with no rejection since. It would then cycle for ever.
+ * @param headers those of the dead letter
+ * @param ownCount the entries to check; later ones came from a publisher
  */
 export function isAutomaticCycle(queue: string, headers: FieldTable, ownCount = Number.POSITIVE_INFINITY): boolean {
   for (const entry of deathsIn(headers).slice(0, ownCount)) {
@@ -176,7 +175,7 @@ function firstEntry(death: Death, headers: FieldTable): FieldTable {
   return entry;
 }
 
-/** CC is listed; BCC is no header any more. */
+/** Returns the keys in CC. BCC was removed at the publish. */
 function visibleCopies(headers: FieldTable): readonly FieldValue[] {
   const copies = findField(headers, 'CC');
   if (copies === null || copies.t !== 'A') return [];

@@ -1,11 +1,8 @@
 /**
- * Dead letters that have to arrive (`dead-letter-strategy`: at-least-once): a
- * target that refuses its copy, because it is full or its node is down, is asked
- * again every second until it takes it or is deleted. The source keeps the
- * message that long.
+ * Dead letters with the strategy at-least-once. If a target refuses its copy because it is full or down, the copy is
+ * retried every second until the target accepts it or is deleted. The source keeps the message meanwhile.
  *
- * What may have come to a target before is marked as repeated. What is refused
- * is bounded: above the limit sources hand over nothing more.
+ * Retried copies are marked as repeated. Above a limit of refused bytes, the sources are paused.
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import { Feeder, type FeederContext } from '../feeder.ts';
@@ -65,7 +62,7 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
 
   /** @returns false when every target has it already; else the sink is told when they do. */
   send(targets: readonly QueueDestination[], message: Message, sink: DeadLetterSink, token: number): boolean {
-    // One more than targets: this loop's own, so that none of them can be the last before its end.
+    // The extra count keeps an answer inside the loop from completing the letter.
     const letter: Letter = { sink, token, missing: targets.length + 1 };
     for (const target of targets) this.give({ letter, lane: this.feeder.lane(target), message });
     return --letter.missing > 0;
@@ -83,14 +80,14 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
     this.tellRoom();
   }
 
-  /** Those that were refused, once more. */
+  /** Retries the refused copies. */
   advance(): void {
     const copies = this.refused;
     this.refused = [];
     this.refusedBytes = 0;
     for (const copy of copies) {
       if (!copy.letter.sink.isWaitingFor(copy.letter.token)) continue;
-      copy.message.isRepeated = true; // its node may have had it, and not lived to say so
+      copy.message.isRepeated = true; // the target may have stored it before its node failed
       this.give(copy);
     }
     this.tellRoom();

@@ -1,13 +1,12 @@
 /**
- * A queue with replicas that this node leads, in one epoch: the queue itself on
- * the leader's log, and its opening.
+ * One epoch of this node's leadership of a replicated queue. The queue opens in three states:
  *
- *   gathering   takes messages and consumers, hands out nothing; each live node says what its clients hold
- *   claiming    that is looked up in the log and given to its holders
- *   open        the rest is ready, as redelivered
+ *   gathering   accepts messages and consumers, but delivers nothing; each node reports what its clients hold
+ *   claiming    these messages are looked up in the log and assigned to their holders
+ *   open        the other messages are ready, marked as redelivered
  *
- * So a client that keeps its connection keeps what it holds: it sees nothing
- * twice, and its acks count. Who does not speak in time loses its claims.
+ * A client that keeps its connection therefore keeps its unsettled messages, and its acks are valid. A node that
+ * reports too late loses its claims.
  *
  * Source: docs/replication.md, consumers; replication rules 33 and 36.
  */
@@ -20,9 +19,9 @@ import type { ClassicQueue } from '../queue/classic-queue.ts';
 import type { DeadlineItem, Deadlines } from '../queue/context.ts';
 import type { HolderId } from '../queue/queue.ts';
 
-/** So long the nodes have to say what their clients hold. Those that are there need a few milliseconds. */
+/** Time for the nodes to report their claims. A healthy node needs a few milliseconds. */
 const GATHER_MS = 1000;
-/** Of one queue: beyond, messages are delivered again. */
+/** Maximum number of claimed messages per queue. Further ones are delivered again. */
 const CLAIMS_MAX = 200_000;
 
 interface Claim {
@@ -39,9 +38,9 @@ export class LedQueue implements DeadlineItem {
   private readonly log: ReplicatedQueueLog;
   private readonly deadlines: Deadlines;
   private state: 'gathering' | 'claiming' | 'open' = 'gathering';
-  /** Nodes that have not spoken. */
+  /** Nodes that have not reported yet. */
   private readonly awaited: Set<string>;
-  /** As each holder said it last. */
+  /** The latest claim of each holder. */
   private readonly claims = new Map<HolderId, readonly HeldMessage[]>();
   private claimCount = 0;
   private deferred: (() => void)[] = [];
@@ -63,7 +62,7 @@ export class LedQueue implements DeadlineItem {
     this.awaited = new Set(nodes);
   }
 
-  /** Call it when others can find this queue. */
+  /** Starts the opening. Call it after the queue was registered in LedQueues. */
   begin(nowMs: number): void {
     if (this.log.recovered.lanes.length === 0) this.open([], new Map());
     else this.deadlines.set(this, nowMs + GATHER_MS);
@@ -73,27 +72,27 @@ export class LedQueue implements DeadlineItem {
     return this.state === 'open';
   }
 
-  /** A publisher may be unable to go on before it is answered. */
+  /** Commits without delay, because a publisher may be waiting. */
   hurry(): void {
     this.leader.hurry();
   }
 
-  /** Runs at once, or when the queue is open: for what must not come before the claims. */
+  /** Runs `run` now if the queue is open, and otherwise after the claims. */
   whenOpen(run: () => void): void {
     if (this.isOpen) run();
     else this.deferred.push(run);
   }
 
-  /** Rule 20, of what is committed: by a former leader, or by this one, for a node that was held for dead meanwhile. */
+  /** Returns whether a repeated publish is already committed, by a previous leader or by this one (rule 20). */
   hasTaken(publisherId: number, sequence: number): boolean {
-    // One that a full queue refused may be hidden behind a later one that it took: it is taken again, as redelivered.
+    // The log cannot tell a rejected publish from an accepted one before a later sequence, so it is published again.
     if (this.queue.settings.overflow !== 'drop-head') return false;
     const { startLast, watermark, mayConfirm } = this.leader;
     const position = this.leader.admit(publisherId, sequence);
     return position >= 0 && (position <= startLast || (position <= watermark && mayConfirm));
   }
 
-  /** In place of what this holder has claimed before. @returns false when it is too late */
+  /** Replaces the claim of a holder. Returns false if it is too late. */
   claim(holder: HolderId, held: readonly HeldMessage[]): boolean {
     if (this.state !== 'gathering') return false;
     this.claimCount -= this.claims.get(holder)?.length ?? 0;
@@ -104,12 +103,12 @@ export class LedQueue implements DeadlineItem {
     return true;
   }
 
-  /** Two messages had this place, of which one was never committed: true unless `other` is the one that the log has. */
+  /** Chooses between two epochs that used one position. Returns false if the log has the message of `other`. */
   private isNewer(epoch: number, other: number, position: number): boolean {
     return epoch === other || !this.leader.isCurrent(other, position);
   }
 
-  /** What a client holds, or has settled, without what lost its place to another message of it. */
+  /** Returns the messages with one epoch for each position, preferably the one that the log has. */
   withoutLost(held: readonly HeldMessage[]): readonly HeldMessage[] {
     const epochs = new Map<number, number>();
     for (const { epoch, position } of held) {
@@ -120,7 +119,7 @@ export class LedQueue implements DeadlineItem {
     return [...epochs].map(([position, epoch]) => ({ epoch, position }));
   }
 
-  /** Everything that clients of `nodeId` hold was claimed, or it is gone. */
+  /** Called when a node has reported all its claims, or is considered dead. */
   onResumed(nodeId: string): void {
     if (this.awaited.delete(nodeId) && this.awaited.size === 0) this.lookUp();
   }
@@ -133,7 +132,7 @@ export class LedQueue implements DeadlineItem {
     if (this.state !== 'gathering' || this.isEnded) return;
     this.state = 'claiming';
     this.deadlines.set(this, Number.POSITIVE_INFINITY);
-    // Who said so last has it: it may have gone back, and on to another one.
+    // The last claim wins: the message may have been requeued and delivered to another holder.
     const claims = new Map<number, Claim>();
     for (const [holder, held] of this.claims) {
       for (const { epoch, position } of held) {
@@ -161,7 +160,7 @@ export class LedQueue implements DeadlineItem {
     for (const run of runs) run();
   }
 
-  /** This node leads it no more. */
+  /** Ends the leadership. */
   end(): void {
     this.isEnded = true;
     this.deadlines.set(this, Number.POSITIVE_INFINITY);

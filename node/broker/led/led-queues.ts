@@ -1,7 +1,6 @@
 /**
- * The queues with replicas that this node leads: made when replication says so,
- * ended when it says so. Their clients, of this node and of others, come through
- * `remote/`, and ask here first whether the queue is there yet.
+ * The replicated queues that this node leads. They are created and ended when replication reports a change of
+ * leadership. All clients reach them through `remote/`, after asking here whether the queue is ready.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -19,14 +18,14 @@ import { LedQueue } from './led-queue.ts';
 
 export interface LedQueuesContext {
   readonly nodeId: string;
-  /** Of ordinary queues: only store and positions differ. */
+  /** The context of queues without replicas. Replicated queues replace `store` and `positions`. */
   readonly queues: QueueContext;
-  /** As clients of this node use it; null when there is none, or it has no replicas. */
+  /** Returns the clients' side of a replicated queue, or null. */
   find(queueId: number): RemoteQueue | null;
   policyOf(definition: QueueDefinition): EffectivePolicy;
-  /** Ids of those that are not held for dead. */
+  /** Returns the ids of the nodes that are not considered dead. */
   liveNodes(): Iterable<string>;
-  /** What was known of its clients ends with the leadership. */
+  /** Forgets the queue's holders and publishers at the end of a leadership. */
   forgetClients(queueId: number): void;
 }
 
@@ -41,15 +40,15 @@ interface Ask {
   readonly epoch: number;
 }
 
-/** Nothing is told to whoever leads a queue that is gone already. */
+/** The listener for a queue that is already deleted. */
 const NOBODY: CommitListener = { onCommitted: () => {} };
 
 export class LedQueues implements LeadershipListener {
   private readonly context: LedQueuesContext;
   private readonly queues = new Map<number, LedQueue>();
-  /** Queues that had one log on this node, and get replicas. */
+  /** Queues that are being converted to replicated queues. */
   private readonly retiring = new Map<number, ClassicQueue>();
-  /** By queue: this node does not lead it yet. */
+  /** Waiting `lead` requests, by queue id. */
   private readonly asks = new Map<number, Ask[]>();
   private readonly addresses = new AddressCache();
 
@@ -61,7 +60,7 @@ export class LedQueues implements LeadershipListener {
     return this.queues.get(queueId) ?? null;
   }
 
-  /** Another object takes the place of `queue`; its log has to end. */
+  /** Registers a queue that gets replicas. `release` ends it. */
   retire(queue: ClassicQueue): void {
     this.retiring.set(queue.id, queue);
   }
@@ -115,11 +114,11 @@ export class LedQueues implements LeadershipListener {
     if (this.tell(queueId, ask)) return;
     const waiting = this.asks.get(queueId);
     if (waiting === undefined) this.asks.set(queueId, [ask]);
-    // Of one node the newest counts.
+    // Only the newest request of each node is kept.
     else this.asks.set(queueId, [...waiting.filter((other) => other.asker !== asker), ask]);
   }
 
-  /** The metadata say something new of the queue. */
+  /** Answers the waiting requests that can be decided after a change of the queue. */
   answer(queueId: number): void {
     const waiting = this.asks.get(queueId);
     if (waiting === undefined) return;
@@ -128,7 +127,7 @@ export class LedQueues implements LeadershipListener {
     else this.asks.set(queueId, left);
   }
 
-  /** @returns false when nobody can say yet: this node may know less than the one that asks */
+  /** Answers a request. Returns false if it cannot be decided yet, for example because this node's metadata lags. */
   private tell(queueId: number, { asker, request, epoch }: Ask): boolean {
     if (this.queues.get(queueId)?.epoch === epoch) {
       asker.reply(request, { type: 'leading' });
@@ -141,7 +140,7 @@ export class LedQueues implements LeadershipListener {
     return true;
   }
 
-  /** The link to it is down: it asks again on the next one. */
+  /** Drops the requests of a node whose link is down. It repeats them on the next link. */
   forgetAsker(asker: LeadAsker): void {
     for (const [queueId, waiting] of this.asks) {
       const left = waiting.filter((ask) => ask.asker !== asker);

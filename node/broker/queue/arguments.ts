@@ -19,18 +19,18 @@ import type { EffectivePolicy } from './live-queue.ts';
 export type QueueTypeName = QueueDefinition['type'];
 export type Overflow = 'drop-head' | 'reject-publish' | 'reject-publish-dlx';
 
-/** What arguments and policy ask of a live queue. Null: not asked. */
+/** The settings that result from arguments and policy. Null means not set. */
 export interface QueueSettings {
   readonly messageTtlMs: number | null;
-  /** The queue goes when it was unused for that long. */
+  /** The queue is deleted after this time without use. */
   readonly expiresMs: number | null;
   readonly maxLength: number | null;
   readonly maxBytes: number | null;
   readonly overflow: Overflow;
-  /** '' is the nameless exchange. */
+  /** '' is the default exchange. */
   readonly deadLetterExchange: string | null;
   readonly deadLetterRoutingKey: string | null;
-  /** Targets that refuse a dead letter are asked again; else it is lost for them. */
+  /** The strategy at-least-once: dead letters that a target refuses are retried. */
   readonly isDeadLetterKept: boolean;
   /** Highest priority level; 0 for a queue without priorities. */
   readonly maxPriority: number;
@@ -70,7 +70,7 @@ const PRIORITY_MAX = 255;
 /** 4,400 years. A message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
-/** In RabbitMQ's order: the first wrong one is what the client hears of. */
+/** In RabbitMQ's order, because the client gets the error for the first invalid argument. */
 export const queueArguments: readonly QueueArgument[] = [
   argument('x-expires', 'expires', 'number', BOTH, positive),
   argument('x-message-ttl', 'message-ttl', 'number', BOTH, notNegative),
@@ -104,12 +104,12 @@ export const queueArguments: readonly QueueArgument[] = [
     QUORUM,
     oneOf(['client-local', 'balanced', 'random', 'least-leaders'], 'invalid_queue_locator_arg'),
   ),
-  argument('x-delivery-limit', 'delivery-limit', 'number', QUORUM, anything), // RabbitMQ does not look either
+  argument('x-delivery-limit', 'delivery-limit', 'number', QUORUM, anything), // not checked, as in RabbitMQ
   argument('x-queue-master-locator', 'queue-master-locator', 'string', CLASSIC, anything),
   argument('x-consumer-timeout', 'consumer-timeout', 'number', BOTH, notNegative),
 ];
 
-/** What a redeclare compares, in RabbitMQ's order: what the type of the queue that is there knows. */
+/** The arguments that a redeclaration compares, by the type of the existing queue, in RabbitMQ's order. */
 const comparedArguments: Readonly<Record<QueueTypeName, readonly string[]>> = {
   classic: queueArguments.filter(({ types }) => types.includes('classic')).map(({ name }) => name),
   quorum: [
@@ -170,8 +170,8 @@ export function checkQueueArguments(
 }
 
 /**
- * A redeclare must say the same (behaviours 68 and 71). Who may use an exclusive queue is asked before.
- * @throws Refusal precondition-failed naming the first difference.
+ * Checks that a redeclaration matches the queue (behaviours 68 and 71). The caller checks exclusive use first.
+ * @throws Refusal precondition-failed with the first difference
  */
 export function checkQueueEquivalent(existing: QueueDefinition, properties: QueueProperties, table: FieldTable): void {
   const where = queueText(existing.name, existing.vhost);
@@ -186,13 +186,13 @@ export function checkQueueEquivalent(existing: QueueDefinition, properties: Queu
   }
 }
 
-/** Arguments and policy together. A value of a wrong kind or out of its range counts as absent: earlier releases imported any. */
+/** Combines arguments and policy. Ignores invalid values, which earlier releases could import. */
 export function effectiveSettings(definition: QueueDefinition, policy: EffectivePolicy): QueueSettings {
   const table = definition.arguments;
   const overflow = stringSetting(table, policy, 'x-overflow');
   const maxLength = numberSetting(table, policy, 'x-max-length');
   const maxBytes = numberSetting(table, policy, 'x-max-length-bytes');
-  // As in RabbitMQ: a queue that drops what is too much would have to keep it instead.
+  // As in RabbitMQ, at-least-once does not apply with drop-head, because the queue could not keep its limit.
   const isDropping = (maxLength !== null || maxBytes !== null) && !overflow?.startsWith('reject-publish');
   const deliveryLimit = numberSetting(table, policy, 'x-delivery-limit', Number.NEGATIVE_INFINITY);
   const messageTtlMs = numberSetting(table, policy, 'x-message-ttl');
@@ -357,7 +357,7 @@ function checkQuorumProperties(name: string, vhost: string, properties: QueuePro
 
 // Equivalence
 
-/** Not to name a type is to mean a classic queue. */
+/** A missing type means classic. */
 function isClassicType(value: FieldValue | null): boolean {
   return value === null || (value.t === 'S' && value.v === 'classic');
 }

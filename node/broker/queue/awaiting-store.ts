@@ -1,7 +1,6 @@
 /**
- * Publishes whose answer waits for the disk, in order of position. Answered by
- * `onStored`, or at their settle when they were consumed before their commit
- * began (they are then never written).
+ * Publishes that are confirmed when they are on disk, in order of position. A message that is settled before its
+ * commit begins is never written, and is confirmed immediately.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -27,7 +26,7 @@ export class AwaitingStore {
     this.items.push(item);
   }
 
-  /** The duty to answer goes over to the copy at the tail that replaces `item` (quorum requeue). */
+  /** Transfers the pending confirm to the copy that a quorum queue appends when it requeues `item`. */
   replace(item: QueuedMessage, copy: QueuedMessage): void {
     if (item.sink === null) return;
     copy.sink = item.sink;
@@ -52,13 +51,13 @@ export class AwaitingStore {
     this.trim();
   }
 
-  /** The queue is deleted: they count as routed and lost. */
+  /** Answers all publishes with `gone`, because the queue is deleted. */
   endAll(): void {
     for (let item = this.items.shift(); item !== null; item = this.items.shift())
       this.answer(item, PublishOutcome.gone);
   }
 
-  /** Somebody else will answer them. */
+  /** Forgets all publishes. The next leader answers them. */
   clear(): void {
     this.items.clear();
   }

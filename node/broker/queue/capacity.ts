@@ -1,7 +1,6 @@
 /**
- * Share of time in which a queue's consumers could take more than there was: 1
- * means that they are quicker than the publishers. A moving average over about
- * a second; RabbitMQ's consumer_capacity.
+ * RabbitMQ's consumer_capacity: the share of time in which a queue's consumers could take more messages, as a moving
+ * average over about a second. 1 means that they are faster than the publishers.
  */
 const SAMPLE_MS = 100;
 const SAMPLE_WEIGHT = 0.2;
@@ -17,7 +16,7 @@ export class ConsumerCapacity {
     return this.average;
   }
 
-  /** At the end of each turn in which the queue worked. @param isFree somebody can take more now */
+  /** Called at the end of each turn in which the queue worked. @param isFree a consumer can take a message */
   sample(nowMs: number, isFree: boolean): void {
     const elapsedMs = nowMs - this.lastMs;
     this.lastMs = nowMs;

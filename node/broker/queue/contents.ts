@@ -1,15 +1,11 @@
 /**
- * What is in a queue led here and where: ready lanes, what waits for the disk,
- * what is on its way to the dead-letter exchange; limits and expiry, which take
- * from it; the memory it may use.
+ * The messages of a queue that this node leads: ready messages, publishes that wait for the disk, and dead letters in
+ * flight. Writes them to the log, answers publishers, and keeps the queue within its memory window.
  *
- * In: messages to take, messages that come back, answers of the log. Out: the
- * next message, the log, dead letters, answers to publishers. Must not know
- * consumers or holders: where it matters that consumers are served first it
- * asks its owner to `dispatch`.
+ * It knows no consumers. If they must be served first, it calls `dispatch` of its owner.
  *
- * A queue with a record of its replicas gets its positions from the log. What is
- * not sure to be committed is ready only when the log has passed it (`uncommitted`).
+ * A replicated queue gets its positions from the log. A message that may not be delivered before its commit waits in
+ * `uncommitted`.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -31,9 +27,9 @@ import type { ReturnRule } from './returns.ts';
 import { Uncommitted } from './uncommitted.ts';
 
 export interface ContentsOwner extends Queue {
-  /** Has `flush` run at the end of this turn. */
+  /** Schedules `flush` for the end of this turn. */
   wake(): void;
-  /** Hands to consumers what they can take now. True when they have had their chance of everything. */
+  /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */
   dispatch(): boolean;
   /** Everything persistent up to this position is on disk. */
   onStored(position: number): void;
@@ -63,7 +59,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Null where messages are ready at once. */
   readonly uncommitted: Uncommitted | null;
   private readonly epoch: number;
-  /** Messages expired or were dropped in this turn: what is next on disk is wanted soon. */
+  /** Messages expired or were dropped in this turn, so the next ones on disk are needed soon. */
   private isDyingOff = false;
 
   constructor(
@@ -108,7 +104,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     return this.positions === null ? this.ownNext : this.positions.next;
   }
 
-  /** Below this consumers have had a chance of everything once they have been offered what is ready. */
+  /** All messages below this position are ready or were ready. */
   get readyEnd(): number {
     return this.uncommitted?.first ?? this.nextPosition;
   }
@@ -122,7 +118,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.eviction.limits.take(settings);
   }
 
-  // Taking messages in
+  // Publishing
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.flow.isFull) this.hold(sink);
@@ -142,14 +138,14 @@ export class Contents implements QueueLogListener, DyingOwner {
     return PublishOutcome.pending;
   }
 
-  /** Dead letters are not held for other dead letters: two queues would wait for each other. */
+  /** Pauses a publisher. Dead letters are not paused because of other dead letters, which could deadlock. */
   private hold(sink: PublishSink): void {
     if (!this.flow.isHeldForDeaths || !this.context.deadLetters.isOwn(sink)) this.flow.hold(this.queue, sink);
   }
 
   private enter(message: Message): QueuedMessage {
     const { maxPriority, messageTtlMs } = this.settings;
-    // The last lane is for pieces of large bodies, where the queue has replicas or gets some.
+    // The last lane is reserved for the parts of large bodies in replicated logs.
     const lane =
       maxPriority === 0 || message.priority <= 0 ? 0 : Math.min(message.priority, maxPriority, PART_LANE - 1);
     const isPersistent = this.isStoring && (message.isPersistent || this.returns.persistsAll);
@@ -177,7 +173,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     return item;
   }
 
-  /** To its lane and to the log. */
+  /** Appends a message to its lane and to the log. */
   private take(item: QueuedMessage): void {
     if (this.uncommitted === null || this.mayHandOut(item.bodyBytes)) this.lanes.push(item);
     else this.uncommitted.push(item);
@@ -188,17 +184,17 @@ export class Contents implements QueueLogListener, DyingOwner {
     return this.uncommitted === null || this.uncommitted.count === 0;
   }
 
-  /** There are messages that nobody may see yet, and may in a moment. */
+  /** True if there are uncommitted messages that are expected to become ready shortly. */
   get isCommitting(): boolean {
     return !this.isAllReady && this.positions?.isFlowing === true;
   }
 
-  /** Rule 8: nobody waits for the disks of all replicas but the publisher. In order: not past one that waits. */
+  /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
   private mayHandOut(bodyBytes: number): boolean {
     return this.isAllReady && !this.returns.waitsForCommit && this.positions?.mayHandOut(bodyBytes) === true;
   }
 
-  /** What the log has passed is ready. */
+  /** Makes the messages up to `position` ready. */
   private commit(uncommitted: Uncommitted, position: number): void {
     if (uncommitted.count === 0) return;
     for (let item = uncommitted.shift(position); item !== null; item = uncommitted.shift(position)) {
@@ -210,7 +206,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   // Removing and requeuing
 
-  /** The message has no place here any more. */
+  /** Removes a message for good. It must have left its lane already. */
   finish(item: QueuedMessage): void {
     if (item.isPersistent) {
       this.persistentCount--;
@@ -234,7 +230,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.dying.bury(item, reason);
   }
 
-  /** A message comes back. @param isToTail the client gave it back and the queue type puts such ones last */
+  /** Requeues a message, or dead-letters it at the delivery limit. */
   giveBack(item: QueuedMessage, isToTail: boolean): void {
     item.isRedelivered = true;
     item.deliveryCount++;
@@ -244,7 +240,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     else this.lanes.requeue(item);
   }
 
-  /** One commit has both: the old place is settled and the new one written. */
+  /** Appends a copy and settles the original. Both changes are in the same commit. */
   private requeueAtTail(item: QueuedMessage): void {
     const { message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
     const position = this.takePosition(bodyBytes);
@@ -278,7 +274,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue.wake();
   }
 
-  /** Takes out what is ready. Gives how many. */
+  /** Removes all ready messages and returns their number. */
   purge(): number {
     const inMemory: QueuedMessage[] = [];
     const onDisk = this.lanes.purge(this.log, inMemory);
@@ -297,7 +293,11 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.dying.nextTurn();
   }
 
-  /** Back-pressure, paging and reading ahead. @param isWanted somebody waits for messages. @param isUsed there are consumers */
+  /**
+   * Applies back-pressure, pages messages out, and reads ahead.
+   * @param isWanted a client waits for messages
+   * @param isUsed the queue has consumers
+   */
   balanceMemory(nowMs: number, isWanted: boolean, isUsed: boolean): void {
     const { flow, lanes, log } = this;
     const hasUnwritten = !this.awaiting.isEmpty || lanes.isOverWindow;
@@ -312,19 +312,19 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.isDyingOff = false;
   }
 
-  /** A client holds this message since before this leader: it is not ready. */
+  /** Marks a recovered message as not ready, because a client received it from the previous leader. */
   claim(item: QueuedMessage): void {
     this.lanes.claim(item);
   }
 
-  /** The queue is deleted: publishers are answered, the log's records go. */
+  /** Answers the publishers and removes the log of a deleted queue. */
   remove(): void {
     this.awaiting.endAll();
     this.leave();
     this.log.remove();
   }
 
-  /** Another node leads the queue: it has the messages, and answers to what waits here. */
+  /** Forgets all messages without answering their publishers. The next leader answers them. */
   leave(): void {
     this.awaiting.clear();
     this.uncommitted?.clear();

@@ -1,7 +1,4 @@
-/**
- * What a live queue is given by the broker. The queue knows no socket, no
- * timer and no metadata log: it asks through these.
- */
+/** The services that the broker gives to a queue, which has no socket, timer or metadata log of its own. */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Clock, MessageTime } from '../../../proto/base/clock.ts';
@@ -12,13 +9,13 @@ import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { FirstReads } from './first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
 
-/** RabbitMQ's words, as they stand in x-death. */
+/** The values of `reason` in x-death. */
 export type DeathReason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit';
 
 export interface DeadLetterSink {
-  /** Every target has it (or there is none, or it would go round in a circle): the source may be settled. */
+  /** The source may remove the message: all targets have it, or it was dropped. */
   onDeadLettered(token: number): void;
-  /** False: the queue is deleted, or another node leads it and sees to this one. */
+  /** Returns false if the source was deleted or has another leader. */
   isWaitingFor(token: number): boolean;
   /** Answer to `waitForRoom`. */
   onDeadLetterRoom(): void;
@@ -26,11 +23,10 @@ export interface DeadLetterSink {
 
 export interface DeadLetters {
   /**
-   * Publishes `message`, which died in `queue`, to the queue's dead-letter exchange with x-death and the rest.
-   * The source keeps its copy until `onDeadLettered(token)`: nothing is lost between two queues. May answer inside
-   * the call.
-   * @param isSecond it, or another copy of it, may have died here before
-   * @param sink null when the queue no longer needs the answer.
+   * Publishes a message to the dead-letter exchange of `queue`. The source keeps the message until
+   * `onDeadLettered(token)`, which may be called inside this call.
+   * @param isSecond the message may have been dead-lettered from this queue before
+   * @param sink null if the queue needs no answer
    */
   publish(
     queue: Queue,
@@ -40,7 +36,7 @@ export interface DeadLetters {
     sink: DeadLetterSink | null,
     token: number,
   ): void;
-  /** False while too much is under way: hand over nothing that can wait. */
+  /** False while too many dead letters are in flight. Sources should then wait. */
   readonly isOpen: boolean;
   /** Tells the sink once when it is open again. */
   waitForRoom(sink: DeadLetterSink): void;
@@ -50,18 +46,17 @@ export interface DeadLetters {
 
 export interface QueueOwner {
   /**
-   * Has the metadata delete this queue (auto-delete, x-expires, queue.delete). The queue hears `onDeleted` when that is
-   * applied here. `onEnd` is called with null when every live node has applied it, or with a text when it cannot be now;
-   * the queue then lives on.
+   * Proposes the deletion of the queue. The queue gets `onDeleted` when this node applies it.
+   * @param onEnd receives null when all running nodes have applied it, or the reason why the queue stays
    */
   requestDelete(queue: Queue, reason: 'removed' | 'unused' | 'expired', onEnd: (failure: string | null) => void): void;
   /** The connection that owns an exclusive queue has ended: the metadata is about to delete the queue. */
   hasEnded(owner: QueueDefinition['owner']): boolean;
-  /** Something an operator or the tracing of a later issue wants to know; never per message. */
+  /** Logs a text for operators. Never call it per message. */
   note(queue: Queue, text: string): void;
 }
 
-/** A queue's one alarm clock: it names the next moment it wants `advance`; an earlier call is harmless. */
+/** Calls `advance` of each item at its deadline. An item must tolerate an earlier call. */
 export interface Deadlines {
   /** @param atMonotonicMs absolute, on the monotonic clock; Infinity for none. Replaces the former one of this item. */
   set(item: DeadlineItem, atMonotonicMs: number): void;
@@ -80,7 +75,7 @@ export interface QueueContext {
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly store: Pick<MessageStore, 'open' | 'unwrittenBytes'>;
-  /** Null: the queue gives its messages their positions, and hands them out at once. Else the log does, see LogPositions. */
+  /** Assigns positions in a replicated queue. If null, the queue does that itself. */
   readonly positions: LogPositions | null;
   readonly deadLetters: DeadLetters;
   readonly owner: QueueOwner;
@@ -93,6 +88,6 @@ export interface QueueContext {
 export interface QueueMemoryLimits {
   /** Content of one queue's ready messages kept in memory, head and tail together. */
   readonly windowBytesMax: number;
-  /** Publishers of a queue are held when this much of it waits for the disk. */
+  /** Publishers are paused when this many bytes wait for the disk. */
   readonly unwrittenBytesMax: number;
 }

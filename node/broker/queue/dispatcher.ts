@@ -16,7 +16,7 @@ import type { Holder, Unsettled } from './unsettled.ts';
 import type { Upkeep } from './upkeep.ts';
 import type { Waiters } from './waiters.ts';
 
-/** Deliveries of one queue in one go; the rest waits for the next turn. */
+/** Maximum number of deliveries in one dispatch. The rest follows in the next turn. */
 const DELIVERIES_PER_TURN_MAX = 4096;
 
 export interface DispatchedQueue extends Queue {
@@ -40,7 +40,7 @@ export class Dispatcher {
   private readonly context: QueueContext;
   private readonly returns: ReturnRule;
   private isDispatching = false;
-  private handOverMs = 0; // monotonic time of a dispatch's deliveries, an integer: kept per message, it needs no object
+  private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
 
   constructor(queue: DispatchedQueue, upkeep: Upkeep, context: QueueContext, returns: ReturnRule) {
     this.queue = queue;
@@ -65,7 +65,7 @@ export class Dispatcher {
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
     const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
-    this.contents.eviction.expire(); // those that have come to the head by this are not counted
+    this.contents.eviction.expire(); // the count excludes expired messages that are now at the head
     const ready = this.queue.readyCount;
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
     if (isRedelivered) this.counters.redeliver++;
@@ -85,7 +85,7 @@ export class Dispatcher {
     return true;
   }
 
-  /** Consumers that can take messages come first; what no one took and lives no longer is gone (behaviour 129). */
+  /** Delivers as much as possible, and then removes expired messages (behaviour 129). */
   offer(): void {
     if (this.contents.lanes.restsUntilMs > 0) this.look();
     if (!this.dispatch()) return;
@@ -93,7 +93,7 @@ export class Dispatcher {
     this.contents.eviction.expire();
   }
 
-  /** Somebody asks what is here. */
+  /** Ends the delay before the first read of a recovered queue, see `FirstReads`. */
   private look(): void {
     this.contents.lanes.restsUntilMs = 0;
     this.queue.wake();
@@ -106,17 +106,17 @@ export class Dispatcher {
   }
 
   /**
-   * Hands out until consumers can take no more or nothing is ready, at most so many in one go.
-   * @returns true when consumers have had their chance of everything
+   * Delivers until no consumer can take more, no message is ready, or the limit of the turn is reached.
+   * @returns true if all ready messages were offered to the consumers
    */
   dispatch(): boolean {
     if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.returning.isBusy)
       return false;
     const { scheduler, contents } = this;
-    this.isDispatching = true; // a sink may ask this queue something
+    this.isDispatching = true; // a sink may call this queue again
     let count = 0;
     for (; count < DELIVERIES_PER_TURN_MAX; count++) {
-      if (contents.lanes.count === 0) break; // whose turn it is keeps its place until there is something for it
+      if (contents.lanes.count === 0) break; // checked first, because `peek` changes the order of consumers
       const consumer = scheduler.peek();
       if (consumer === null) break;
       const item = contents.eviction.nextReady();

@@ -1,14 +1,11 @@
 /**
- * Messages on their way to the dead-letter exchange. The queue keeps each until
- * every target has it: nothing is lost between two queues. They are neither
- * ready nor held by a client, and count as unsettled.
+ * Messages on their way to the dead-letter exchange. The queue keeps each one until all targets have it, so none is
+ * lost between two queues. They count as unsettled.
  *
- *   bury -> waiting -> (content read back) -> published -> answered: gone
- *            \          `----- under way: bounded -----'
- *             only those that could not be left where they were (rejected by a
- *             client); expiry and limits look at `isFull` first
+ *   bury -> waiting -> (content is read from disk) -> published -> confirmed and removed
  *
- * Also reads content back for a message that has to be written anew.
+ * The number in flight is limited. Messages that clients reject wait here for room; expiry and length limits check
+ * `isFull` first. `revive` reads the content of a message that is requeued at the tail.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -17,11 +14,11 @@ import type { DeadLetterSink, DeadLetters, DeathReason } from './context.ts';
 import type { Queue } from './queue.ts';
 import type { ContentWaiter } from './waiting-for-content.ts';
 
-/** Dead letters of one queue that are under way at a time, and that begin in one turn: some 20 ms of work. */
+/** Maximum number of dead letters of one queue in flight, and per turn: about 20 ms of work. */
 export const DYING_COUNT_MAX = 2048;
 export const DYING_BYTES_MAX = 8 * 1024 * 1024;
 
-/** The queue's part: what to do when the targets have it, and how to get content back from disk. */
+/** Callbacks to the queue. `onBuried` is called when all targets have a message. */
 export interface DyingOwner {
   onBuried(item: QueuedMessage): void;
   fetchContent(item: QueuedMessage): void;
@@ -38,10 +35,10 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   /** By position. */
   private readonly items = new LazyMap<number, QueuedMessage>();
   private readonly waiting = new RingQueue<QueuedMessage>();
-  /** Handed out or due before they were committed: they die when they are, since a repetition of one would die again. */
+  /** Messages that wait for their commit. Otherwise, a repeated publish after a failover would die a second time. */
   private uncommitted: QueuedMessage[] = [];
   private readonly isReplicated: boolean;
-  /** Of those that wait, or whose content is being read; null: it goes back into the queue. */
+  /** By position, for messages that are not published yet. Null for a message that is requeued. */
   private readonly reasons = new LazyMap<number, DeathReason | null>();
   private totalBytes = 0;
   private begunCount = 0;
@@ -64,7 +61,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return this.totalBytes;
   }
 
-  /** Whoever has a choice lets the next one live for now; `onDyingRoom` will come. */
+  /** While true, expiry and length limits wait for `onDyingRoom`. */
   get isFull(): boolean {
     return this.waiting.length > 0 || !this.hasRoom;
   }
@@ -99,7 +96,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
       this.reasons.delete(item.position);
       this.enter(item, reason);
     }
-    this.owner.onDyingRoom(); // those that have to wait go on at the end of a turn
+    this.owner.onDyingRoom(); // waiting messages continue at the end of the turn
   }
 
   /** Reads the content of a message that has none in memory; `onRevived` follows. */
@@ -171,7 +168,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     else if (this.begunCount < DYING_COUNT_MAX && this.begunBytes < DYING_BYTES_MAX) this.owner.onDyingRoom();
   }
 
-  /** The queue is deleted: answers that come later find nothing. */
+  /** Forgets all messages. Later confirms are ignored. */
   clear(): void {
     this.items.clear();
     this.waiting.clear();
@@ -182,7 +179,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.begunBytes = 0;
   }
 
-  /** May be called from within itself: an answer may come inside the publish. */
+  /** Starts waiting messages. A confirm inside the publish can call this again. */
   private beginWaiting(): void {
     if (this.isBeginning || this.waiting.length === 0) return;
     this.isBeginning = true;
@@ -202,7 +199,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   private publish(item: QueuedMessage, reason: DeathReason): void {
     const { epoch, position, isRepeated } = item;
-    // A former leader may have sent it, and not lived to settle it.
+    // A previous leader may have published it and failed before the settle.
     const isSecond = isRepeated || epoch !== this.queue.definition.epoch;
     this.deadLetters.publish(this.queue, item.message!, reason, isSecond, this, position);
   }

@@ -16,7 +16,7 @@ import type { ReadyLane } from './ready-lane.ts';
 import type { ReadyLanes } from './ready-lanes.ts';
 import type { ReturnRule } from './returns.ts';
 
-/** Deaths (expiry, limits) of one queue in one go; the rest waits for the next turn. */
+/** Maximum number of messages that one call evicts. The rest follows in the next turn. */
 const DEATHS_PER_TURN_MAX = 4096;
 
 export class Eviction {
@@ -25,9 +25,9 @@ export class Eviction {
   private readonly queue: ContentsOwner;
   private readonly deadLetters: DeadLetters;
   private readonly returns: ReturnRule;
-  /** Some message had a deadline, or may have had one before this epoch. */
+  /** True once a message had a TTL. Also true after recovery, because stored messages may have one. */
   private hasDeadlines: boolean;
-  /** From here on not offered to consumers yet: they are before their deadline counts (behaviour 129). */
+  /** Messages from this position on were not offered to consumers yet, so they do not expire (behaviour 129). */
   private freshFrom: number;
   readonly limits = new LengthLimits();
   private isEnforcing = false;
@@ -52,7 +52,7 @@ export class Eviction {
 
   // Limits (behaviours 128 and 134)
 
-  /** Hands out what consumers can take, and lets go what lives no longer, before it says yes. */
+  /** Returns whether one more message would exceed a limit, even after deliveries and expiry. */
   wouldOverflow(bodyBytes: number): boolean {
     const count = 1 + (this.contents.uncommitted?.count ?? 0);
     const bytes = bodyBytes + (this.contents.uncommitted?.bytes ?? 0);
@@ -78,7 +78,7 @@ export class Eviction {
     return this.limits.isOver(this.lanes.count, this.lanes.bytes);
   }
 
-  /** A message has come in: consumers first, then what had expired before it, the limits, and what then is at the head. */
+  /** Applies drop-head after a publish: delivers, expires older messages, drops the excess, and expires again. */
   enforceLimits(): void {
     if (this.isEnforcing || !this.isOverLimits() || this.contents.settings.overflow !== 'drop-head') return;
     const isOffered = this.makeRoom(this.contents.readyEnd - 1);
@@ -88,7 +88,7 @@ export class Eviction {
     this.expire();
   }
 
-  /** Offers everything to consumers; what nobody took of that below `position` may expire. False: not all was offered. */
+  /** Delivers, and then expires messages below `position`. Returns true if all messages were offered. */
   private makeRoom(position: number): boolean {
     if (this.isEnforcing) return false;
     this.isEnforcing = true; // dead-lettering may publish to this queue again, inside the call
@@ -101,13 +101,13 @@ export class Eviction {
     return isOffered;
   }
 
-  /** Messages have come back: as in RabbitMQ the limits come before consumers. */
+  /** Applies drop-head after a requeue. As in RabbitMQ, this happens before consumers are served. */
   limitReturned(): void {
     if (this.limits.isSet && this.contents.settings.overflow === 'drop-head' && !this.returns.requeuesToTail)
       this.dropOverLimits();
   }
 
-  /** Drops the oldest of the lowest priority; goes on in a later turn where one has to be read from disk first. */
+  /** Drops the oldest messages of the lowest priority. Continues in a later turn if they must be read first. */
   private dropOverLimits(): void {
     if (this.isEnforcing) return;
     this.isEnforcing = true;
@@ -127,8 +127,8 @@ export class Eviction {
   // Expiry (behaviour 129)
 
   /**
-   * The next message that may be handed out (`lanes.shift` takes it); expired ones before it go. Null: nothing is ready,
-   * or it is not at hand yet.
+   * Returns the next message to deliver, after removing expired ones before it. `lanes.shift` takes it.
+   * @returns null if no message is ready, or the next one is not in memory
    */
   nextReady(): QueuedMessage | null {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
@@ -143,7 +143,7 @@ export class Eviction {
     return null;
   }
 
-  /** Consumers have had their chance of everything that is here. */
+  /** Records that all ready messages were offered to the consumers. */
   offered(): void {
     this.freshFrom = this.contents.readyEnd;
   }
@@ -165,7 +165,7 @@ export class Eviction {
     this.queue.wake();
   }
 
-  /** When the first message expires, by `MessageTime`; 0: none does. */
+  /** Returns the `MessageTime` at which the first head of a lane expires, or 0. */
   firstDeadlineMs(): number {
     let first = 0;
     if (!this.hasDeadlines || !this.mayDie) return first;
@@ -176,12 +176,12 @@ export class Eviction {
     return first;
   }
 
-  /** Enough dead letters are under way: the next deaths wait for `onDyingRoom`. */
+  /** False while too many dead letters are in flight. Eviction continues after `onDyingRoom`. */
   private get mayDie(): boolean {
     return this.contents.settings.deadLetterExchange === null || !this.contents.dying.isFull;
   }
 
-  /** Publishes would add to the dead letters faster than these leave. */
+  /** True if each publish would cause a dead letter while too many are in flight. */
   get isHeldForDeaths(): boolean {
     const { overflow, deadLetterExchange } = this.contents.settings;
     if (!this.limits.isSet || deadLetterExchange === null) return false;

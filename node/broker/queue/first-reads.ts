@@ -1,21 +1,16 @@
 /**
- * When queues that were found with messages first look at them, though nobody
- * asks: to see which have expired, and to have some at hand.
+ * Schedules the first read of recovered queues, which finds expired messages and fills the head.
  *
- * A start or the death of a node makes thousands of queues appear together. If
- * each read at once, those that clients wait for would wait for all. So only some
- * look at once; the others rest, and then come one after the other. Who has a
- * client, or a limit to keep, does not ask here: it reads.
- *
- * In: monotonic time, once per queue. Out: when it may read. One for all queues
- * of a node.
+ * A start or a failover recovers thousands of queues together. If all read immediately, the queues that clients need
+ * would wait for the others. So only some read immediately, and the rest follows one by one after a delay. A queue
+ * with a client or a length limit ignores the delay. All queues of a node share one instance.
  */
 
-/** Queues that may look at once; there are as many again after `REST_MS`. */
+/** Number of queues per `REST_MS` that may read immediately. */
 const AT_ONCE_MAX = 100;
-/** A node whose queues have just found other leaders has its hands full for about this long. */
+/** Delay for the other queues. A node is busy for about this long after a failover. */
 const REST_MS = 5000;
-/** Between two that have rested. */
+/** Interval between two delayed reads. */
 const STEP_MS = 1;
 
 export class FirstReads {

@@ -1,20 +1,12 @@
 /**
- * When a queue is "full": it asks those who publish to it to stop, so that
- * memory is bounded and what waits stays short.
+ * Decides when a queue pauses its publishers. There are three reasons:
  *
- * - disk: too many bytes wait to be written. Open again below half.
- * - consumers: a quarter of the queue's memory window is full but its consumers
- *   are quick (at the rate of the last moment half the window would be gone
- *   within 250 ms): waiting for them is cheaper than writing to disk and reading
- *   back, and what waits shortly dies young, which costs V8 nothing. Where they
- *   are slow or absent the queue fills its window, then pages and takes messages
- *   at the speed of the disk.
+ *   disk        Too many bytes wait to be written. Publishers continue below half of the limit.
+ *   consumers   A quarter of the memory window is used, and the consumers would drain half of the window
+ *               within 250 ms. Waiting for them is cheaper than paging. With slow consumers, the queue pages.
+ *   deaths      The queue is at its length limit, and too many of its dead letters are in flight.
  *
- * - deaths: the queue is at its limit and too many of the dead letters that every
- *   publish makes are under way. Does not hold dead letters of other queues.
- *
- * In: what was drained, what waits, the monotonic time. Out: `onFlow` to each
- * sink that published while full, once each way. Must not know messages.
+ * Each sink that publishes meanwhile gets `onFlow` once to pause, and once to continue.
  */
 import { LazySet } from '../../../proto/base/lazy-map.ts';
 import type { QueueMemoryLimits } from './context.ts';
@@ -23,10 +15,10 @@ import type { PublishSink, Queue } from './queue.ts';
 const RATE_WINDOW_MS = 100;
 const RATE_WINDOW_MIN_MS = 20;
 const DRAIN_WITHIN_MS = 250;
-/** Of the window: at which quick consumers hold publishers, and let them go. Some turns' work for both. */
+/** Shares of the window at which publishers are paused and resumed if the consumers are fast. */
 const HOLD_SHARE = 1 / 4;
 const OPEN_SHARE = 1 / 8;
-/** A queue that is full is looked at again after this long, so that it never stays closed when nothing moves. */
+/** Interval at which a full queue is checked again, so that it also opens without other activity. */
 export const FULL_CHECK_MS = 100;
 
 type Fullness = 'open' | 'disk' | 'consumers' | 'deaths';
@@ -55,7 +47,7 @@ export class QueueFlow {
     return this.fullness === 'deaths';
   }
 
-  /** Hot path: memory of a message handed to a consumer for good or for now. */
+  /** Counts the memory of a delivered message. Hot path. */
   drain(bytes: number): void {
     this.drainedBytes += bytes;
   }
@@ -80,7 +72,7 @@ export class QueueFlow {
     if (!this.isFull && this.held.size > 0) this.letGo(queue);
   }
 
-  /** Everybody may go on: also when the queue is deleted. */
+  /** Resumes all publishers. */
   letGo(queue: Queue): void {
     const sinks = [...this.held.values()];
     this.held.clear();
@@ -107,7 +99,7 @@ export class QueueFlow {
     const elapsedMs = nowMs - this.drainedSinceMs;
     if (elapsedMs < RATE_WINDOW_MS) return;
     if (elapsedMs > RATE_WINDOW_MS * 2 && this.drainedBytes > 0) {
-      this.drainedPerMs = 0; // after a rest: what was drained was drained just now
+      this.drainedPerMs = 0; // after an idle time, the bytes belong to the last moment
       this.drainedSinceMs = nowMs - RATE_WINDOW_MIN_MS;
       return;
     }

@@ -1,7 +1,6 @@
 /**
- * When a queue ends: auto-delete after the last consumer, x-expires after a
- * time without use (behaviour 75), and queue.delete (behaviours 73, 74). The
- * metadata deletes; this only asks.
+ * Decides when a queue is deleted: auto-delete after its last consumer, x-expires after a time without use (behaviour
+ * 75), and queue.delete (behaviours 73, 74). Proposes the deletion to the metadata.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { resourceText } from '../declare/names.ts';
@@ -10,7 +9,7 @@ import type { QueueContext, QueueOwner } from './context.ts';
 import type { Queue, QueueReply, QueueReplySink, RemoveConditions } from './queue.ts';
 import type { Waiters } from './waiters.ts';
 
-/** A deletion that the metadata could not take is asked for again after this long. */
+/** Delay before a failed deletion is proposed again. */
 const RETRY_MS = 1000;
 
 export interface LifetimeQueue extends Queue {
@@ -28,7 +27,7 @@ export class Lifetime {
   private isAsked = false;
   /** Deletions that were asked for and have not ended. */
   private underWay = 0;
-  /** The end was due and could not be had: ask again then. */
+  /** The time at which a failed deletion is proposed again. */
   private retryAtMs = Number.POSITIVE_INFINITY;
 
   constructor(queue: LifetimeQueue, context: QueueContext) {
@@ -37,12 +36,12 @@ export class Lifetime {
     this.clock = context.clock;
   }
 
-  /** The queue is being deleted: whoever asks something waits until that has ended. */
+  /** True while the queue is being deleted. Requests wait for the result. */
   get isEnding(): boolean {
     return this.underWay > 0 || this.owner.hasEnded(this.queue.definition.owner);
   }
 
-  /** Runs `answer` at once, or, if the queue is being deleted, when that has ended on every live node; after 5 s at the latest. */
+  /** Runs `answer` now, or when a running deletion has ended, but after 5 s at the latest. */
   whenSettled(sink: QueueReplySink, answer: () => void): void {
     if (this.isEnding) this.queue.waiters.addAtEnd(sink, { ask: answer, holder: null }, this.clock.monotonicMs());
     else answer();
@@ -53,7 +52,7 @@ export class Lifetime {
     if (this.underWay === 0) this.queue.waiters.askAtEnd();
   }
 
-  /** A get, a declare, a consumer that came or went. @param isInUse has consumers now */
+  /** Records a get, a declaration or a change of consumers. @param isInUse the queue has consumers */
   use(nowMs: number, isInUse: boolean): void {
     this.lastUsedMs = nowMs;
     this.isInUse = isInUse;
@@ -82,8 +81,9 @@ export class Lifetime {
   }
 
   /**
-   * queue.delete, if its conditions are met. `count` is what the client will be told: once no node has the queue any more, or
-   * its next declare would find it on a node that is a moment behind.
+   * Performs queue.delete. Answers when no running node has the queue, so that the client's next declaration cannot
+   * find it on a node that lags.
+   * @param count the number of messages for the answer
    */
   remove(
     { ifUnused, ifEmpty }: RemoveConditions,

@@ -1,10 +1,8 @@
 /**
- * A queue led on this node as topology sees it: what clients may ask (Queue)
- * and what the metadata tells it. Topology makes it with `createQueue`, starts
- * it, hands it every new definition or effective policy, and ends it with
- * `onDeleted` when the deletion is applied.
+ * A queue as the topology sees it: the calls of `Queue`, and its life cycle. The topology creates and starts it,
+ * passes on each new definition or policy, and calls `onDeleted` when the deletion is applied.
  *
- * It must not know bindings, exchanges or permissions.
+ * A queue knows no bindings, exchanges or permissions.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { QueueSettings } from './arguments.ts';
@@ -16,19 +14,19 @@ export type EffectivePolicy = Readonly<Record<string, unknown>> | null;
 export interface LiveQueue extends Queue {
   /** Led on this node. */
   readonly isLed: boolean;
-  /** Arguments and policy together, as they count now. */
+  /** The current result of arguments and policy. */
   readonly settings: QueueSettings;
-  /** Exact, at any time, without a sink: for topology, metrics and management on this node. */
+  /** The three counts are exact on the leader's node, and 0 on other nodes. */
   readonly readyCount: number;
   readonly unsettledCount: number;
   readonly consumerCount: number;
 
-  /** Begins to work: what was recovered becomes ready, deadlines run. Called once, before anything else. */
+  /** Makes recovered messages ready and starts the deadlines. Called once, before any other call. */
   start(): void;
   /** The definition or the policy that applies has changed: takes effect at once (behaviour 151). */
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void;
-  /** The metadata has dropped the queue: tells consumers, publishers and waiters, removes the log. No call after it has effect. */
+  /** Informs consumers, publishers and waiting requests, and removes the log. Later calls have no effect. */
   onDeleted(): void;
-  /** It was declared again (passive or not): counts as use for x-expires. */
+  /** Records a redeclaration, which counts as use for x-expires. */
   touch(): void;
 }

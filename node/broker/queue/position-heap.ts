@@ -1,9 +1,6 @@
 /**
- * Messages ordered by position, lowest first: a binary heap in one array. Holds
- * what was requeued, where a sorted ring would cost the square of the number
- * when two consumers with long lists give back at the same time.
- *
- * Giving back in order (the usual case) costs one comparison each.
+ * A binary heap of messages, lowest position first. It holds messages that were requeued out of order, where
+ * inserting into a sorted ring would take quadratic time.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
@@ -44,7 +41,7 @@ export class PositionHeap {
     return this.items;
   }
 
-  /** Empties the heap; gives what it held, in no order. */
+  /** Removes and returns all messages, in no particular order. */
   takeAll(): QueuedMessage[] {
     const items = this.items;
     this.items = [];

@@ -1,24 +1,17 @@
 /**
- * Many messages of one queue by position. A Map grows by copying all of itself:
- * with a million entries that takes 60 ms, in which nobody is served (and again
- * when it shrinks). So no Map here holds more than SHARD_SPAN.
+ * A map from position to message for very many messages. A Map copies all entries when it grows or shrinks, which
+ * blocks the event loop. So no Map here has more than SHARD_SPAN entries: the first messages go into `first`, and
+ * further ones into shards by position.
  *
- *   first: the first so many      shards, once that was full, by position:
- *   [ position -> message ]       [ 512.. -> [ ] ]  [ 1024.. -> [ ] ]  ...
+ * The Maps are also short-lived. In V8, the discarded tables of a long-lived Map keep deleted messages alive until a
+ * full garbage collection. So `first` is filled once, and replaced when it is empty.
  *
- * No Map lives long either: each time one is full of deleted entries V8 makes it
- * another table, and the tables before keep that one alive, with the messages it
- * held, as soon as one of them is old. So the first Map takes its share once and
- * is replaced when it is empty. (10,000 messages/s: nearly all of them became old,
- * a mark-compact of 15 ms every 0.6 s; now none in 3 s.)
- *
- * In the order of adding, nearly: what is taken out and added again joins the
- * end of its shard. What a holder has not settled, and what has lost its content.
+ * Iteration is roughly in the order of insertion.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
-/** Adds to the first Map, and positions of a shard: fewer than there are messages from one scavenge to the next. */
+/** Maximum number of entries of one Map. Fewer than the messages between two minor garbage collections. */
 export const SHARD_SPAN = 512;
 
 type Shard = Map<number, QueuedMessage>;
@@ -28,7 +21,7 @@ export class PositionMap {
   private firstAdds = 0;
   /** By position / SHARD_SPAN; none is empty. */
   private readonly shards = new LazyMap<number, Shard>();
-  /** Of `shards`; kept at hand, because adds and takes come in runs. */
+  /** The last used shards are cached, because inserts and deletes come in runs. */
   private addedTo: Shard | null = null;
   private addedNumber = -1;
   private takenFrom: Shard | null = null;
@@ -75,7 +68,7 @@ export class PositionMap {
     return this.shardToTake(position)?.get(position) ?? null;
   }
 
-  /** Takes out one that is there. */
+  /** Removes a message, which must exist. */
   delete(position: number): void {
     this.count--;
     if (this.first.delete(position)) {
@@ -131,7 +124,7 @@ export class PositionMap {
     return shard;
   }
 
-  /** The shard taken from last is empty. */
+  /** Removes the shard that has become empty. */
   private drop(): void {
     this.shards.delete(this.takenNumber);
     if (this.addedNumber === this.takenNumber) {

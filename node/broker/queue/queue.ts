@@ -1,16 +1,18 @@
 /**
- * What the rest of the broker may ask of a queue, written as if every queue
- * were led by another node: nothing that the leader decides is returned by the
- * call, it comes back later through a sink given with the call, with the
- * caller's token. (A queue led here may answer publishes at once: see
- * PublishOutcome. Everything else is answered through the sink, possibly
- * before the call returns: a caller records its token before it calls.)
+ * The calls that a queue accepts. They are the same whether its leader is on this node or on another one.
  *
- * `moved` is a possible answer to everything: the leader is another one now;
- * the caller looks the queue up again (by id, then by name) and asks again, in
- * the order of its tokens.
+ * Implementations:
+ *   ClassicQueue    contains the messages of a classic or quorum queue, on the leader's node
+ *   RemoteQueue     sends each call to the leader; there, ServedPeer makes the same call on the ClassicQueue
+ *   UnusableQueue   refuses calls, because this release does not support the queue's type
  *
- * Every delivery and settle names a message by (epoch, position).
+ * Rules:
+ *   - Results arrive at the sink that was passed, with the caller's token. Only `publish` can return its result.
+ *   - A reply can arrive before the call returns, so record the token first.
+ *   - Every call can be answered with `moved`. Look up the queue again, and repeat the calls in their order.
+ *   - Deliveries and settles identify a message by (epoch, position).
+ *
+ * "Rule N" refers to docs/replication.md, and "behaviour N" to docs/behaviours.md.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -19,42 +21,43 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { Refusal } from '../refusal.ts';
 
 /**
- * How a publish to one queue ended, or `pending`: the sink will be told.
- * - accepted: safe as far as this message and queue promise (confirm)
- * - rejected: the queue is full and refuses (nack)
- * - moved: ask the new leader; nothing was kept here
- * - gone: the queue was deleted meanwhile: counts as routed and lost, as in RabbitMQ
- * - unavailable: whoever could lead it is held for dead. What was under way before may have been taken
+ * The result of a publish to one queue.
+ * - pending: the sink gets the result later
+ * - accepted: the message is as safe as its delivery mode and the queue require (confirm)
+ * - rejected: the queue is full (nack)
+ * - moved: the message was not kept; publish it to the new leader
+ * - gone: the queue was deleted. The message counts as routed, as in RabbitMQ
+ * - unavailable: all possible leaders are considered dead. A pending message may still have been stored
  */
 export const PublishOutcome = { pending: 0, accepted: 1, rejected: 2, moved: 3, gone: 4, unavailable: 5 } as const;
 export type PublishOutcome = (typeof PublishOutcome)[keyof typeof PublishOutcome];
 
 export interface PublishSink {
-  /** A publish that was `pending` has ended. `queue` is the one it was given to, `token` the publisher's. */
+  /** Receives the result of a publish that was `pending`. */
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void;
   /**
-   * Back-pressure: `isOpen` false asks the publisher to send this queue no more until it is told true. What is in
-   * flight is still taken. A queue tells each sink that published while it was full, once; also true when it is deleted.
+   * Back-pressure: asks the publisher to pause, or lets it continue. Messages in flight are still accepted. A sink
+   * that publishes to a full queue gets false once, and true when the queue has room or is deleted.
    */
   onFlow(queue: Queue, isOpen: boolean): void;
 }
 
-/** Names one consumer, or one channel's use of basic.get, in every call; unique in the node and never used again. */
+/** Identifies a consumer, or a channel that uses basic.get. Unique on this node and never reused. */
 export type HolderId = number;
 
 export interface SubscribeRequest {
   readonly holder: HolderId;
-  /** `onCancelled` with `failover` when the queue gets another leader; otherwise the subscription goes on there. */
+  /** Cancels the consumer when the leader changes. Otherwise, the subscription continues with the new leader. */
   readonly isCancelledOnFailover: boolean;
   readonly consumerTag: string;
-  /** Delivered counts as settled. */
+  /** Messages are settled when they are delivered. */
   readonly isAutoAck: boolean;
   readonly isExclusive: boolean;
-  /** Higher first, while it has credit. Default 0. */
+  /** Consumers with a higher priority are served first, as long as they can take messages. Default 0. */
   readonly priority: number;
-  /** Most unsettled deliveries at a time, 0 for no limit. Not applied with isAutoAck. */
+  /** Maximum number of unsettled deliveries, 0 for no limit. Ignored with `isAutoAck`. */
   readonly prefetch: number;
-  /** Unsettled deliveries older than this are given back and the consumer is told; 0 for never. Milliseconds. */
+  /** Longest time that a delivery may stay unsettled, 0 for no limit. See `onAckTimeout`. */
   readonly ackTimeoutMs: number;
   /** Shown to operators: connection and channel, user, consumer arguments. */
   readonly description: ConsumerDescription;
@@ -71,8 +74,8 @@ export type CancelReason = 'queue-deleted' | 'failover' | 'unavailable';
 
 export interface ConsumerSink {
   /**
-   * One hand-over. The message's content is borrowed: valid for as long as the sink keeps the Message object.
-   * @param deliveryCount how often it was returned before; for queues that show x-delivery-count, else 0
+   * Receives one message. Its content is valid as long as the sink keeps the Message object.
+   * @param deliveryCount how often the message was requeued; 0 if the queue does not show x-delivery-count
    */
   onDelivery(
     holder: HolderId,
@@ -84,11 +87,11 @@ export interface ConsumerSink {
   ): void;
   /** The broker ended the subscription. Unsettled deliveries of it may still be settled, to no effect. */
   onCancelled(holder: HolderId, reason: CancelReason): void;
-  /** A delivery passed the ack timeout; everything unsettled of this holder has been given back. */
+  /** A delivery exceeded the ack timeout. All unsettled messages of the holder were requeued. */
   onAckTimeout(holder: HolderId, timeoutMs: number): void;
 }
 
-/** accept: done with it. requeue: give it back. reject: dead-letter or drop. */
+/** accept: remove the message. requeue: make it ready again. reject: dead-letter or drop it. */
 export const SettleOutcome = { accept: 0, requeue: 1, reject: 2 } as const;
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome];
 
@@ -117,7 +120,7 @@ export type QueueReply =
   | { readonly type: 'removed'; readonly count: number }
   | { readonly type: 'stored' }
   | { readonly type: 'refused'; readonly refusal: Refusal }
-  /** Between nodes: the queue with replicas is led here, in the epoch that was asked for. */
+  /** Only between nodes: this node leads the replicated queue in the requested epoch. */
   | { readonly type: 'leading' }
   /** Ask the new leader. */
   | { readonly type: 'moved' }
@@ -125,7 +128,7 @@ export type QueueReply =
   | { readonly type: 'gone' };
 
 export interface QueueReplySink {
-  /** Who asked asks somewhere else now: what has not been done yet is not done any more. Absent: never. */
+  /** True if the caller has lost its link and will ask again. Its waiting requests are then dropped. */
   readonly isAway?: boolean;
   onQueueReply(queue: Queue, token: number, reply: QueueReply): void;
 }
@@ -135,7 +138,7 @@ export interface RemoveConditions {
   readonly ifEmpty: boolean;
 }
 
-/** Plain numbers, raised in place on the data plane and read by management, CLI and metrics. */
+/** Counters that the data plane increments. Management, warrenctl and metrics read them. */
 export class QueueCounters {
   publish = 0;
   deliver = 0;
@@ -148,7 +151,7 @@ export class QueueCounters {
   confirm = 0;
   expired = 0;
   deadLettered = 0;
-  /** Of those: went nowhere, for want of an exchange or a queue, or because a circle or a limit ended them. */
+  /** Dead letters that were dropped because of a missing exchange or queue, a cycle or a limit. */
   deadLettersLost = 0;
   dropped = 0;
   diskReads = 0;
@@ -173,10 +176,10 @@ export interface QueueStatus {
   readonly singleActiveConsumerTag: string | null;
   /** Share of time in which the consumers could take more, 0 to 1. */
   readonly consumerCapacity: number;
-  /** The timestamp that its publisher gave to the first ready message, in seconds as it stands there; null without one. */
+  /** The property `timestamp` of the first ready message, in seconds; null if it has none. */
   readonly headTimestamp: number | string | null;
   readonly state: 'running' | 'idle' | 'flow' | 'down';
-  /** Monotonic ms since nothing happened here; null while active. */
+  /** Monotonic time of the last activity; null unless the queue is idle. */
   readonly idleSinceMs: number | null;
 }
 
@@ -189,9 +192,9 @@ export interface ConsumerStatus {
   readonly priority: number;
   readonly prefetch: number;
   readonly unsettled: number;
-  /** How long it has had its oldest unsettled delivery; null when it has none. Milliseconds. */
+  /** Age of the oldest unsettled delivery; null if there is none. */
   readonly oldestUnsettledMs: number | null;
-  /** After this time an unsettled delivery is given back; 0 for never. Milliseconds. */
+  /** Longest time that a delivery may stay unsettled; 0 for no limit. */
   readonly ackTimeoutMs: number;
   /** The client's side can take more: its socket and its channel have room. */
   readonly isOpen: boolean;
@@ -201,30 +204,30 @@ export interface ConsumerStatus {
 export interface Queue {
   /** The index of the metadata command that declared it: never used again, the same on every node. */
   readonly id: number;
-  /** As the metadata has it now (a policy change replaces it). */
+  /** The current definition in the metadata. */
   readonly definition: QueueDefinition;
   readonly counters: QueueCounters;
 
-  /** Hot path. `sink` is the publisher's, `token` its sequence number: rising per sink. */
+  /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;
-  /** A publisher may be unable to go on before it is answered. Absent where the store has to know it, not the queue. */
+  /** Asks for a commit without delay, because a publisher may be waiting. Only RemoteQueue needs this call. */
   hurry?(): void;
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void;
-  /** Ends deliveries; what is unsettled stays with the holder and can still be settled. */
+  /** Ends a subscription. The holder keeps its unsettled messages and can still settle them. */
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void;
-  /** The client's side cannot take more (socket, channel limit) or can again. Deliveries in flight still come. */
+  /** Pauses or resumes deliveries to a consumer. Deliveries in flight still arrive. */
   setFlow(holder: HolderId, isOpen: boolean): void;
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void;
 
-  /** Hot path. One message back from its holder; unknown or foreign ones are ignored (rule 3). */
+  /** Settles one message. Ignored if the holder does not have it (rule 3). Hot path. */
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): void;
-  /** The holder is gone (channel or connection closed): its subscription ends, what it holds is requeued in order. */
+  /** Ends the holder's subscription and requeues its messages in order. Called when its channel closes. */
   release(holder: HolderId): void;
 
   counts(sink: QueueReplySink, token: number): void;
   purge(sink: QueueReplySink, token: number): void;
-  /** Checks the conditions, then has the metadata drop the queue; answers when that is applied. */
+  /** Deletes the queue if the conditions are met. Answers when the metadata has applied the deletion. */
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void;
   /** Answers `stored` when every publish and settle given so far is safe. For tx.commit. */
   barrier(sink: QueueReplySink, token: number): void;

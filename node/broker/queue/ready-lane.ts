@@ -1,16 +1,11 @@
 /**
- * The ready messages of one priority level, in order:
+ * The ready messages of one priority level, in this order:
  *
  *   requeued (by position)  |  head (memory)  |  gap (disk only)  |  tail (memory)
  *
- * The gap has no objects: only its first and last position, and an exact count
- * and sum of body bytes. When the head runs empty the log is asked for the
- * gap's next messages; when memory is short the tail's oldest join the gap as
- * soon as they are on disk. A requeued message may lose its content too
- * (`message` null): it is fetched when its turn comes.
- *
- * In: pushes, requeues, answers of the log. Out: the next message, or none
- * while the disk is being read. Must not know consumers, limits or deadlines.
+ * When the head runs low, it is refilled from the gap. When memory is short, the oldest messages of the tail join the
+ * gap as soon as they are on disk. A requeued message can lose its content, too (`message` is null); it is read again
+ * before its delivery. A lane knows no consumers, limits or deadlines.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -25,13 +20,13 @@ import { type ContentWaiter, WaitingForContent } from './waiting-for-content.ts'
 
 const FETCH_COUNT_MAX = 256;
 const FETCH_BYTES_MAX = 256 * 1024;
-/** On their way to the disk at a time, of one lane, so that no commit takes long: some 5 ms of work. */
+/** Maximum number of messages that a lane pages out at a time. It keeps a commit near 5 ms. */
 export const LEAVING_COUNT_MAX = 8192;
 const LEAVING_BYTES_MAX = 4 * 1024 * 1024;
-/** Moved from head to tail in one turn: a millisecond or two. */
+/** Maximum number of messages that move from head to tail in one turn. */
 export const CUT_PER_TURN_MAX = 16_384;
 
-/** What a lane adds up to, kept by ReadyLanes over all lanes. */
+/** Sums over all lanes of a queue. */
 export interface LaneTotals {
   count: number;
   bytes: number;
@@ -39,14 +34,14 @@ export interface LaneTotals {
   memoryBytes: number;
 }
 
-/** What a purge took that was on disk only; already settled there. */
+/** The purged messages that were only on disk. They are already settled in the log. */
 export interface PurgedFromDisk {
   readonly count: number;
   readonly persistentCount: number;
   readonly persistentBytes: number;
 }
 
-/** What the running read of the log is for. After a purge its answer is void. */
+/** The purpose of the running read. `void` ignores its result after a purge. */
 type ReadPurpose = 'none' | 'gap' | 'requeued' | 'waiter' | 'void' | BrowserRead;
 type BrowserRead = (items: QueuedMessage[], isEnd: boolean) => void;
 
@@ -62,7 +57,7 @@ export class ReadyLane {
   /** Null until it is needed. */
   private requeuedPaging: ReturnedPaging | null = null;
   private head = new RingQueue<QueuedMessage>();
-  /** Everything from this position on is handed out for the first time, in this run or an earlier one. */
+  /** No message from this position on was ever delivered, also before a restart. */
   handedOutBelow = 0;
   private tail = new RingQueue<QueuedMessage>();
   private headBytes = 0;
@@ -70,7 +65,7 @@ export class ReadyLane {
 
   private readonly gap = new Gap();
 
-  /** At the front of the tail: given to the log so that they can leave memory. */
+  /** Messages at the front of the tail that leave memory when the log has stored them. */
   private leavingCount = 0;
   private leavingBytes = 0;
   /** Highest position ever given to `page`: the log takes them in rising order only. */
@@ -78,10 +73,10 @@ export class ReadyLane {
 
   private purpose: ReadPurpose = 'none';
   private readUntil = 0;
-  /** Requeued without content, by position. Null until there was one: of most lanes that never happens, and there are many. */
+  /** Requeued messages without content. Created at first use, because most lanes have none. */
   private contentless: PositionMap | null = null;
   private contentlessLast = -1;
-  /** Not in this lane any more, but their content is wanted. Null until there was one. */
+  /** Messages that have left the lane and wait for their content. Created at first use. */
   private waiting: WaitingForContent | null = null;
 
   constructor(lane: number, totals: LaneTotals) {
@@ -111,7 +106,7 @@ export class ReadyLane {
     return this.leavingBytes + (this.requeuedPaging?.bytes ?? 0);
   }
 
-  /** All that was on disk when the log was opened. */
+  /** Puts the messages that the log had when it was opened into the gap. */
   recover({ count, bodyBytes, handedOutBelow }: RecoveredLane, last: number): void {
     this.handedOutBelow = handedOutBelow;
     this.gap.recover(last, count, bodyBytes);
@@ -119,7 +114,7 @@ export class ReadyLane {
     this.totals.bytes += bodyBytes;
   }
 
-  /** One of those recovered is not ready: a client has it. Before anything is read. */
+  /** Takes a recovered message out of the gap, because a client holds it. Only before the first read. */
   claim(item: QueuedMessage): void {
     invariant(this.gap.count > 0 && this.head.length === 0, 'only what is on disk is claimed');
     this.gap.exclude(item.position);
@@ -131,7 +126,7 @@ export class ReadyLane {
   private leaveGap(item: QueuedMessage): void {
     this.gap.subtract(item);
     if (this.gap.count > 0 || this.gap.bytes === 0) return;
-    // The log of a replica may have counted bodies of messages that had gone.
+    // A replicated log may have counted the bodies of settled messages.
     this.totals.bytes -= this.gap.bytes;
     this.gap.bytes = 0;
     this.gap.persistentBytes = 0;
@@ -149,7 +144,7 @@ export class ReadyLane {
     this.enter(item, memoryBytes);
   }
 
-  /** @param isKept false lets the content go if the disk has it */
+  /** @param isKept if false, the content leaves memory if it is on disk */
   requeue(item: QueuedMessage, isKept: boolean): void {
     if (!isKept && item.storeState === StoreState.stored) item.message = null;
     if (item.message === null) {
@@ -170,7 +165,7 @@ export class ReadyLane {
     return this.head.peek();
   }
 
-  /** Takes what `peek` gave. */
+  /** Removes the message that `peek` returned. */
   shift(): QueuedMessage {
     let item = this.requeued.shift();
     if (item !== null) {
@@ -189,13 +184,13 @@ export class ReadyLane {
     return item;
   }
 
-  /** Reads the content of a message that is not in this lane any more; told to the waiter by `onRead`. */
+  /** Requests the content of a message that has left this lane. `onRead` passes it to the waiter. */
   fetch(item: QueuedMessage): void {
     this.waiting ??= new WaitingForContent();
     this.waiting.add(item);
   }
 
-  /** Asks the log for what is needed next, unless it is being asked. @param headBytesMax how much the head may hold */
+  /** Starts the most urgent read, unless one is running. */
   pump(log: QueueLog, headBytesMax: number, countMax: number): void {
     if (this.purpose !== 'none') return;
     const { waiting, gap } = this;
@@ -272,7 +267,7 @@ export class ReadyLane {
     if (contentless.size === 0) this.contentlessLast = -1;
   }
 
-  /** Where the gap has run out, the tail is next. */
+  /** Makes the tail the new head if the gap is empty. */
   private moveTailToHead(): void {
     if (this.gap.count > 0 || this.tail.length === 0) return;
     const empty = this.head;
@@ -285,10 +280,9 @@ export class ReadyLane {
   }
 
   /**
-   * Begins to take `bytes` out of memory, or as much of it as one turn may: gives the oldest of the tail to the log, then
-   * what was requeued; those that are on disk leave with `leave`. Without a gap the newer part of the head becomes tail
-   * first.
-   * @returns false when it is to be called again in the next turn
+   * Starts to page out `bytes`: first the oldest messages of the tail, then requeued ones. Without a gap, the newer
+   * part of the head first becomes the tail. `leave` frees the memory when the messages are on disk.
+   * @returns false if it must be called again in the next turn
    */
   page(log: QueueLog, bytes: number, headBytesMax: number): boolean {
     if (this.gap.count === 0 && !this.cutHead(headBytesMax)) return false;
@@ -299,7 +293,7 @@ export class ReadyLane {
     return this.requeuedPaging.page(log, until - this.leavingBytes, headBytesMax / 2);
   }
 
-  /** The oldest of the tail, until so much of it is on its way to the disk or there. */
+  /** Passes the oldest messages of the tail to the log, until `until` bytes are leaving. */
   private giveTail(log: QueueLog, until: number): void {
     while (this.leavingBytes < until && this.leavingCount < Math.min(this.tail.length, LEAVING_COUNT_MAX)) {
       const item = this.tail.at(this.leavingCount);
@@ -312,22 +306,19 @@ export class ReadyLane {
     }
   }
 
-  /**
-   * Where messages are on disk only, those behind them go there too as soon as they come: nobody takes any, so they would
-   * wait in memory for nothing. What V8 has to keep for some tens of milliseconds it copies, twice.
-   */
+  /** Pages out new messages behind a gap immediately. Without consumers, keeping them only costs garbage collection. */
   pageTail(log: QueueLog): void {
     if (this.gap.count > 0) this.giveTail(log, Math.min(this.tailBytes, LEAVING_BYTES_MAX));
   }
 
-  /** @returns true when the head is as small as it can become; false when this goes on in the next turn */
+  /** Moves the end of the head to the tail. Returns false if this must continue in the next turn. */
   private cutHead(headBytesMax: number): boolean {
     if (this.headBytes <= headBytesMax) return true;
     this.leavingCount = 0;
     this.leavingBytes = 0;
     for (let count = 0; this.headBytes > headBytesMax && this.head.length > 1; count++) {
       const last = this.head.peekLast()!;
-      if (last.storeState === StoreState.none && last.position < this.lastPaged) break; // too late for this one
+      if (last.storeState === StoreState.none && last.position < this.lastPaged) break; // it cannot be paged
       if (count === CUT_PER_TURN_MAX) return false;
       this.head.pop();
       const memoryBytes = last.message!.memoryBytes;
@@ -338,7 +329,7 @@ export class ReadyLane {
     return true;
   }
 
-  /** What was asked to leave and is on disk leaves memory. */
+  /** Moves leaving messages that are on disk from the tail into the gap. */
   leave(): void {
     this.requeuedPaging?.onStored();
     while (this.leavingCount > 0) {
@@ -355,7 +346,7 @@ export class ReadyLane {
     }
   }
 
-  /** Takes everything out. What is only on disk is settled here, what is in memory goes to `into`. Gives what was on disk. */
+  /** Empties the lane. Settles the gap in the log; the caller settles the messages that are added to `into`. */
   purge(log: QueueLog, into: QueuedMessage[]): PurgedFromDisk {
     const before = into.length;
     for (const item of this.requeued.takeAll()) into.push(item);
@@ -396,7 +387,7 @@ export class ReadyLane {
     return next < until ? next : ownIn(this.tail, first, until, countMax);
   }
 
-  /** The content of a requeued message is on disk and leaves memory. */
+  /** Frees the content of a requeued message that is on disk. */
   private readonly drop = (item: QueuedMessage): void => {
     this.totals.memoryCount--;
     this.totals.memoryBytes -= item.message!.memoryBytes;

@@ -1,16 +1,14 @@
 /**
- * All ready messages of a queue: one lane for each priority in use, highest
- * first, and the bound on the memory that they take together.
+ * All ready messages of a queue: one lane for each priority in use, and their common memory window.
  *
- * Counts and bytes are exact at all times, whatever is on disk only. Must not
- * know consumers, limits or deadlines.
+ * Counts and sizes are always exact, including messages that are only on disk.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog, RecoveredLane } from '../../../storage/messages/message-store.ts';
 import { type LaneTotals, type PurgedFromDisk, ReadyLane } from './ready-lane.ts';
 import type { ContentWaiter } from './waiting-for-content.ts';
 
-/** Messages asked from disk in one read: with somebody waiting for them, and only to judge deadlines. */
+/** Messages per read while a client waits, and while the queue only checks for expiry. */
 const READ_COUNT_WANTED = 2048;
 const READ_COUNT_IDLE = 32;
 /** Paging goes on until memory is at this share of the window, so that it does not begin again with the next message. */
@@ -18,14 +16,14 @@ const WINDOW_SHARE_AFTER_PAGING = 0.75;
 
 export class ReadyLanes {
   readonly totals: LaneTotals = { count: 0, bytes: 0, memoryCount: 0, memoryBytes: 0 };
-  /** What was found on disk is not looked at before, unless somebody needs it: see `FirstReads`. */
+  /** Recovered messages are not read before this time, unless they are needed. See `FirstReads`. */
   restsUntilMs = 0;
   private readonly windowBytesMax: number;
   /** Highest priority first. */
   private lanes: readonly ReadyLane[] = [];
   /** No lane before this index has messages. */
   private top = 0;
-  /** In memory when `relieve` found nothing more that could leave. */
+  /** Bytes that were in memory when `relieve` could not page out any more. */
   private stuckBytes = 0;
 
   constructor(windowBytesMax: number) {
@@ -44,10 +42,7 @@ export class ReadyLanes {
     return this.totals.memoryBytes;
   }
 
-  /**
-   * Of `memoryBytes`, what nobody should wait for: the first message of each lane stays whatever its size, and so does what
-   * comes next of messages that were given back.
-   */
+  /** The part of `memoryBytes` that paging cannot free: the first message of each lane, and the next requeued ones. */
   get stayingBytes(): number {
     let bytes = 0;
     for (const lane of this.lanes) bytes += lane.peek()?.message?.memoryBytes ?? 0;
@@ -90,7 +85,7 @@ export class ReadyLanes {
     return this.lanes[this.top]!.shift();
   }
 
-  /** Of the lowest priority that has messages, the oldest: what a length limit drops first (behaviour 128). */
+  /** Returns the lowest lane that has messages. A length limit drops from it first (behaviour 128). */
   lowest(): ReadyLane | null {
     for (let i = this.lanes.length - 1; i >= 0; i--) {
       const lane = this.lanes[i]!;
@@ -108,7 +103,7 @@ export class ReadyLanes {
     this.laneOf(item.lane).fetch(item);
   }
 
-  /** Asks the disk for what is needed next. @param isWanted somebody waits for messages */
+  /** Starts the reads that the lanes need. @param isWanted a client waits for messages */
   pump(log: QueueLog, nowMs: number, isWanted: boolean): void {
     if (isWanted) this.restsUntilMs = 0;
     if (nowMs < this.restsUntilMs) return;
@@ -122,8 +117,8 @@ export class ReadyLanes {
   }
 
   /**
-   * Takes content out of memory until the window is kept: what the disk has leaves now, the rest is given to the log.
-   * @returns true when some of it could leave now and more is to: call it again in the next turn
+   * Pages out messages until the queue fits into its window.
+   * @returns true if it must be called again in the next turn
    */
   relieve(log: QueueLog): boolean {
     if (!this.isOverWindow) return false;
@@ -144,17 +139,17 @@ export class ReadyLanes {
     return isMore || (this.isOverWindow && this.totals.memoryBytes < before);
   }
 
-  /** Nobody takes messages: see `ReadyLane.pageTail`. */
+  /** For a queue without consumers, see `ReadyLane.pageTail`. */
   pageTails(log: QueueLog): void {
     for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.pageTail(log);
   }
 
-  /** After the log has stored something: what was asked to leave memory does. */
+  /** Frees the paged messages that the log has stored. */
   leave(): void {
     for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.leave();
   }
 
-  /** Empties all lanes. What was in memory is added to `into`; gives what was on disk only (already settled). */
+  /** Empties all lanes, see `ReadyLane.purge`. */
   purge(log: QueueLog, into: QueuedMessage[]): PurgedFromDisk {
     let count = 0;
     let persistentCount = 0;
@@ -168,7 +163,7 @@ export class ReadyLanes {
     return { count, persistentCount, persistentBytes };
   }
 
-  /** The queue is deleted: everything is let go, nothing is settled. */
+  /** Forgets all messages without settling them. */
   clear(): void {
     this.lanes = [];
     this.top = 0;
@@ -199,7 +194,7 @@ export class ReadyLanes {
     return null;
   }
 
-  /** The lane of a priority, made when first used. Messages are on their way into it: looking starts there at the latest. */
+  /** Returns the lane of a priority, and creates it at first use. Adjusts `top`, since the lane may get messages. */
   private laneOf(priority: number): ReadyLane {
     const lanes = this.lanes;
     for (let i = 0; i < lanes.length; i++) {
@@ -215,7 +210,7 @@ export class ReadyLanes {
 
   private insertLane(index: number, priority: number): ReadyLane {
     const lane = new ReadyLane(priority, this.totals);
-    this.lanes = [...this.lanes.slice(0, index), lane, ...this.lanes.slice(index)]; // not one slot more: most queues have one
+    this.lanes = [...this.lanes.slice(0, index), lane, ...this.lanes.slice(index)]; // an array without spare slots
     this.top = 0;
     return lane;
   }

@@ -1,25 +1,21 @@
 /**
- * Messages that were given back, lowest position first. Clients give back in
- * order, nearly always: so they are kept as a few runs of rising positions, and
- * taking the first costs a look at each run's head. (A heap of 100,000 cost a
- * microsecond or two for each that was taken: 20 ms in a turn.)
+ * Requeued messages, lowest position first. Clients nearly always requeue in order, so the messages are kept in a few
+ * sorted runs, which is much faster than one large heap. A heap takes the messages that fit no run.
  *
- *   runs: [ 3 4 5 9 .. ]  [ 1 2 7 .. ]     heap: what fits behind none of RUNS_MAX runs
- *
- * Runs can also be read in order, without being emptied: for what pages them.
+ *   runs: [ 3 4 5 9 .. ]  [ 1 2 7 .. ]
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { byPosition, listFrom, removeFrom } from './ordered-ring.ts';
 import { PositionHeap } from './position-heap.ts';
 
-/** Several clients that give back their own at the same time; each run is looked at for every message taken. */
+/** Maximum number of runs. Taking a message compares the heads of all of them. */
 export const RUNS_MAX = 16;
 
-/** Positions rise. */
+/** Messages with increasing positions. */
 export class ReturnedRun {
   readonly items = new RingQueue<QueuedMessage>();
-  /** Those below this position need not be looked at again: the reader's business. */
+  /** Owned by ReturnedPaging: the position from which it continues. */
   readFrom = 0;
 }
 
@@ -59,13 +55,13 @@ export class ReturnedItems {
     return item;
   }
 
-  /** In no order. Do not change it meanwhile. */
+  /** Iterates in no particular order. Nothing may be added or removed meanwhile. */
   *values(): Generator<QueuedMessage> {
     for (const { items } of this.runs) for (let i = 0; i < items.length; i++) yield items.at(i);
     yield* this.heap.values();
   }
 
-  /** Empties it; gives what it held, in no order. */
+  /** Removes and returns all messages, in no particular order. */
   takeAll(): QueuedMessage[] {
     const all = [...this.values()];
     this.runs.length = 0;
@@ -103,7 +99,7 @@ export class ReturnedItems {
     return run;
   }
 
-  /** The one with the lowest position. */
+  /** Returns the run that has the lowest position. */
   private firstRun(): ReturnedRun | null {
     const { runs } = this;
     let first: ReturnedRun | null = null;

@@ -1,31 +1,29 @@
 /**
- * Takes the content of messages that were given back out of memory, as far as
- * they are not due soon: what the disk has at once, the rest when the log has
- * written it.
+ * Frees the content of requeued messages that will not be delivered soon. Messages that are not on disk yet are
+ * written first.
  *
  *   run: [ kept in memory | content on disk ... | leaving | not looked at yet ]
  *                                                          ^ readFrom
  *
- * What the log does not take (it has too many out-of-order runs already) and
- * what lies in no run stays in memory.
+ * A message stays in memory if it is in no run, or if the log has too many chains to accept it.
  */
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import { indexOf } from './ordered-ring.ts';
 import type { ReturnedItems, ReturnedRun } from './returned-items.ts';
 
-/** Of each run at most so many, the next to be handed out, stay in memory. */
+/** Maximum number of messages at the front of each run that stay in memory. */
 const KEPT_COUNT_MAX = 256;
-/** On their way to the disk at a time; see LEAVING_COUNT_MAX of a lane. */
+/** Maximum number of messages that are paged out at a time. */
 const LEAVING_COUNT_MAX = 8192;
-/** Looked at in one turn. */
+/** Maximum number of messages that are examined in one turn. */
 const LOOKS_PER_TURN_MAX = 16_384;
 
 export class ReturnedPaging {
   private readonly returned: ReturnedItems;
   /** Called with each message whose content may leave memory now. */
   private readonly drop: (item: QueuedMessage) => void;
-  /** Given to the log, by position, in the order given. */
+  /** Messages that the log is writing, by position. */
   private readonly leaving = new Map<number, QueuedMessage>();
   private leavingBytes = 0;
   private looksLeft = 0;
@@ -40,8 +38,9 @@ export class ReturnedPaging {
   }
 
   /**
-   * @param keptBytesMax what may stay, of all that is due soon
-   * @returns false when there is more to look at in the next turn
+   * Starts to page out `bytes`.
+   * @param keptBytesMax memory for the fronts of all runs
+   * @returns false if it must be called again in the next turn
    */
   page(log: QueueLog, bytes: number, keptBytesMax: number): boolean {
     const { runs } = this.returned;
@@ -92,7 +91,7 @@ export class ReturnedPaging {
     }
   }
 
-  /** It was taken out of `returned`. */
+  /** Called when a message was removed from `returned`. */
   onTaken(item: QueuedMessage): void {
     if (this.leaving.has(item.position)) this.forget(item);
   }
@@ -109,7 +108,7 @@ export class ReturnedPaging {
   }
 }
 
-/** At least one: it is what the queue hands out next. */
+/** Returns how many messages at the front of a run stay in memory: at least one. */
 function keptCount({ items }: ReturnedRun, bytesMax: number): number {
   let bytes = 0;
   for (let index = 0; index < Math.min(items.length, KEPT_COUNT_MAX); index++) {

@@ -1,15 +1,12 @@
 /**
- * What those who have gone had not settled, on its way back to the queue: so
- * many in a turn. A million at once took 225 ms, in which nobody else was
- * served.
+ * The messages of released holders that still have to be requeued. This is spread over several turns, so that a large
+ * number does not block the event loop.
  *
- * In: what a holder held, mostly lowest position first. Out: items, to be given back. Until all of it is back
- * nothing is handed out, so that the order is that of one step; and so long it
- * counts as unsettled.
+ * Until all are back, the queue delivers nothing, which preserves their order. The rest counts as unsettled.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
-/** About a millisecond: others wait for a few such turns when somebody gives back a lot. */
+/** Maximum number of requeues in one turn: about a millisecond of work. */
 export const RETURNS_PER_TURN_MAX = 3_000;
 
 export class Returning {
@@ -23,7 +20,7 @@ export class Returning {
     this.parts.push(items);
   }
 
-  /** @returns true when that was the last of it */
+  /** Requeues up to `countMax` messages. Returns true if none is left. */
   step(countMax: number, giveBack: (item: QueuedMessage) => void): boolean {
     for (let left = countMax; left > 0 && this.parts.length > 0; ) {
       const next = this.parts[0]!.next();

@@ -1,10 +1,8 @@
 /**
- * What a queue type does with messages that come back, and what it stores:
- * the only differences between classic and quorum queues on one node.
+ * The differences between classic and quorum queues on their leader.
  *
- * Classic: back to the original position (behaviour 118). Quorum: counted,
- * limited, and when a client returns one it goes behind what waits, under a
- * new position (behaviours 137 and 138); every message is stored.
+ * A classic queue requeues a message at its original position (behaviour 118). A quorum queue stores every message,
+ * counts and limits its requeues, and appends it at the tail if a client requeues it (behaviours 137 and 138).
  */
 import type { QueueSettings } from './arguments.ts';
 
@@ -12,7 +10,7 @@ export interface ReturnRule {
   readonly showsDeliveryCount: boolean;
   /** Stores transient messages like persistent ones. */
   readonly persistsAll: boolean;
-  /** With replicas: hands out nothing that is not committed. */
+  /** A replicated queue delivers only committed messages. */
   readonly waitsForCommit: boolean;
   /** A message given back by nack, reject or recover gets a new position at the tail. */
   readonly requeuesToTail: boolean;

@@ -1,14 +1,9 @@
 /**
- * Which consumer gets the next message: the highest x-priority that can take
- * one, in turn within it; one only where the queue has a single active
- * consumer (behaviours 114, 121, 122).
+ * Chooses the consumer for the next message: round robin within the highest x-priority that can take one, or the
+ * single active consumer (behaviours 114, 121, 122).
  *
- * Consumers stand in a ring for their priority. One that can take no more keeps
- * its place until its turn comes; then it leaves, so hundreds of blocked ones
- * cost nothing per message. A consumer that has left and becomes free joins the
- * end of its ring. All of it as in RabbitMQ.
- *
- * Must not know messages.
+ * Each priority has a ring of consumers. As in RabbitMQ, a blocked consumer leaves the ring only when its turn comes,
+ * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { ConsumerSink, SubscribeRequest } from './queue.ts';
@@ -20,7 +15,7 @@ export class Consumer {
   isOpen = true;
   /** Deliveries not settled yet; kept by the holder. */
   unsettledCount = 0;
-  /** Place in the ring of its level; itself null when it stands in none. */
+  /** Its neighbours in the ring; null while it is in none. */
   next: Consumer | null = null;
   previous: Consumer | null = null;
   readonly unsettledMax: number;
@@ -47,7 +42,7 @@ class Level {
     this.priority = priority;
   }
 
-  /** At the end: the last before `first`. */
+  /** Adds a consumer at the end of the ring. */
   add(consumer: Consumer): void {
     const first = this.first;
     if (first === null) {
@@ -82,7 +77,7 @@ export class Scheduler {
   private readonly consumers = new LazyMap<number, Consumer>();
   /** Highest priority first. */
   private readonly levels: Level[] = [];
-  /** No level before this index has anybody. */
+  /** All levels before this index are empty. */
   private top = 0;
   private freeCount = 0;
   private active: Consumer | null = null;
@@ -96,7 +91,7 @@ export class Scheduler {
     return this.consumers.size;
   }
 
-  /** Somebody can take a message. */
+  /** True if a consumer can take a message. */
   get isAnyFree(): boolean {
     return this.freeCount > 0;
   }
@@ -106,7 +101,7 @@ export class Scheduler {
     return this.exclusive;
   }
 
-  /** The one that gets messages where only one does. */
+  /** The single active consumer, if the queue has one. */
   get activeConsumer(): Consumer | null {
     return this.active;
   }
@@ -123,7 +118,7 @@ export class Scheduler {
     return !this.isSingleActive || consumer === this.active;
   }
 
-  /** False for a consumer that wants a queue for itself where that is not possible (behaviours 114 and 122). */
+  /** Returns false if exclusive use forbids the subscription (behaviours 114 and 122). */
   canSubscribe(isExclusive: boolean): boolean {
     if (this.exclusive !== null) return false;
     return !isExclusive || (this.consumers.size === 0 && !this.isSingleActive);
@@ -148,7 +143,7 @@ export class Scheduler {
     return consumer;
   }
 
-  /** The one to get the message that is there; null when nobody can. Whose turn it is and who can't loses its place. */
+  /** Returns the next free consumer, or null. Removes the blocked consumers before it from their ring. */
   peek(): Consumer | null {
     const levels = this.levels;
     while (this.top < levels.length) {
@@ -162,13 +157,13 @@ export class Scheduler {
     return null;
   }
 
-  /** `consumer`, given by `peek`, has been handed a message: others come before it now. */
+  /** Moves the consumer that `peek` returned to the end of its ring. */
   onDelivered(consumer: Consumer): void {
     this.levels[this.top]!.first = consumer.next;
     if (!consumer.canTake) this.update(consumer);
   }
 
-  /** Call after anything that may change whether `consumer` can take a message. True when it can now and could not before. */
+  /** Updates `isFree` after a change of the consumer. Returns true if it has become free. */
   update(consumer: Consumer): boolean {
     const isFree = consumer.canTake && this.isActive(consumer);
     if (isFree === consumer.isFree) return false;

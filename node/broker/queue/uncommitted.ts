@@ -1,7 +1,4 @@
-/**
- * Messages of a queue with replicas that its log has and has not passed yet:
- * in order of position, and nobody's to see.
- */
+/** Messages of a replicated queue that become ready when they are committed, in order of position. */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 

@@ -1,9 +1,6 @@
 /**
- * What a queue does because time passes: it names its next deadline, gives back
- * what passed the ack timeout, and copies messages that stay out of the socket
- * chunks they came in.
- *
- * In: monotonic time from `advance`. Out: Deadlines.set, onAckTimeout.
+ * The timed work of a queue: sets its next deadline, requeues messages after an ack timeout, and copies long-lived
+ * messages out of the socket chunks in which they arrived.
  */
 
 import type { Contents } from './contents.ts';
@@ -28,7 +25,7 @@ export interface UpkeepQueue extends DeadlineItem {
 export class Upkeep {
   private readonly queue: UpkeepQueue;
   private readonly deadlines: Deadlines;
-  /** What was asked of `deadlines` and has not passed. */
+  /** The deadline that is currently set. */
   private wantedMs = NEVER;
   private timeoutCheckMs = NEVER;
   private sweepMs = NEVER;
@@ -42,12 +39,12 @@ export class Upkeep {
     this.ownedBelow = queue.contents.nextPosition;
   }
 
-  /** A delivery was made whose ack is due then. */
+  /** Schedules a check of the ack timeouts at `atMs` or earlier. */
   watchTimeout(atMs: number): void {
     if (atMs < this.timeoutCheckMs) this.timeoutCheckMs = atMs;
   }
 
-  /** Names the next moment at which `advance` has something to do. @param timeMs by `MessageTime` */
+  /** Sets the next time at which `advance` has work. @param timeMs the current `MessageTime` */
   setDeadline(nowMs: number, timeMs: number): void {
     const { contents, lifetime } = this.queue;
     this.planSweep(nowMs);
@@ -57,7 +54,7 @@ export class Upkeep {
     const { restsUntilMs } = contents.lanes;
     if (restsUntilMs > nowMs) atMs = Math.min(atMs, restsUntilMs);
     if (contents.flow.isFull) atMs = Math.min(atMs, nowMs + FULL_CHECK_MS);
-    // An alarm that comes too early does no harm: it is only moved when it would come late.
+    // An early deadline is harmless, so it is only moved if it would be late.
     if (atMs >= this.wantedMs && this.wantedMs > nowMs) return;
     if (atMs === this.wantedMs) return;
     this.wantedMs = atMs;
@@ -83,7 +80,7 @@ export class Upkeep {
         this.watchTimeout(oldestMs + holder.timeoutMs);
         continue;
       }
-      if (holder.consumer !== null) holder.consumer.isOpen = false; // until its client's side says otherwise
+      if (holder.consumer !== null) holder.consumer.isOpen = false; // until the next `setFlow`
       this.queue.giveBackAll(holder);
       holder.sink?.onAckTimeout(holder.id, holder.timeoutMs);
     }

@@ -1,11 +1,9 @@
 /**
- * Who waits for an answer of this queue that needs the disk: basic.get of a
- * message that has to be read first, barriers of transactions, and questions
- * about messages that are not committed yet. Also who asks something while the
- * queue is being deleted.
+ * Requests that a queue cannot answer immediately: basic.get of a message on disk, barriers, questions that follow
+ * uncommitted publishes, and requests during a deletion.
  *
- * The latter are answered with what is there when the commit does not come in
- * time: this node may be cut off.
+ * If the commit does not come in time, a question is answered from the current state, because this node may be cut
+ * off from the replicas.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -13,7 +11,7 @@ import type { LogBarrier, QueueLog } from '../../../storage/messages/message-sto
 import type { DeadlineItem, Deadlines } from './context.ts';
 import type { HolderId, Queue, QueueReplySink } from './queue.ts';
 
-/** Longer than a replica may owe its answer before the others go on without it. */
+/** Longest wait of a question. A replica that does not answer leaves the in-sync set sooner. */
 const QUESTION_MS_MAX = 5000;
 
 export interface GetQueue extends Queue {
@@ -31,13 +29,13 @@ interface WaitingGet {
 interface WaitingBarrier {
   readonly sink: QueueReplySink;
   readonly token: number;
-  /** Null: it wants to know that everything is stored. */
+  /** Null for a plain barrier. */
   readonly question: Question | null;
 }
 
 interface Question {
   readonly ask: () => void;
-  /** Who gets a message by that; null: nobody. */
+  /** The holder for which the request was made, if any. */
   readonly holder: HolderId | null;
   readonly untilMs: number;
 }
@@ -51,7 +49,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   private nextBarrier = 1;
   /** Questions that came while the queue was being deleted. */
   private atEnd: { readonly sink: QueueReplySink; readonly question: Question }[] = [];
-  /** A question that has waited is being answered: what came behind it does not count. */
+  /** True while a waiting question is answered. It does not wait again for later publishes. */
   isAnswering = false;
 
   private readonly deadlines: Deadlines;
@@ -61,7 +59,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.deadlines = deadlines;
   }
 
-  /** Those who wait come before everybody else. */
+  /** Waiting gets are served before consumers and new gets. */
   get hasGets(): boolean {
     return this.gets.length > 0;
   }
@@ -77,7 +75,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     }
   }
 
-  /** The channel has gone: nobody waits any more. */
+  /** Drops the waiting requests of a released holder. */
   dropGets(holder: HolderId): void {
     for (const [barrier, { question }] of this.barriers.entries()) {
       if (question?.holder === holder) this.barriers.delete(barrier);
@@ -89,12 +87,12 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.gets = kept;
   }
 
-  /** Answers `stored` when everything that was said to the log before is. */
+  /** Answers `stored` when all earlier operations of the log are on disk. */
   addBarrier(log: QueueLog, sink: QueueReplySink, token: number): void {
     this.wait(log, { sink, token, question: null });
   }
 
-  /** @param ask answers the question; called when what was published before it is committed, or too much time has passed */
+  /** Calls `question.ask` when all earlier publishes are committed, or after the time limit. */
   addQuestion(
     log: QueueLog,
     sink: QueueReplySink,
@@ -107,10 +105,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     if (this.deadlineIndex === -1) this.deadlines.set(this, untilMs);
   }
 
-  /**
-   * @param question asked again when the deletion that is under way has ended: the queue is gone then, or stays. Also
-   * after a while: it may take long where the metadata takes no changes
-   */
+  /** Calls `question.ask` when the running deletion has succeeded or failed, or after the time limit. */
   addAtEnd(sink: QueueReplySink, question: Omit<Question, 'untilMs'>, nowMs: number): void {
     const untilMs = nowMs + QUESTION_MS_MAX;
     this.atEnd.push({ sink, question: { ...question, untilMs } });
@@ -144,7 +139,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.isAnswering = false;
   }
 
-  /** Questions are in the order in which they were asked. */
+  /** Answers the questions that have timed out. They are stored oldest first. */
   advance(monotonicMs: number): void {
     const late = this.atEnd.filter(({ question }) => question.untilMs <= monotonicMs);
     this.atEnd = this.atEnd.filter(({ question }) => question.untilMs > monotonicMs);
@@ -161,7 +156,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     }
   }
 
-  /** Nobody is told: another node answers. */
+  /** Drops all requests without an answer. The next leader answers them. */
   leave(): void {
     this.clear();
     this.atEnd = [];
@@ -173,7 +168,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.deadlines.set(this, Number.POSITIVE_INFINITY);
   }
 
-  /** The queue is deleted, or another object takes its place. */
+  /** Answers all gets and barriers with `type`. */
   endAll(type: 'gone' | 'moved'): void {
     const gets: WaitingGet[] = [];
     for (let get = this.gets.shift(); get !== null; get = this.gets.shift()) gets.push(get);

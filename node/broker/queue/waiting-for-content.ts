@@ -1,10 +1,7 @@
 /**
- * Messages that have left their lane without their content, and somebody who
- * needs it: what expired or was rejected and has to be dead-lettered.
+ * Messages that have left their lane and need their content from disk, for example to be dead-lettered.
  *
- * In: messages in the order asked, then what the log read. Out: each of them with
- * its content, to the waiter. Others are waited for mostly just behind the first
- * one, so that one read brings many.
+ * They are usually close together in the log, so one read serves many of them.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -15,7 +12,7 @@ export interface ContentWaiter {
 }
 
 export class WaitingForContent {
-  /** Highest position of those that wait; -1 when nobody does. */
+  /** Highest position of a waiting message, or -1. */
   last = -1;
   private readonly inOrder = new RingQueue<QueuedMessage>();
   private readonly byPosition = new Map<number, QueuedMessage>();
@@ -26,7 +23,7 @@ export class WaitingForContent {
     if (item.position > this.last) this.last = item.position;
   }
 
-  /** The one that has waited longest. */
+  /** Returns the message that has waited longest. */
   peek(): QueuedMessage | null {
     return this.inOrder.peek();
   }

@@ -1,10 +1,8 @@
 /**
- * The way between the clients of this node and the queues with replicas that it
- * leads itself: the same conversation as with another node, so that these queues
- * can move without their clients noticing, but by calls instead of frames.
+ * Connects this node's clients to the replicated queues that it leads itself. It uses the same requests as a link,
+ * but as direct calls, so that the leader can change without the clients noticing.
  *
- * Answers to publishes come at the end of the turn: a publisher does not expect
- * them from inside its call.
+ * Publishes are answered at the end of the turn, because a publisher expects no answer inside its call.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -23,7 +21,7 @@ export class Loopback implements QueueSession {
   readonly answers: QueueAnswers;
   readonly isOpen = true;
 
-  /** @param queues takes what clients ask, @param clients what is answered */
+  /** @param queues receives the requests. @param clients receives the answers */
   constructor(turn: TurnQueue, queues: QueueRequestHandler, clients: QueueAnswerHandler) {
     this.requests = new LoopbackRequests(queues);
     this.answers = new LoopbackAnswers(turn, clients);

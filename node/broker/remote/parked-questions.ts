@@ -2,7 +2,7 @@
 import type { HolderId } from '../queue/queue.ts';
 
 interface Parked {
-  /** Who would have something by it; null for nobody. */
+  /** The holder for which the request was made, if any. */
   readonly holder: HolderId | null;
   readonly run: () => void;
 }
@@ -14,7 +14,7 @@ export class ParkedQuestions {
     this.parked.push({ holder, run });
   }
 
-  /** That one is gone: it must not begin to consume after its end. */
+  /** Drops the requests of a released holder, so that it does not subscribe later. */
   drop(holder: HolderId): void {
     if (this.parked.length > 0) this.parked = this.parked.filter((one) => one.holder !== holder);
   }

@@ -1,11 +1,8 @@
 /**
- * One link to another node as the queues use it: writers for both directions,
- * and what they have written waiting its turn.
+ * Writes the queue requests and answers for one link, and sends them at the end of the turn.
  *
- * Frames go out at the end of the turn, while the network takes them. Above its
- * high mark they wait here, in order, and `isOpen` is false: those who can stop
- * (publishers, consumers) are asked to, so what waits stays near that mark.
- * Bodies of large messages are cut only when their turn comes.
+ * Above the network's high-water mark, frames wait here in order and `isOpen` is false. Publishers and consumers are
+ * then paused, which bounds the backlog. Large bodies are cut into frames only when they are sent.
  */
 import { PEER_QUEUE_HIGH_BYTES, PeerChannel, type PeerNetwork } from '../../../cluster/peer-network.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -91,7 +88,7 @@ export class PeerSession implements QueueSession, FrameSink, Flushable {
       const frame = this.nextFrame();
       if (frame === null) break;
       this.waitingBytes = Math.max(0, this.waitingBytes - frame.length);
-      if (!this.network.send(this.nodeId, this.link, PeerChannel.bulk, frame)) return; // its end is being told
+      if (!this.network.send(this.nodeId, this.link, PeerChannel.bulk, frame)) return; // the link is closing
     }
     if (this.waiting.length > 0) this.awaitDrain();
   }
@@ -120,7 +117,7 @@ export class PeerSession implements QueueSession, FrameSink, Flushable {
     this.isAwaitingDrain = false;
     if (this.isEnded) return;
     this.pump();
-    if (!this.wasFull || this.isAwaitingDrain) return; // what waited here has filled the network again
+    if (!this.wasFull || this.isAwaitingDrain) return; // the backlog has filled the link again
     this.wasFull = false;
     if (this.isOpen) this.onOpen();
   };

@@ -6,7 +6,7 @@ import { Refusal, type RefusalKind } from '../refusal.ts';
 export const REMOVE_IF_UNUSED = 1;
 export const REMOVE_IF_EMPTY = 2;
 
-/** The message of `got` goes beside it, as an entry. */
+/** Encodes a reply. The message of `got` is sent separately, as an entry. */
 export function encodeReply(reply: QueueReply): string {
   if (reply.type === 'got') return JSON.stringify({ type: 'got', ready: reply.ready });
   if (reply.type === 'refused') {

@@ -1,7 +1,4 @@
-/**
- * One way between the clients of a node and the queues that another one leads,
- * or the same one: what can be said in both directions while it lasts.
- */
+/** The connection between a node with clients and a node that leads queues: a PeerSession or a Loopback. */
 import type { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
 
 /** From the node of the clients. */
@@ -17,10 +14,10 @@ export type QueueAnswers = Pick<
 >;
 
 export interface QueueSession {
-  /** Write to it at once: it is sent at the end of this turn. */
+  /** Use a writer immediately and do not keep it. Its data is sent at the end of this turn. */
   readonly requests: QueueRequests;
-  /** The same. */
+  /** See `requests`. */
   readonly answers: QueueAnswers;
-  /** False: hand over no more content for now. Who has asked is told when there is room. */
+  /** False while the link is full. Send no more messages until the session reports room. */
   readonly isOpen: boolean;
 }

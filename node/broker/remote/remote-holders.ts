@@ -85,7 +85,7 @@ export class RemoteHolders {
     sink.onCancelled(id, reason);
   }
 
-  /** The leader has given back everything that this holder had. */
+  /** The leader has requeued all messages of this holder. */
   onAckTimeout(id: HolderId, timeoutMs: number): void {
     const holder = this.holders.get(id);
     holder?.held.clear();
@@ -149,7 +149,8 @@ export class RemoteHolders {
       onAnswer: (reply) => {
         if (reply.type === 'subscribed') return;
         const isLinked = this.queue.leader.session !== null;
-        // Without a link, or with another leader, it is said again; else its leader is not ready yet: the client's side asks again.
+        // A new link or leader repeats the subscription. In other cases the leader is not ready, and the channel
+        // subscribes again.
         if (reply.type === 'moved') {
           if (isLinked && this.queue.definition.replication === null) this.onConsumerCancelled(id, 'failover');
         } else if (reply.type === 'gone') this.onConsumerCancelled(id, 'queue-deleted');

@@ -4,31 +4,31 @@ import type { QueueSession } from './queue-session.ts';
 import type { RemoteQueue } from './remote-queue.ts';
 
 export interface RemoteLeader {
-  /** For people. */
+  /** The node's name, for error texts. */
   readonly name: string;
   /** Null while there is no link. */
   readonly session: QueueSession | null;
-  /** It has said so on this link: what it is told of queues without replicas is in order from now on. */
+  /** The node has confirmed on this link that it accepts requests for queues without replicas. */
   readonly isServing: boolean;
-  /** The cluster holds that node for dead. */
+  /** The node is considered dead. */
   readonly isDown: boolean;
-  /** A number for a question about `queue`; the answer comes to `asker`. */
+  /** Registers a request and returns its number. `asker` gets the answer. */
   ask(queue: RemoteQueue, asker: RemoteAsker): number;
-  /** From now on deliveries of this holder come here. */
+  /** Routes the deliveries for this holder to `queue`. */
   addHolder(holder: HolderId, queue: RemoteQueue): void;
   removeHolder(holder: HolderId): void;
   addQueue(queue: RemoteQueue): void;
   removeQueue(queue: RemoteQueue): void;
-  /** Calls `onLink` again a little later: the node could not say yet. */
+  /** Calls `onLink` again after a short delay, because the node was not ready. */
   askAgain(queue: RemoteQueue): void;
   /** Questions about `queue` that are under way are answered `moved`. */
   endAsks(queue: RemoteQueue): void;
 }
 
-/** Who waits for the answer to a question. */
+/** Receives the answer to a request. */
 export interface RemoteAsker {
   onAnswer(reply: QueueReply): void;
 }
 
-/** Gives the node with that id; '' for nobody: the leadership is vacant. */
+/** Returns the node with this id. The id is empty while the queue has no leader. */
 export type LeaderOf = (nodeId: string) => RemoteLeader;

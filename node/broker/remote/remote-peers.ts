@@ -1,11 +1,9 @@
 /**
- * The other nodes as the queues of this one see them: for each a leader of
- * queues that our clients use, and a node whose clients use queues led here.
+ * Connects the queues to the links between nodes. Each node has two roles: it leads queues that local clients use
+ * (RemotePeer), and its clients use queues that this node leads (ServedPeer).
  *
- * Wires both to the links of the network: one reader per link and direction,
- * so that nothing of a former link is taken for the present one. It is there
- * before the first link, and so before the broker: until the broker is bound
- * every queue is somewhere else, and the others ask again.
+ * Each link has its own readers, so that data of an old link is never mixed with a new one. This object exists before
+ * the broker. Until `bind`, requests are answered `moved`, and the other nodes repeat them.
  */
 import type { FrameHandler, PeerIdentity, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
@@ -26,16 +24,16 @@ import type { RemoteQueue } from './remote-queue.ts';
 import { RepliesOut } from './replies-out.ts';
 import { ServedPeer, type ServedPeerContext } from './served-peer.ts';
 
-/** A node that could not say whether it leads a queue is asked again after this. */
+/** Delay before a node that was not ready is asked again whether it leads a queue. */
 const ASK_AGAIN_MS = 50;
 
-/** What the broker brings. */
+/** The services of the broker. */
 export interface RemotePeersContext extends ServedPeerContext {
   readonly nodeId: string;
   readonly incarnation: number;
   /** name@host of a member; its id when it is not known. */
   nameOf(nodeId: string): string;
-  /** Held for dead, as the metadata has it. */
+  /** Returns whether the metadata considers the node dead. */
   isDown(nodeId: string): boolean;
 }
 
@@ -50,7 +48,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   private readonly queues = new Map<number, RemoteQueue>();
   private readonly holders = new Map<HolderId, RemoteQueue>();
   private readonly askers = new Map<number, { readonly queue: RemoteQueue | null; readonly asker: RemoteAsker }>();
-  /** Null: whether it serves. */
+  /** Queues to ask about again. Null stands for the question whether the node serves. */
   private readonly again = new Set<RemoteQueue | null>();
   private lastRequest = 0;
 
@@ -73,7 +71,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.askWhetherItServes(session);
   }
 
-  /** A node that has just begun sends publishes back until it serves: those behind them must not come before them. */
+  /** A starting node answers publishes with `moved`. None is sent before it serves, so that they stay in order. */
   private askWhetherItServes(session: QueueSession): void {
     const onAnswer = ({ type }: QueueReply): void => {
       if (this.session !== session || this.isServing) return;
@@ -160,7 +158,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void {
-    // A number of a node of our cluster; what it says beyond the known ones is treated as rejected by the feeder.
+    // The outcome comes from a member of the cluster and is not checked.
     this.queues.get(queueId)?.onPublished(outcome as PublishOutcome, firstSequence, count);
   }
 
@@ -201,7 +199,7 @@ export class RemotePeers implements PeerListener {
   private readonly leaders = new Map<string, RemotePeer>();
   private readonly served = new Map<string, ServedPeer>();
   private readonly links = new Map<number, Link>();
-  /** Members no more, and still linked. */
+  /** Nodes that were removed from the cluster but still have a link. */
   private readonly removed = new Set<string>();
 
   /** Subscribes to the network: make it before the first link. */
@@ -226,11 +224,11 @@ export class RemotePeers implements PeerListener {
     );
   }
 
-  /** The broker serves from now on. Queues with replicas that this node leads are reached as if it were another one. */
+  /** Starts to serve. Local clients reach the replicated queues that this node leads through a Loopback. */
   bind(context: RemotePeersContext): void {
     this.context = context;
     const { nodeId, incarnation } = context;
-    for (const known of this.leaders.values()) known.askAgain(null); // there was no clock for that before
+    for (const known of this.leaders.values()) known.askAgain(null); // no retry could be scheduled before
     const leader = this.peer(nodeId);
     const served = new ServedPeer(this.boundContext, nodeId, incarnation);
     this.served.set(nodeId, served);
@@ -274,14 +272,14 @@ export class RemotePeers implements PeerListener {
   }
 
   /**
-   * The cluster holds it for dead. One that has a link to this node is not, or it is another life of it: its clients are
-   * served on, until the link breaks. @param isRemoved and it will not come back
+   * Called when a node is considered dead. If it still has a link, its clients are served until the link breaks.
+   * @param isRemoved the node has left the cluster
    */
   onNodeDown(nodeId: string, isRemoved: boolean): void {
     const served = this.served.get(nodeId);
     if (served !== undefined && served.session !== null) {
       if (isRemoved) this.removed.add(nodeId);
-      return; // this node itself, too
+      return; // always the case for this node itself
     }
     this.context?.led.onNodeDown(nodeId);
     served?.end();
@@ -290,7 +288,7 @@ export class RemotePeers implements PeerListener {
     if (leader?.isDown === true) leader.onDown();
   }
 
-  /** Nothing that clients have of it counts any more: it is deleted, or led elsewhere. */
+  /** Forgets the holders and publishers of a queue that was deleted or has another leader. */
   forgetQueue(queueId: number): void {
     for (const served of this.served.values()) served.forgetQueue(queueId);
   }

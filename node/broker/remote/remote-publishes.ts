@@ -9,18 +9,18 @@ import type { PublishOutcome, PublishSink, Queue } from '../queue/queue.ts';
 import type { QueueRequests } from './queue-session.ts';
 
 /**
- * Of publishes that the leader has not answered: above these the publishers are held. Acks of this node's consumers
- * wait behind these on the link: with 8 MiB before them 500 messages of prefetch were 5,000/s.
+ * Limits of unanswered publishes, above which publishers are paused. They are low because the acks of this node's
+ * consumers wait behind these publishes on the link.
  */
 const PENDING_COUNT_MAX = 16_384;
 const PENDING_BYTES_MAX = 1024 * 1024;
 
 class Pending {
-  /** Points into the frame it went out with: that is the copy that is kept. */
+  /** Points into the frame in which it was sent, so that only one copy is kept. */
   readonly message: Message;
   readonly sink: PublishSink;
   readonly token: number;
-  /** It may be there already, from before this node knew of it: see `Message.isRepeated`, which others change. */
+  /** `Message.isRepeated` at the time of the publish. That field can change later. */
   readonly isSecond: boolean;
   isAnswered = false;
 
@@ -51,7 +51,7 @@ export class RemotePublishes {
     return this.bytes > PENDING_BYTES_MAX || this.pending.length > PENDING_COUNT_MAX;
   }
 
-  /** Keeps it; `writer` null while there is no link. */
+  /** Keeps and sends a publish. @param writer null while there is no link */
   add(message: Message, sink: PublishSink, token: number, writer: QueueRequests | null): void {
     const sequence = this.firstSequence + this.pending.length;
     message.lentParts = NO_PARTS; // it may be sent again after its consumer had it
@@ -61,7 +61,7 @@ export class RemotePublishes {
     else writer.publish(this.queue.id, sequence, false, unplaced(message, message.isRepeated), message);
   }
 
-  /** The leader has answered `count` publishes; those that a former link answered are left out. */
+  /** Passes on the leader's answer to `count` publishes, except for those that were already answered. */
   answer(outcome: PublishOutcome, firstSequence: number, count: number): void {
     for (let sequence = firstSequence; sequence < firstSequence + count; sequence++) {
       const index = sequence - this.firstSequence;
@@ -76,7 +76,7 @@ export class RemotePublishes {
     }
   }
 
-  /** Everything that waits ends so. */
+  /** Answers all pending publishes with `outcome`. */
   endAll(outcome: PublishOutcome): void {
     for (let pending = this.pending.shift(); pending !== null; pending = this.pending.shift()) {
       this.firstSequence++;
@@ -84,7 +84,7 @@ export class RemotePublishes {
     }
   }
 
-  /** All of it again, in order: the leader knows by the sequence what it has. */
+  /** Sends all pending publishes again, in order. The leader detects duplicates by their sequence. */
   repeat(writer: QueueRequests): void {
     for (let i = 0; i < this.pending.length; i++) {
       const { message, isAnswered, isSecond } = this.pending.at(i);
@@ -100,7 +100,7 @@ export class RemotePublishes {
   }
 }
 
-/** As it travels: the leader gives it its place. */
+/** Returns an entry without epoch and position, which the leader assigns. */
 export function unplaced(message: Message, isSecond: boolean): QueuedMessage {
   const item = new QueuedMessage(0, 0, message, 0, message.isPersistent, message.bodyBytes, 0, 0);
   item.isRedelivered = isSecond;

@@ -1,7 +1,6 @@
 /**
- * Settles of this node's clients in a queue that another node leads, kept by
- * number until they are safe there. Those that follow each other (acks of
- * `multiple`) are kept and said as one run.
+ * The settles that this node has sent to a queue's leader, kept until the leader reports them as safe. Consecutive
+ * settles, as from an ack with `multiple`, are kept as one run.
  *
  * Source: replication rule 33.
  */
@@ -27,7 +26,7 @@ class SettleRun {
     this.outcome = outcome;
   }
 
-  /** Takes the settle with the next number along, if it is one of this run. */
+  /** Adds the next settle if it continues this run. */
   extend(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): boolean {
     if (position !== this.position + this.count || holder !== this.holder || epoch !== this.epoch) return false;
     if (outcome !== this.outcome || this.count === HELD_MAX) return false;
@@ -54,7 +53,7 @@ export class RemoteSettles {
     this.queueId = queueId;
   }
 
-  /** Keeps it; `writer` null while there is no link. */
+  /** Keeps and sends a settle. @param writer null while there is no link */
   add(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, writer: QueueRequests | null): void {
     const number = ++this.lastNumber;
     if (this.runs.peekLast()?.extend(holder, epoch, position, outcome) !== true) {
@@ -64,7 +63,7 @@ export class RemoteSettles {
     writer?.settle(this.queueId, number, holder, epoch, position, outcome, 1);
   }
 
-  /** All up to this number are safe. */
+  /** Forgets the settles up to this number, which are safe. */
   answer(through: number): void {
     for (let first = this.runs.peek(); first !== null && first.number <= through; first = this.runs.peek()) {
       const answered = Math.min(first.count, through - first.number + 1);
@@ -75,7 +74,7 @@ export class RemoteSettles {
     }
   }
 
-  /** What this holder has settled and the leader has not answered. */
+  /** Returns the messages of the holder's unanswered settles. */
   of(holder: HolderId): HeldMessage[] {
     const found: HeldMessage[] = [];
     for (let i = 0; i < this.runs.length; i++) {
@@ -88,8 +87,8 @@ export class RemoteSettles {
   }
 
   /**
-   * Before anything is said again: what clients gave back is ready where nobody names it as held. The leader may have
-   * known of it, and have given it to another client or to the same one again.
+   * Drops the requeues before a repetition. The leader requeues unclaimed messages anyway, and may already have
+   * delivered them again.
    */
   forgetReturned(): void {
     for (let left = this.runs.length; left > 0; left--) {
@@ -100,9 +99,9 @@ export class RemoteSettles {
   }
 
   /**
-   * All of it again, in order. Another leader believes only whom it knows to hold a message: a channel that has settled
-   * and closed since is named once more for that.
-   * @param isHolder whether it was named already
+   * Sends all settles again, in order. A new leader accepts a settle only from the message's holder, so released
+   * holders are attached for this and then released again.
+   * @param isHolder returns whether a holder is attached already
    */
   repeat(writer: QueueRequests, isHolder: (holder: HolderId) => boolean): void {
     const released = new Set<HolderId>();

@@ -5,7 +5,7 @@ import { Refusal } from '../refusal.ts';
 
 export const countedElsewhere: QueueCounters = Object.freeze(new QueueCounters());
 
-/** Its leader counts. */
+/** Returns a status without counts, which only the leader knows. */
 export function unknownStatus(isDown: boolean): QueueStatus {
   return {
     ready: 0,
@@ -26,7 +26,7 @@ export function unknownStatus(isDown: boolean): QueueStatus {
   };
 }
 
-/** RabbitMQ's words for a queue whose node is not there. */
+/** Returns RabbitMQ's error for a queue whose node is down. */
 export function downRefusal({ name, vhost }: QueueDefinition, leaderName: string): Refusal {
   const text = `home node '${leaderName}' of durable queue '${name}' in vhost '${vhost}' is down or inaccessible`;
   return new Refusal('not-found', text);

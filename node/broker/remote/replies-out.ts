@@ -1,7 +1,6 @@
 /**
- * Replies of this node's clients to such of other nodes (direct reply-to): sent
- * once, over the link as it is. Nobody can hold up who replies, so what a slow
- * link has not taken is bounded by dropping, as at the end of the way.
+ * Sends direct replies to clients of other nodes, at most once. Their publishers cannot be paused, so replies are
+ * dropped if too many wait for a slow link.
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';

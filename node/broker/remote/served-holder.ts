@@ -1,7 +1,4 @@
-/**
- * A consumer or a channel's basic.get of another node, as the queue here knows
- * it: deliveries go to that node, and what its client holds is remembered.
- */
+/** The leader's side of a RemoteHolder. Sends deliveries to the client's node, and records the unsettled ones. */
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
@@ -17,15 +14,15 @@ import {
 } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 
-/** The node whose client it is. */
+/** The client's node. */
 export interface ServedClients {
   readonly session: QueueSession | null;
   reply(request: number, reply: QueueReply): void;
-  /** The link has no more room: everybody is told. */
+  /** Pauses all consumers of the node if the link is full. */
   updateFlow(): void;
 }
 
-/** The number of a question that no node has asked: its answer is dropped there. */
+/** A request number that is never used, so the other node ignores the answer. */
 const NOBODY_ASKS = 0;
 
 export class ServedHolder implements ConsumerSink, QueueReplySink {
@@ -36,7 +33,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   isAutoAck = false;
   /** The client can take more. */
   isFlowOpen = true;
-  /** Named on the present link. */
+  /** The client's node has reported this holder on the current link. */
   isAttached = true;
   /** Delivered and not settled: position -> epoch. */
   readonly held = new Map<number, number>();
@@ -66,7 +63,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     this.updateFlow();
   }
 
-  /** Its client has cancelled while the link was broken, and keeps what it has. */
+  /** Cancels the subscription, which the client ended while there was no link. It keeps its messages. */
   endSubscription(): void {
     this.isFlowOpen = false;
     this.updateFlow();
@@ -83,7 +80,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   ): void {
     if (!this.isAutoAck) this.held.set(position, epoch);
     const { session } = this.clients;
-    if (session === null) return; // it is held; the next link says that the client has not got it
+    if (session === null) return; // requeued when the next link reports that the client does not have it
     session.answers.delivery(this.remoteId, placed(epoch, position, message, isRedelivered, deliveryCount), message);
     if (!session.isOpen) this.clients.updateFlow();
   }
@@ -106,7 +103,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     this.clients.reply(request, reply);
   }
 
-  /** `count` messages from `position` on, as far as they are held. */
+  /** Settles `count` messages from `position` on, skipping those that it does not hold. */
   settle(epoch: number, position: number, outcome: SettleOutcome, count: number): void {
     const { held, queue, localId } = this;
     for (const end = position + count; position < end; position++) {
@@ -116,18 +113,18 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     }
   }
 
-  /** The queue will hold for it what it had under the former leader. */
+  /** Records the messages that the client received from the previous leader. */
   claimed(held: readonly HeldMessage[]): void {
     this.held.clear();
     for (const { epoch, position } of held) this.held.set(position, epoch);
   }
 
-  /** Gives back what the client has not: it never got there, or only perhaps. */
+  /** Requeues the messages that the client does not have. */
   keepOnly(held: readonly HeldMessage[]): void {
     this.giveBack(this.forgetOthers(held));
   }
 
-  /** @returns what it does not hold any more, for `giveBack` */
+  /** Forgets and returns the messages that are not in `held`. */
   forgetOthers(held: readonly HeldMessage[]): readonly HeldMessage[] {
     const known = new Map(held.map(({ epoch, position }) => [position, epoch]));
     const others: HeldMessage[] = [];
@@ -141,7 +138,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   }
 }
 
-/** A message as it travels to a client's node: with its identity, and nothing of its place here. */
+/** Returns the entry that is sent to the client's node for a delivery. */
 export function placed(
   epoch: number,
   position: number,

@@ -1,7 +1,6 @@
 /**
- * The consumers of one other node that are served here, by the number that node
- * gave them and by queue: where it has one on each of thousands of queues, what
- * concerns one queue must not go through all of them.
+ * The holders of one node, by that node's id for them and by queue. The second index keeps work on one queue fast if
+ * the node has consumers on thousands of queues.
  */
 import type { ServedHolder } from './served-holder.ts';
 
@@ -25,7 +24,7 @@ export class ServedHolders {
     return this.byQueue.get(queueId) ?? [];
   }
 
-  /** In place of nobody: one with the same number is removed first. */
+  /** Adds a holder. The caller must first remove one with the same id. */
   add(holder: ServedHolder): void {
     this.byRemoteId.set(holder.remoteId, holder);
     const others = this.byQueue.get(holder.queue.id);

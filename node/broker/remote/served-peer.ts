@@ -1,14 +1,11 @@
 /**
- * What clients of a node ask of the queues led here: their publishes,
- * subscriptions, settles and questions, done on their behalf. Another node, or
- * this one where the queue has replicas.
+ * The leader's side of RemoteQueue: performs the requests of one node's clients on the queues that this node leads.
+ * For replicated queues, that node can be this one.
  *
- * It outlives a link, not the other node's incarnation: while the link is
- * broken nothing is delivered and what was handed out stays held, for a short
- * grace; the node says on the next link which of it its clients have, and the
- * rest goes back. Publishes are counted per queue, so that one sent again is
- * taken once. While a queue with replicas is opening (LedQueue), what clients
- * hold is claimed, and everything but publishes and subscriptions waits.
+ * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep
+ * their messages for a grace period. On the next link, the node reports which messages its clients have, and the rest
+ * is requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is opening
+ * (LedQueue), all requests except publishes and subscriptions wait.
  *
  * Source: docs/replication.md, the client's node; replication rules 20 to 22, 35.
  */
@@ -41,26 +38,26 @@ import { ServedHolders } from './served-holders.ts';
 import { ServedPublisher } from './served-publisher.ts';
 import { SettleAnswers } from './settle-answers.ts';
 
-/** After a link broke: so long what its clients hold waits for them. A node that is held for dead loses it at once. */
+/** How long holders keep their messages without a link, unless their node is considered dead earlier. */
 export const GRACE_MS = 10_000;
 
 export interface ServedPeerContext {
   /** The queue of that id as this node's own clients use it; null when there is none. */
   findQueue(queueId: number): LiveQueue | null;
-  /** Those with replicas that are led here. */
+  /** The replicated queues that this node leads. */
   readonly led: LedQueues;
-  /** The clients of a node in one life, as one publisher in the logs of replicas (rule 21). */
+  /** Returns the publisher id that all clients of one node process share in replicated logs (rule 21). */
   publisherIdOf(nodeId: string, incarnation: number): number;
   nextHolderId(): HolderId;
-  /** To a client of this node that waits for it (direct reply-to). */
+  /** Delivers a direct reply to a client of this node. */
   onReply(message: Message): void;
   readonly deadlines: Deadlines;
   monotonicMs(): number;
 }
 
 /**
- * That node's questions on one link. It asks again on the next one: a purge that still waited here would then take what
- * was published after the answer to the second.
+ * The sink for the requests of one link. They are dropped with the link, because the node repeats them. Otherwise, a
+ * waiting purge could remove messages that were published after its repetition was answered.
  */
 class LinkAsker implements QueueReplySink {
   isAway = false;
@@ -99,7 +96,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return this.holders.size;
   }
 
-  /** A link is up: its holders name themselves again, see `QueueQuestion.resumed`. */
+  /** Starts to use a new link. The node then reports its holders again, see `QueueQuestion.resumed`. */
   attach(session: QueueSession): void {
     this.endAsker();
     this.session = session;
@@ -120,7 +117,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     context?.deadlines.set(this, context.monotonicMs() + GRACE_MS);
   }
 
-  /** That node, or this life of it, is over: what its clients held goes back to the queues, in order. */
+  /** Requeues all messages of the node's clients, because the node has died or restarted. */
   end(): void {
     this.endAsker();
     this.session = null;
@@ -136,12 +133,12 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     this.asker = new LinkAsker(this);
   }
 
-  /** The grace is over. Publishes stay counted: the node may come back with the same ones. */
+  /** Ends the grace period. Sequence numbers are kept, because the node may still repeat publishes. */
   advance(): void {
     for (const holder of [...this.holders.all()]) this.drop(holder);
   }
 
-  /** There is room on the link again, or none. */
+  /** Pauses or resumes all consumers, according to the room on the link. */
   updateFlow(): void {
     for (const holder of this.holders.all()) holder.updateFlow();
   }
@@ -189,14 +186,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       publisher.answer(sequence, PublishOutcome.accepted);
       return;
     }
-    // A former life of this node may have taken it already: it goes out as redelivered (rule 22).
+    // This node may have accepted it before a restart, so it is marked as redelivered (rule 22).
     if (isRepeated && !publisher.isKnownWhole) message.isRepeated = true;
     publisher.pending.add(sequence);
     const outcome = queue.publish(message, publisher, sequence);
     if (outcome !== PublishOutcome.pending) publisher.onPublished(queue, sequence, outcome);
   }
 
-  /** Of a queue with replicas the log knows who has published what; a former leader may have taken this one (rule 20). */
+  /** Returns whether a replicated log already has the publish (rule 20). If not, sets its publisher and sequence. */
   private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
     const context = this.context();
     const led = context?.led.find(queueId) ?? null;
@@ -226,7 +223,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
     const request = {
       holder: holder.localId,
-      isCancelledOnFailover: false, // the client's node sees to it
+      isCancelledOnFailover: false, // handled by the client's node
       consumerTag: fields.consumerTag,
       isAutoAck: fields.isAutoAck,
       isExclusive: fields.isExclusive,
@@ -246,18 +243,18 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
     if (holder === undefined || holder.queue !== queue) return; // nothing is held for it any more
     holder.isAttached = true;
-    holder.endSubscription(); // who has one names itself by `onSubscribe`
+    holder.endSubscription(); // a holder with a subscription is reported by `onSubscribe`
     this.compareHeld(holder, held);
   }
 
-  /** What its client has and what the queue believes it to have become the same. */
+  /** Makes the holder's messages in the queue match those that its client has. */
   private compareHeld(holder: ServedHolder, named: readonly HeldMessage[]): void {
     const led = this.ledOf(holder.queue.id);
     const held = led?.withoutLost(named) ?? named;
     if (led === null || led.isOpen) holder.keepOnly(held);
     else if (holder.isAutoAck || led.claim(holder.localId, held)) holder.claimed(held);
     else {
-      // What it claimed before is being looked up; what it is given then stays.
+      // Its earlier claim is being looked up, so the others can be requeued only afterwards.
       const others = holder.forgetOthers(held);
       led.whenOpen(() => holder.giveBack(others));
     }
@@ -267,7 +264,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return this.context()?.led.find(queueId) ?? null;
   }
 
-  /** True when it has to wait, and `again` is called: the queue is not open yet. */
+  /** Returns true if the queue is still opening. `again` is then called later. */
   private mustWait(queueId: number, again: () => void): boolean {
     const led = this.ledOf(queueId);
     if (led === null || led.isOpen) return false;
@@ -275,7 +272,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return true;
   }
 
-  /** Unless the link is another one by then, where it is said again, or none. */
+  /** Runs `run` when the queue is open, unless the link has changed: the node then repeats the request. */
   private whenOpen(led: LedQueue, run: () => void): void {
     const { session } = this;
     led.whenOpen(() => {
@@ -325,7 +322,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     this.holders.get(holderId)?.settle(epoch, position, settleOutcomeOf(outcome), count);
-    // Of a queue that has moved nothing is safe here: it is said again to its next leader.
+    // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
     if (led === null && this.find(queueId) !== 'moved') this.session?.answers.settled(queueId, number + count - 1);
     else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1);
   }
@@ -382,7 +379,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
   }
 
-  /** What was not named again is nobody's any more. @param queueId 0: of all queues without replicas */
+  /** Releases the holders that were not reported again. @param queueId 0 for all queues without replicas */
   private onResumed(queueId: number): void {
     if (queueId !== 0) {
       this.resume(this.holders.ofQueue(queueId));
@@ -412,7 +409,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   private find(queueId: number): LiveQueue | 'gone' | 'moved' {
     const context = this.context();
-    if (context === null) return 'moved'; // not known yet: the others ask again
+    if (context === null) return 'moved'; // still starting; the other node asks again
     const led = context.led.find(queueId);
     if (led !== null) return led.queue;
     const queue = context.findQueue(queueId);
@@ -456,7 +453,7 @@ function descriptionOf(text: string): ConsumerDescription {
   if (typeof connectionName !== 'string' || typeof channelNumber !== 'number' || typeof user !== 'string') {
     throw new RangeError('a subscription without the description of its consumer');
   }
-  // What a client gave as arguments: shown as it is.
+  // The consumer's arguments are only displayed, so they are not checked.
   const table = value['arguments'] as Readonly<Record<string, unknown>> | undefined;
   return { connectionName, channelNumber, user, arguments: table ?? {} };
 }

@@ -1,23 +1,22 @@
 /**
- * The publishes of one node's clients to one queue that is led here: which have
- * been taken, so that one sent again is taken once.
+ * Tracks the publishes of one node to one queue, so that a repeated publish is accepted only once.
  *
  * Source: replication rules 20 and 22.
  */
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 
-/** How far behind its last publish a node may send one again: several times what it keeps unanswered of a queue. */
+/** For how many sequence numbers a refusal is remembered: several times the limit of unanswered publishes. */
 const REPEATED_BEHIND_MAX = 131_072;
 
 export class ServedPublisher implements PublishSink {
   readonly queue: Queue;
   lastSequence: number;
-  /** Taken and not answered. */
+  /** Sequences that the queue has not answered yet. */
   readonly pending = new Set<number>();
-  /** False: it began with one sent again, and a former life of this node may have taken that and those behind it. */
+  /** False if the first publish was a repetition. This node may then have accepted publishes before a restart. */
   readonly isKnownWhole: boolean;
-  /** Those that were not taken, in case their answer got lost: a full queue's refusal must not become a confirm. */
+  /** Refused publishes. If the answer is lost, the repetition must not be confirmed. */
   private readonly refused = new Map<number, PublishOutcome>();
   private readonly session: () => QueueSession | null;
   private isFlowOpen = true;
@@ -35,7 +34,7 @@ export class ServedPublisher implements PublishSink {
     this.answer(sequence, outcome);
   }
 
-  /** One that was taken or refused before, and is not pending, has come again. */
+  /** Repeats the answer to a publish. */
   answerAgain(sequence: number): void {
     this.answer(sequence, this.refused.get(sequence) ?? PublishOutcome.accepted);
   }
@@ -48,7 +47,7 @@ export class ServedPublisher implements PublishSink {
     }
   }
 
-  /** Lost without a link: the other node asks again. */
+  /** Sends an answer. Without a link it is dropped, and the other node repeats the publish. */
   answer(sequence: number, outcome: PublishOutcome): void {
     this.session()?.answers.published(this.queue.id, outcome, sequence);
   }
@@ -58,7 +57,7 @@ export class ServedPublisher implements PublishSink {
     this.session()?.answers.flow(queue.id, isOpen);
   }
 
-  /** A new link: nothing that was said on the former one counts. */
+  /** Repeats the back-pressure on a new link. */
   onResumed(): void {
     if (!this.isFlowOpen) this.session()?.answers.flow(this.queue.id, false);
   }

@@ -1,16 +1,13 @@
-/**
- * Tells the node of the clients which of its settles in one queue with replicas
- * are safe: those before a barrier, one barrier at a time (rule 33).
- */
+/** Tells a node which of its settles in a replicated queue are committed. Uses one barrier at a time (rule 33). */
 import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 
 export class SettleAnswers implements QueueReplySink {
   private readonly queue: Queue;
   private readonly session: () => QueueSession | null;
-  /** The highest number that was taken. */
+  /** The number of the last settle. */
   private through = 0;
-  /** Before the barrier that runs; 0: none runs. */
+  /** The number of the last settle before the running barrier; 0 if none is running. */
   private asked = 0;
 
   constructor(queue: Queue, session: () => QueueSession | null) {
@@ -31,7 +28,7 @@ export class SettleAnswers implements QueueReplySink {
 
   onQueueReply(_queue: Queue, through: number, reply: QueueReply): void {
     this.asked = 0;
-    if (reply.type !== 'stored') return; // deleted: nobody waits for it
+    if (reply.type !== 'stored') return; // the queue is deleted
     this.session()?.answers.settled(this.queue.id, through);
     if (this.through > through) this.ask();
   }
