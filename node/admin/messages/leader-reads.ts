@@ -11,11 +11,10 @@ import type { QueueReply } from '../../broker/queue/queue.ts';
 import { RemoteQueue } from '../../broker/remote/remote-queue.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { Slices } from '../objects/slices.ts';
-import { REPORT_TIMEOUT_MS } from '../peers/peer-reports.ts';
 import { bodyRange } from './content.ts';
 import type { PeekedMessage, Selection } from './message-operations.ts';
 import { hasFilter, idOf, inDeliveryOrder, matchesFilter, placeOf } from './selection.ts';
-import { ANSWER_MS, within } from './waiting.ts';
+import { ANSWER_MS, RETRY_MS, within } from './waiting.ts';
 
 export const SLICE_COUNT_MAX = 512;
 /** Largest part of a body in one answer. */
@@ -132,7 +131,11 @@ async function remove(queue: ClassicQueue, ids: readonly string[]): Promise<Lead
     queue.barrier({ onQueueReply: (_queue, _token, reply) => resolve(reply) }, 0);
   });
   // A queue that loses its leadership does not answer.
-  return (await within(REPORT_TIMEOUT_MS, stored))?.type === 'stored' ? { count: ids.length - left.size } : null;
+  for (let waitedMs = 0; waitedMs < ANSWER_MS && !queue.isDeleted; waitedMs += RETRY_MS) {
+    const reply = await within(RETRY_MS, stored);
+    if (reply !== null) return reply.type === 'stored' ? { count: ids.length - left.size } : null;
+  }
+  return null;
 }
 
 /** Returns the first of the sorted `places` at or after `from`. @param places null for every place */
