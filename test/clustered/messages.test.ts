@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import {
   download,
+  drain,
   drainTexts,
   endOf,
   fill,
@@ -26,7 +27,7 @@ test('messages in a cluster', async (context) => {
   const { channel } = await clientOf(context, third);
   for (const name of ['from', 'large', 'small']) await onFirst.assertQueue(name, QUORUM);
   await onFirst.assertQueue('single');
-  for (const name of ['to', 'copies']) await channel.assertQueue(name, QUORUM);
+  for (const name of ['to', 'left', 'right', 'copies']) await channel.assertQueue(name, QUORUM);
   const statusOf = async (queue: string) => String((await api.request('GET', messagesPath(queue))).status);
   await eventually('200', () => statusOf('copies'));
 
@@ -37,6 +38,13 @@ test('messages in a cluster', async (context) => {
     await transfer(api, 'move', 'large', { ids: [id], target: { queue: 'copies' } });
     assert.equal((await peekAll(otherApi, 'large')).length, 3);
     assert.ok((await download(api, 'copies', (await peekAll(api, 'copies'))[0].id)).equals(bodies[2]!));
+    const payload = bodies[2]!.toString('base64');
+    const message = { routing_key: 'copies', properties: {}, payload, payload_encoding: 'base64' };
+    await otherApi.ok('POST', '/api/exchanges/%2F/amq.default/publish', message);
+    assert.deepEqual(
+      (await drain(channel, 'copies')).map(({ content }) => content.equals(bodies[2]!)),
+      [true, true],
+    );
   });
 
   await context.test('publish, warrenctl and get work on another node', async () => {
@@ -54,16 +62,34 @@ test('messages in a cluster', async (context) => {
     assert.deepEqual(again.properties.headers, { 'x-delivery-count': 1 });
   });
 
-  await context.test('a move loses nothing when the leader of its source is killed', async () => {
-    await fill(onFirst, 'from', numbers(2000), (i) => ({ headers: { odd: i % 2 } }));
-    const request = { target: { queue: 'to' }, filter: { headers: { odd: 1 } }, rate: 600 };
-    const started = await api.ok('POST', `${messagesPath('from')}/move`, request);
-    process.kill(first.pid, 'SIGKILL');
-    assert.equal((await endOf(otherApi, started)).state, 'finished');
-    const [even, odd] = [0, 1].map((rest) => numbers(2000).filter((_, i) => i % 2 === rest));
-    assert.deepEqual(await peekTexts(api, 'from'), even);
-    assert.deepEqual(await drainTexts(channel, 'from'), even);
-    assert.deepEqual([...new Set(await drainTexts(channel, 'to'))], odd);
+  await context.test(
+    'a move loses nothing when the leader of its source, or the node that runs it, is killed',
+    async () => {
+      await fill(onFirst, 'from', numbers(2000), (i) => ({ headers: { odd: i % 2 } }));
+      const request = { target: { queue: 'to' }, filter: { headers: { odd: 1 } }, rate: 600 };
+      await fill(channel, 'left', numbers(1000));
+      const toRight = { target: { queue: 'right' } };
+      const [started] = await Promise.all([
+        api.ok('POST', `${messagesPath('from')}/move`, request),
+        new ApiClient(first.ports.management!).ok('POST', `${messagesPath('left')}/move`, { ...toRight, rate: 500 }),
+      ]);
+      process.kill(first.pid, 'SIGKILL');
+      assert.equal((await endOf(otherApi, started)).state, 'finished');
+      const [even, odd] = [0, 1].map((rest) => numbers(2000).filter((_, i) => i % 2 === rest));
+      assert.deepEqual(await peekTexts(api, 'from'), even);
+      assert.deepEqual(await drainTexts(channel, 'from'), even);
+      assert.deepEqual([...new Set(await drainTexts(channel, 'to'))], odd);
+      await transfer(api, 'move', 'left', toRight);
+      assert.deepEqual(new Set(await drainTexts(channel, 'right')), new Set(numbers(1000)));
+    },
+  );
+
+  await context.test('another node lists and cancels a transfer', async () => {
+    await fill(channel, 'left', numbers(500));
+    const started = await api.ok('POST', `${messagesPath('left')}/delete`, { count: 500, rate: 1 });
+    await control(third, 'cancel_transfer', started.id);
+    await endOf(api, started);
+    assert.match(await control(third, 'list_transfers'), /\tguest\tleft\tdelete\tcancelled\t/);
   });
 
   await context.test('a queue whose only node is down is unavailable as source and as target', async () => {

@@ -1,10 +1,12 @@
 /** A node with an AMQP client, and short forms of the requests for messages. */
 import type { TestContext } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setTimeout as pause } from 'node:timers/promises';
 import { type ConfirmChannel, type ConsumeMessage, connect, type Options } from 'amqplib';
 import type { StartNodeOptions } from '../../../node/index.ts';
 import type { Operable } from '../../../node/node-options.ts';
 import { type ApiClient, type ApiNode, type ApiResponse, startApiNode } from '../support/api.ts';
+
+const POLL_MS = 10;
 
 type Json = ApiResponse['json'];
 
@@ -36,7 +38,7 @@ export async function drain(channel: ConfirmChannel, queue: string): Promise<Con
   const { messageCount } = await channel.checkQueue(queue);
   const messages: ConsumeMessage[] = [];
   const { consumerTag } = await channel.consume(queue, (one) => one !== null && messages.push(one), { noAck: true });
-  while (messages.length < messageCount) await nextTurn();
+  while (messages.length < messageCount) await pause(POLL_MS);
   await channel.cancel(consumerTag);
   return messages;
 }
@@ -84,6 +86,7 @@ export async function download(api: ApiClient, queue: string, id: string): Promi
 export async function endOf(api: ApiClient, started: Json): Promise<Json> {
   let status = started;
   while (status.state === 'running' || status.state === 'blocked') {
+    await pause(POLL_MS);
     const response = await api.request('GET', `/api/transfers/%2F/${status.id}`);
     if (response.status === 200) status = response.json;
   }
