@@ -1,0 +1,100 @@
+// Compares the rate and the processor time of this checkout with those of another built one. Both brokers run at the
+// same time and get the load in turns, so that a change of the machine's speed affects both. A result is the median
+// of the ratios of all rounds. The scenarios are those of bench/README.md.
+import { resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { root, WarrenNode } from './support/broker-node.mjs';
+import { clusterKinds } from './support/clusters.mjs';
+import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { LoadGenerator } from './support/load.mjs';
+import { Workshop } from './support/workshop.mjs';
+
+const usage = 'usage: node bench/compare.mjs --against CHECKOUT [--only A,C,P,K,M] [--rounds 15] [--seconds 1]';
+const WARMUP_SECONDS = 3;
+
+const durable = '--size 1024 --durable --persistent --confirm 200 --ack-every 50 --prefetch 500';
+const perMessage = {
+  'messages/s': (figures) => figures.consumed_per_s,
+  'CPU us per message': (figures) => figures.broker_cpu_us_per_msg,
+};
+const scenarios = {
+  A: { start: startNode, load: '--size 16', figures: perMessage },
+  C: { start: startNode, load: durable, figures: perMessage },
+  P: { start: startNode, load: '--ping --size 64', figures: { 'p50 us': (figures) => figures.latency_p50_us } },
+  K: {
+    start: startNode,
+    load: '--churn 8',
+    figures: { 'CPU us per connection': (figures) => (figures.broker_cpu_s * 1e6) / figures.cycles },
+  },
+  M: { start: startCluster, load: `${durable} --queue-prefix mirrored`, figures: perMessage },
+};
+
+const { values } = parseArgs({
+  options: {
+    against: { type: 'string' },
+    only: { type: 'string', default: Object.keys(scenarios).join() },
+    rounds: { type: 'string', default: '15' },
+    seconds: { type: 'string', default: '1' },
+  },
+});
+const keys = values.only.split(',');
+const isValid = keys.every((key) => key in scenarios) && Number(values.rounds) >= 1 && Number(values.seconds) > 0;
+if (values.against === undefined || !isValid) {
+  console.error(usage);
+  process.exit(64);
+}
+
+const workshop = new Workshop();
+const generator = new LoadGenerator(workshop);
+const rows = [];
+for (const key of keys) rows.push(...(await compare(key, scenarios[key])));
+console.log(`${describeMachine()}; ${generator.name}\n`);
+console.log(markdownTable(['scenario', 'figure', 'other', 'this', 'change', 'middle half of the rounds'], rows));
+workshop.close();
+
+async function startNode() {
+  const node = new WarrenNode(workshop);
+  await node.start();
+  return { port: node.port, pid: node.pid, options: [], discard: () => node.discard() };
+}
+
+async function startCluster() {
+  const cluster = new clusterKinds.warren(workshop, 3);
+  await cluster.start();
+  await cluster.setPolicy('mirrored', '^mirrored', '{"ha-mode":"all"}');
+  const { ports, pids } = cluster;
+  return { port: ports[0], pid: pids.join(), options: ['--con-port', ports[1]], discard: () => cluster.discard() };
+}
+
+/** Returns one row of the table for each figure of the scenario. */
+async function compare(key, { start, load, figures }) {
+  const measure = (broker, seconds) => {
+    const options = [...load.split(' '), ...broker.options, '--warmup', 0, '--duration', seconds];
+    return generator.run(broker, options, { withinMs: seconds * 1000 + 60_000 });
+  };
+  const brokers = [];
+  for (const checkout of [resolve(values.against), root]) {
+    WarrenNode.checkout = checkout;
+    brokers.push(await start());
+  }
+  for (const broker of brokers) await measure(broker, WARMUP_SECONDS);
+  const results = [[], []];
+  for (let round = 0; round < Number(values.rounds); round++) {
+    for (const index of round % 2 === 0 ? [0, 1] : [1, 0]) {
+      results[index].push(await measure(brokers[index], Number(values.seconds)));
+    }
+  }
+  for (const broker of brokers) await broker.discard();
+  return Object.entries(figures).map(([name, read]) => [key, name, ...summary(results.map((own) => own.map(read)))]);
+}
+
+function summary([other, own]) {
+  const ratios = own.map((value, round) => value / other[round]).sort((a, b) => a - b);
+  const quarter = ratios.length >> 2;
+  const spread = `${percent(ratios[quarter])} to ${percent(ratios.at(-1 - quarter))}`;
+  return [number(median(other)), number(median(own)), percent(median(ratios)), spread];
+}
+
+function percent(ratio) {
+  return `${ratio >= 1 ? '+' : ''}${((ratio - 1) * 100).toFixed(1)} %`;
+}
