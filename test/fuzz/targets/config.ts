@@ -138,6 +138,8 @@ export const classic: Target = {
   corpus: [
     Buffer.from(CLASSIC),
     Buffer.from('[].'),
+    Buffer.from('[{rabbitmq_auth_backend_oauth2, [{key_config, [{signing_keys, #{a => {map, #{k => "v"}}}}]}]}].'),
+    Buffer.from('[{rabbitmq_auth_backend_ldap, [{other_bind, {"a", "b"}}, {tag_queries, [{a, {exists, "b"}}]}]}].'),
     Buffer.from('[{rabbit,[{constructor,1},{toString,"x"},{\'__proto__\',[]}]}].'),
     Buffer.from('[{rabbit,[{heartbeat,1}]}].'),
     Buffer.from('[{rabbit,[{tcp_listeners,[]}]},{rabbit,[{frame_max,<<52,48,57,54>>}]}].'),
