@@ -35,14 +35,6 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
     handle: ({ parameters }) => tableOf(['name', 'value'], parameters.listGlobal().map(withJsonValue)),
   },
 
-  CheckFeatureFlag: {
-    kind: 'unary',
-    isChange: false,
-    handle: ({ features }, request) => {
-      features.checkEnabled(textOf(request, 'name'));
-      return {};
-    },
-  },
   ListDeprecatedFeatures: {
     kind: 'table',
     handle: ({ features }, request) => {

@@ -116,15 +116,6 @@ export const administrationCommands: readonly CliCommand[] = [
       void (await link.call('SetGlobalParameter', { name: 'cluster_name', valueJson: JSON.stringify(name) })),
   }),
   command({
-    name: 'enable_feature_flag',
-    group: 'Feature flags',
-    usage: '<all | feature_flag>',
-    summary: 'Checks that a feature is enabled, which happens as soon as every member supports it',
-    args: 1,
-    banner: ([name]) => (name === 'all' ? 'Enabling all feature flags ...' : `Enabling feature flag "${name}" ...`),
-    run: async ({ link, args: [name] }) => void (await link.call('CheckFeatureFlag', { name })),
-  }),
-  command({
     name: 'list_deprecated_features',
     group: 'Feature flags',
     usage: '[--used] [<column> ...]',
