@@ -1,32 +1,56 @@
 /**
- * Counts values in buckets with fixed upper bounds. `observe` allocates nothing and takes constant time while
- * consecutive values are similar, so it can be called for every message.
+ * Counts values in buckets with fixed upper bounds. `observe` is called for every message and allocates nothing.
+ * Consecutive messages often have the same size and waiting time, so a run of equal values is added in one step.
  */
+
+/** Keeps the length of a run a small integer for V8. */
+const RUN_LENGTH_MAX = 1_000_000;
+
 export class Histogram {
   /** Inclusive upper bounds, ascending. */
   readonly bounds: readonly number[];
-  /** One count per bound, and a last one for larger values. Not cumulative. */
-  readonly counts: Float64Array;
-  sum = 0;
-  /** The bucket of the previous value, where the next search begins. */
+  private readonly buckets: Float64Array;
+  private total = 0;
+  /** The latest value, and how often it has occurred without being added to `buckets` and `total`. */
+  private runValue = 0;
+  private runLength = 0;
+  /** The bucket of the previous run, where the next search begins. */
   private lastIndex = 0;
 
   constructor(bounds: readonly number[]) {
     this.bounds = bounds;
-    this.counts = new Float64Array(bounds.length + 1);
+    this.buckets = new Float64Array(bounds.length + 1);
+  }
+
+  /** One count per bound, and a last one for larger values. Not cumulative. */
+  get counts(): Float64Array {
+    this.endRun();
+    return this.buckets;
   }
 
   get count(): number {
     return this.counts.reduce((total, count) => total + count, 0);
   }
 
+  get sum(): number {
+    this.endRun();
+    return this.total;
+  }
+
   observe(value: number): void {
-    const { bounds } = this;
+    if (value !== this.runValue || this.runLength === RUN_LENGTH_MAX) this.endRun();
+    this.runValue = value;
+    this.runLength++;
+  }
+
+  private endRun(): void {
+    const { bounds, runValue } = this;
     let index = this.lastIndex;
-    while (index > 0 && value <= bounds[index - 1]!) index--;
-    while (index < bounds.length && value > bounds[index]!) index++;
+    while (index > 0 && runValue <= bounds[index - 1]!) index--;
+    while (index < bounds.length && runValue > bounds[index]!) index++;
     this.lastIndex = index;
-    this.counts[index]!++;
-    this.sum += value;
+    this.buckets[index]! += this.runLength;
+    this.total += runValue * this.runLength;
+    this.runLength = 0;
   }
 }
