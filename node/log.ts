@@ -50,11 +50,15 @@ export async function createLog(options: LogOptions): Promise<Log> {
     { level: options.level, base: null, formatters: { level: (label: string) => ({ level: label }) } },
     destination,
   );
+  const writerOf = (level: keyof Log): Log[keyof Log] =>
+    logger.isLevelEnabled(level)
+      ? (text, fields) => logger[level](redact(fields ?? {}), hideCredentials(text))
+      : silentLog[level];
   const log: Log = {
-    debug: (text, fields) => logger.debug(redact(fields ?? {}), hideCredentials(text)),
-    info: (text, fields) => logger.info(redact(fields ?? {}), hideCredentials(text)),
-    warn: (text, fields) => logger.warn(redact(fields ?? {}), hideCredentials(text)),
-    error: (text, fields) => logger.error(redact(fields ?? {}), hideCredentials(text)),
+    debug: writerOf('debug'),
+    info: writerOf('info'),
+    warn: writerOf('warn'),
+    error: writerOf('error'),
   };
   return log;
 }

@@ -5,7 +5,7 @@
  * Source: RabbitMQ's documentation of password hashing; the example in it is
  * the test.
  */
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
+import { hash, randomBytes, timingSafeEqual } from 'node:crypto';
 
 const SALT_BYTES = 4;
 
@@ -49,8 +49,8 @@ export function hashPassword(
   return Buffer.concat([salt, digest(known.hash, salt, password)]).toString('base64');
 }
 
-function digest(hash: string, salt: Buffer, password: string): Buffer {
-  return createHash(hash).update(salt).update(password, 'utf8').digest();
+function digest(algorithm: string, salt: Buffer, password: string): Buffer {
+  return hash(algorithm, Buffer.concat([salt, Buffer.from(password, 'utf8')]), 'buffer');
 }
 
 /**
