@@ -1,6 +1,7 @@
 // Compares the rate and the processor time of this checkout with those of another built one. Both brokers run at the
 // same time and get the load in turns, so that a change of the machine's speed affects both. A result is the median
-// of the ratios of all rounds. The scenarios are those of bench/README.md.
+// of the ratios of all rounds. Two processes of one build also differ, so the brokers are started several times.
+// The scenarios are those of bench/README.md.
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { root, WarrenNode } from './support/broker-node.mjs';
@@ -9,8 +10,12 @@ import { describeMachine, markdownTable, median, number } from './support/figure
 import { LoadGenerator } from './support/load.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const usage = 'usage: node bench/compare.mjs --against CHECKOUT [--only A,C,P,K,M] [--rounds 15] [--seconds 1]';
-const WARMUP_SECONDS = 3;
+const usage = `node bench/compare.mjs --against CHECKOUT [options]
+  --only A,C    these scenarios (A,C,P,K,M)
+  --starts N    of both brokers per scenario (3)
+  --warmup S    seconds of load after a start (3)
+  --rounds N    runs of each broker per start (6)
+  --seconds S   measured seconds per run (1)`;
 
 const durable = '--size 1024 --durable --persistent --confirm 200 --ack-every 50 --prefetch 500';
 const perMessage = {
@@ -33,12 +38,16 @@ const { values } = parseArgs({
   options: {
     against: { type: 'string' },
     only: { type: 'string', default: Object.keys(scenarios).join() },
-    rounds: { type: 'string', default: '15' },
+    starts: { type: 'string', default: '3' },
+    warmup: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '6' },
     seconds: { type: 'string', default: '1' },
   },
 });
 const keys = values.only.split(',');
-const isValid = keys.every((key) => key in scenarios) && Number(values.rounds) >= 1 && Number(values.seconds) > 0;
+const isValid =
+  keys.every((key) => key in scenarios) &&
+  ['starts', 'warmup', 'rounds', 'seconds'].every((name) => Number(values[name]) > 0);
 if (values.against === undefined || !isValid) {
   console.error(usage);
   process.exit(64);
@@ -68,6 +77,13 @@ async function startCluster() {
 
 /** Returns one row of the table for each figure of the scenario. */
 async function compare(key, { start, load, figures }) {
+  const results = [[], []];
+  for (let i = 0; i < Number(values.starts); i++) await measureRounds(start, load, results);
+  return Object.entries(figures).map(([name, read]) => [key, name, ...summary(results.map((own) => own.map(read)))]);
+}
+
+/** Starts both brokers, and appends the figures of each round to their lists in `results`. */
+async function measureRounds(start, load, results) {
   const measure = (broker, seconds) => {
     const options = [...load.split(' '), ...broker.options, '--warmup', 0, '--duration', seconds];
     return generator.run(broker, options, { withinMs: seconds * 1000 + 60_000 });
@@ -77,15 +93,13 @@ async function compare(key, { start, load, figures }) {
     WarrenNode.checkout = checkout;
     brokers.push(await start());
   }
-  for (const broker of brokers) await measure(broker, WARMUP_SECONDS);
-  const results = [[], []];
+  await Promise.all(brokers.map((broker) => measure(broker, Number(values.warmup))));
   for (let round = 0; round < Number(values.rounds); round++) {
     for (const index of round % 2 === 0 ? [0, 1] : [1, 0]) {
       results[index].push(await measure(brokers[index], Number(values.seconds)));
     }
   }
   for (const broker of brokers) await broker.discard();
-  return Object.entries(figures).map(([name, read]) => [key, name, ...summary(results.map((own) => own.map(read)))]);
 }
 
 function summary([other, own]) {
