@@ -35,6 +35,8 @@ if (options.help) {
 }
 
 const refreshMs = 5000;
+/** As many as 100 dashboards make in five minutes. Without them, the result would include V8's compiler. */
+const warmupRefreshes = 6000;
 /** Time for the probe to handle a signal. */
 const signalMs = 200;
 const overview = '/api/overview?lengths_age=60&lengths_incr=5&msg_rates_age=60&msg_rates_incr=5';
@@ -141,6 +143,8 @@ try {
   const rows = [];
   for (const [name, path] of requests) rows.push([name, ...(await measureRequest(node, path))]);
   console.log(markdownTable(['request', 'first ms', 'median ms', 'slowest ms', 'longest block ms'], rows), '\n');
+  for (let i = 0; i < warmupRefreshes; i++) await Promise.all([node.ask(overview), node.ask(page)]);
+  await sleep(refreshMs);
   const loads = [
     [`${options.dashboards} dashboards`, await measureDashboards(node, [overview, page])],
     ['the same, sorted by length', await measureDashboards(node, [overview, longestFirst])],

@@ -2,8 +2,8 @@
  * Keeps answers for a short time, so that many dashboards that ask for the same cost as much as one. A request that
  * arrives while the answer is being made waits for it.
  */
-/** An answer is kept 100 times as long as it took to make, within these limits. */
-const LIFETIME_FACTOR = 100;
+/** An answer is kept 400 times as long as it took to make, within these limits. */
+const LIFETIME_FACTOR = 400;
 const LIFETIME_MS_MIN = 1000;
 const LIFETIME_MS_MAX = 5000;
 export const SHARED_BYTES_MAX = 16 * 1024 * 1024;

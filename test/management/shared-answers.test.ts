@@ -22,7 +22,7 @@ class Dashboard {
 test('an answer is shared for one second, and an expensive one for up to five', async () => {
   for (const [costMs, lifetimeMs] of [
     [1, 1000],
-    [30, 3000],
+    [10, 4000],
     [900, 5000],
   ] as const) {
     const dashboard = new Dashboard();
