@@ -22,6 +22,17 @@ export class Slices {
     }
   }
 
+  /** Returns the parts as one buffer. Filling several megabytes of new memory takes longer than a slice. */
+  async concat(parts: readonly Buffer[]): Promise<Buffer> {
+    const whole = Buffer.allocUnsafe(parts.reduce((bytes, part) => bytes + part.length, 0));
+    let at = 0;
+    for (const part of parts) {
+      at += part.copy(whole, at);
+      await this.pause();
+    }
+    return whole;
+  }
+
   /** Returns a sorted copy. The sort is stable. */
   async sorted<T>(list: readonly T[], compare: (a: T, b: T) => number): Promise<readonly T[]> {
     await this.pause();

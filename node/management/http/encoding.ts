@@ -2,6 +2,7 @@
 import { pipeline, Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { constants, createGzip, gzip } from 'node:zlib';
+import { Slices } from '../../admin/objects/slices.ts';
 import { jsonPieces } from '../json-output.ts';
 import type { Answer, AnswerBody } from '../route.ts';
 import { type CompleteAnswer, SHARED_BYTES_MAX, TooLargeToShare } from '../shared-answers.ts';
@@ -31,7 +32,7 @@ export async function complete(answer: Answer, isCompressed: boolean): Promise<C
     bytes += Buffer.byteLength(piece);
     parts.push(Buffer.from(piece));
   }
-  const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+  const body = parts.length === 1 ? parts[0]! : await new Slices().concat(parts);
   if (!isCompressed || body.length < COMPRESSED_BYTES_MIN) return { status, headers, body };
   return { status, headers: { ...headers, 'content-encoding': 'gzip' }, body: await compress(body, GZIP) };
 }
