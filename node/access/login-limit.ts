@@ -10,7 +10,9 @@
 import { hash } from 'node:crypto';
 import type { Clock } from '../../proto/base/clock.ts';
 import type { AuthResult } from './access.ts';
+import { messageOf } from './backends/backend.ts';
 import { dropOldest } from './drop-oldest.ts';
+import { normalisedName } from './user-names.ts';
 
 const GUESSES_AT_ONCE = 10;
 const GUESS_INTERVAL_MS = 5000;
@@ -62,7 +64,8 @@ export class LoginLimit {
     const login = this.hashOf(`${network} ${user.length} ${user}${password}`);
     const isToken = JSON_WEB_TOKEN.test(password);
     const isExempt = isToken || this.accepted.has(login);
-    const result = await (isExempt ? check() : this.guess(this.accountOf(network, user), login, check));
+    const safeCheck: Check = () => check().catch(unchecked);
+    const result = await (isExempt ? safeCheck() : this.guess(this.accountOf(network, user), login, safeCheck));
     if (result.type === 'refused') {
       await this.delayRefusal(network);
     } else if (!isToken) {
@@ -124,17 +127,17 @@ export class LoginLimit {
 
   /** Directories ignore case and extra spaces, so all spellings of a name share one limit. */
   private accountOf(network: string, user: string): string {
-    return this.hashOf(
-      `${network} ${user
-        .normalize('NFKC')
-        .toLowerCase()
-        .replace(/[\s\p{C}]/gu, '')}`,
-    );
+    return this.hashOf(`${network} ${normalisedName(user).replaceAll(' ', '')}`);
   }
 
   private hashOf(text: string): string {
     return hash('sha256', this.salt + text, 'base64');
   }
+}
+
+/** A bug in a backend must not leave a guess pending, because later logins would wait for it forever. */
+function unchecked(error: unknown): AuthResult {
+  return { type: 'refused', reason: `the login could not be checked: ${messageOf(error)}` };
 }
 
 function throttled(retryAfterMs: number): AuthResult {

@@ -4,12 +4,14 @@
  *
  * The restriction to loopback addresses applies to users of all backends.
  */
+import type { Clock } from '../../proto/base/clock.ts';
 import type { AuthBackend, BackendName } from '../config/settings-auth.ts';
 import type { Access, AuthResult } from './access.ts';
 import type { Backend, BackendContext, Login } from './backends/backend.ts';
 import { backendsByName } from './backends/registry.ts';
 import { isLoopbackAddress } from './loopback.ts';
 import { SplitRights } from './split-rights.ts';
+import { isLoginOf } from './user-names.ts';
 
 interface Entry {
   readonly name: string;
@@ -20,17 +22,19 @@ interface Entry {
 
 export class NodeAccess implements Access {
   private readonly entries: readonly Entry[];
-  private readonly loopbackUsers: ReadonlySet<string>;
+  private readonly loopbackUsers: readonly string[];
+  private readonly clock: Clock;
 
-  private constructor(entries: readonly Entry[], loopbackUsers: readonly string[]) {
+  private constructor(entries: readonly Entry[], loopbackUsers: readonly string[], clock: Clock) {
     this.entries = entries;
-    this.loopbackUsers = new Set(loopbackUsers);
+    this.loopbackUsers = loopbackUsers;
+    this.clock = clock;
   }
 
   /** @throws Error for settings of a backend that are missing or contradict each other */
   static async create(context: BackendContext): Promise<NodeAccess> {
     const { authBackends, loopbackUsers } = context.config;
-    return new NodeAccess(await createBackends(authBackends, context), loopbackUsers);
+    return new NodeAccess(await createBackends(authBackends, context), loopbackUsers, context.clock);
   }
 
   authenticate(user: string, password: string, peerAddress: string): Promise<AuthResult> {
@@ -43,10 +47,10 @@ export class NodeAccess implements Access {
 
   private async login(login: Login): Promise<AuthResult> {
     const { peerAddress } = login;
-    const result = await askInOrder(this.entries, login);
+    const result = await askInOrder(this.entries, login, this.clock);
     if (result.type === 'refused') return result;
     // After the password, so that the time taken tells nothing; by the name the backend knows, not the one given.
-    if (this.loopbackUsers.has(result.user) && !isLoopbackAddress(peerAddress)) {
+    if (this.loopbackUsers.some((name) => isLoginOf(name, result)) && !isLoopbackAddress(peerAddress)) {
       const reason = `user '${result.user}' can only connect via localhost, not from ${peerAddress}`;
       return { type: 'refused', reason };
     }
@@ -79,11 +83,11 @@ export async function createBackends(
 }
 
 /** Returns the result of the first entry that accepts, or a refusal with the reasons of all. */
-export async function askInOrder(entries: readonly Entry[], login: Login): Promise<AuthResult> {
+export async function askInOrder(entries: readonly Entry[], login: Login, clock: Clock): Promise<AuthResult> {
   const reasons: string[] = [];
   let isExpired = false;
   for (const entry of entries) {
-    const result = await askEntry(entry, login);
+    const result = await askEntry(entry, login, clock);
     if (result.type === 'accepted') return result;
     isExpired ||= result.isExpired === true;
     reasons.push(entries.length === 1 ? result.reason : `${entry.name}: ${result.reason}`);
@@ -91,7 +95,7 @@ export async function askInOrder(entries: readonly Entry[], login: Login): Promi
   return { type: 'refused', reason: reasons.join('; '), ...(isExpired ? { isExpired } : {}) };
 }
 
-async function askEntry({ authentication, authorisation }: Entry, login: Login): Promise<AuthResult> {
+async function askEntry({ authentication, authorisation }: Entry, login: Login, clock: Clock): Promise<AuthResult> {
   const authenticated = await authentication.authenticate(login);
   if (authenticated.type === 'refused' || authorisation === null) return authenticated;
   const { user, tags } = authenticated;
@@ -99,7 +103,7 @@ async function askEntry({ authentication, authorisation }: Entry, login: Login):
   if (authorised.type === 'refused') return authorised;
   const isToken = authenticated.rights.expiresAtMs !== Number.POSITIVE_INFINITY;
   const rights = isToken
-    ? new SplitRights({ token: authenticated.rights, permissions: authorised.rights })
+    ? new SplitRights({ token: authenticated.rights, permissions: authorised.rights }, clock)
     : authorised.rights;
   return { type: 'accepted', user, tags: [...new Set([...tags, ...authorised.tags])], rights };
 }

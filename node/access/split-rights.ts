@@ -1,17 +1,24 @@
 /** The rights of a client whose token proves only its name: the token expires, and another backend has the permissions. */
+import type { Clock } from '../../proto/base/clock.ts';
 import type { Rights } from './access.ts';
 
 export class SplitRights implements Rights {
   readonly permissions: Rights;
   private readonly token: Rights;
+  private readonly clock: Clock;
 
-  constructor({ token, permissions }: { readonly token: Rights; readonly permissions: Rights }) {
+  constructor({ token, permissions }: { readonly token: Rights; readonly permissions: Rights }, clock: Clock) {
     this.token = token;
     this.permissions = permissions;
+    this.clock = clock;
   }
 
   get expiresAtMs(): number {
     return this.token.expiresAtMs;
+  }
+
+  private get isValid(): boolean {
+    return this.clock.wallMs() < this.expiresAtMs;
   }
 
   renew(secret: string): Promise<string | null> {
@@ -19,14 +26,14 @@ export class SplitRights implements Rights {
   }
 
   mayEnterVhost(vhost: string): boolean {
-    return this.permissions.mayEnterVhost(vhost);
+    return this.isValid && this.permissions.mayEnterVhost(vhost);
   }
 
   isAllowed(...question: Parameters<Rights['isAllowed']>): boolean {
-    return this.permissions.isAllowed(...question);
+    return this.isValid && this.permissions.isAllowed(...question);
   }
 
   isTopicAllowed(...question: Parameters<Rights['isTopicAllowed']>): boolean {
-    return this.permissions.isTopicAllowed(...question);
+    return this.isValid && this.permissions.isTopicAllowed(...question);
   }
 }

@@ -27,7 +27,7 @@ export async function createCache(context: BackendContext): Promise<CacheBackend
     throw new Error('auth_cache.cached_backend = cache: expected another backend, such as http');
   }
   const entries = await createBackends([cached], context);
-  return new CacheBackend(context, (login) => askInOrder(entries, login));
+  return new CacheBackend(context, (login) => askInOrder(entries, login, context.clock));
 }
 
 export class CacheBackend implements Backend {

@@ -82,8 +82,7 @@ export class HttpClient {
         clearTimeout(timer);
         sent.destroy();
         // The server may close an idle connection just when it is reused. Each retry uses up one such connection.
-        if (sent.reusedSocket && error.code === 'ECONNRESET')
-          resolve(this.exchange({ method, url, body }, agent, isSecure));
+        if (sent.reusedSocket && error.code === 'ECONNRESET') resolve(this.exchange(request, agent, isSecure));
         else reject(new Error(`${url.origin}${url.pathname}: ${messageOf(error)}`, { cause: error }));
       };
       sent.on('error', fail);

@@ -1,0 +1,23 @@
+/**
+ * Compares user names. LDAP servers, and many servers behind the HTTP backend, accept several spellings of one name, and
+ * the client chooses the spelling. Names of internal users and names in tokens are exact.
+ */
+import type { Rights } from './access.ts';
+import { AskedRights } from './asked-rights.ts';
+
+/** Returns whether a login belongs to the user with this name. */
+export function isLoginOf(name: string, { user, rights }: { readonly user: string; readonly rights: Rights }): boolean {
+  return user === name || (rights instanceof AskedRights && normalisedName(user) === normalisedName(name));
+}
+
+/** Removes differences of case, spacing and invisible characters, similar to RFC 4518. */
+export function normalisedName(name: string): string {
+  const words = name
+    .normalize('NFKC')
+    .toLowerCase()
+    .split(/\p{White_Space}/u);
+  return words
+    .map((word) => word.replace(/[\p{C}\p{Default_Ignorable_Code_Point}]/gu, ''))
+    .filter((word) => word !== '')
+    .join(' ');
+}
