@@ -8,6 +8,7 @@ import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { RefusedLogin } from '../access/access.ts';
 import type { AttemptReport } from '../access/login-attempts.ts';
 import type { OpenAccess } from '../access/open-access.ts';
+import { isLoginOf } from '../access/user-names.ts';
 import type { BrokerConnectionRegistry } from '../broker/connection-registry.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal } from './operations.ts';
@@ -40,7 +41,7 @@ export interface LoginParts {
   readonly nodeId: string;
   readonly metadata: MetadataClient;
   readonly access: OpenAccess;
-  readonly connections: Pick<BrokerConnectionRegistry, 'countOfUser' | 'closeOfUser'>;
+  readonly connections: Pick<BrokerConnectionRegistry, 'all'>;
   /** Null if this node is not part of a cluster. */
   readonly reports: PeerReports | null;
 }
@@ -105,9 +106,9 @@ export class NodeLoginOperations implements LoginOperations {
     // Clients reconnect at once, so the password must be gone first. If catching up fails, they are closed anyway.
     await metadata.catchUp()?.catch(() => {});
     access.clearCache();
-    const count = connections.countOfUser(user);
-    connections.closeOfUser(user, `the login of user '${user}' was revoked`);
-    return count;
+    const own = [...connections.all()].filter(({ identity }) => isLoginOf(user, identity));
+    for (const connection of own) connection.close(`the login of user '${user}' was revoked`);
+    return own.length;
   }
 
   private async askByName(nodeName: string, question: Report): Promise<Report> {
