@@ -80,8 +80,10 @@ export class PeerReports implements PeerListener {
   private onRequest(nodeId: string, link: number, frame: Uint8Array): void {
     const { number, text } = decodeReport(frame);
     const answer = this.answerer?.(parse(text)) ?? null;
-    if (answer instanceof Promise) void answer.then((later) => this.answer(nodeId, link, number, later));
-    else this.answer(nodeId, link, number, answer);
+    const send = (result: string | null): void => this.answer(nodeId, link, number, result);
+    // A fault, such as code that can't be loaded, must not end the process. The asking node reports a missing answer.
+    if (answer instanceof Promise) void answer.then(send, () => send(null));
+    else send(answer);
   }
 
   /** Sends an answer. It is null for a question of a later release, or one that arrives before `serve`. */
