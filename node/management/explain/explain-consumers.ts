@@ -5,6 +5,8 @@ import { type Finding, note, problem, warning } from './finding.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 import { count, duration, names } from './words.ts';
 
+/** A consumer whose deliveries are all younger than this is assumed to be working. */
+const QUICK_MS = 5000;
 /** A consumer that has kept a delivery for this long is slow. */
 const SLOW_MS = 60_000;
 /** Share of the consumer timeout from which a warning is given. */
@@ -35,7 +37,7 @@ function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolea
   return !isAutoAck && prefetch > 0 && unsettled >= prefetch;
 }
 
-/** All consumers have as many messages as they may have. */
+/** All consumers have as many messages as they may have. That is normal for a busy queue, unless they keep them long. */
 function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const full = active.filter(isAtPrefetch);
   if ((numbers?.ready ?? 0) === 0 || full.length === 0 || full.length < active.length) return null;
@@ -45,9 +47,20 @@ function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Fin
     ? `${full.length > 1 ? 'each with ' : 'with '}${first.unsettled} of ${first.prefetch} messages unacknowledged`
     : 'each with as many unacknowledged messages as its prefetch allows';
   const text = `${count(full.length, 'consumer')}, ${state}${oldestText(full)}.`;
+  const evidence = full.slice(0, 5).map(describe);
+  const areYoungerThan = (ms: number): boolean => full.every(({ oldestMs }) => oldestMs !== null && oldestMs < ms);
+  if (areYoungerThan(QUICK_MS)) {
+    return note(
+      'prefetch',
+      text,
+      evidence,
+      'This is normal for busy consumers. If the queue grows, add consumers or raise the prefetch.',
+    );
+  }
   const advice =
     'Check why the application does not acknowledge. If it only needs more time, add consumers or raise the prefetch. Closing its connection returns the messages to the queue.';
-  return problem('prefetch', text, full.slice(0, 5).map(describe), advice);
+  const finding = areYoungerThan(SLOW_MS) ? warning : problem;
+  return finding('prefetch', text, evidence, advice);
 }
 
 function oldestText(consumers: readonly ConsumerState[]): string {

@@ -104,7 +104,21 @@ const situations: readonly (readonly [
     '2 consumers, each with 50 of 50 messages unacknowledged; the oldest for 14 minutes by connection Y.',
   ],
   [
-    'the prefetch limits differ',
+    'a consumer at its prefetch acknowledges quickly',
+    { consumers: [{ ...full, oldestMs: 20 }] },
+    'note',
+    'prefetch',
+    '1 consumer, with 50 of 50 messages unacknowledged; the oldest for 20 ms by connection X.',
+  ],
+  [
+    'a consumer at its prefetch may be slow or stuck',
+    { consumers: [{ ...full, oldestMs: 30_000 }] },
+    'warning',
+    'prefetch',
+    '1 consumer, with 50 of 50 messages unacknowledged; the oldest for 30 seconds by connection X.',
+  ],
+  [
+    'the prefetch limits differ, and the age of one delivery is unknown',
     { consumers: [full, consumer({ prefetch: 1, unsettled: 1 })] },
     'problem',
     'prefetch',
