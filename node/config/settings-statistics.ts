@@ -53,6 +53,18 @@ export const statisticsSettings = {
     doc: 'How long the samples of counters are kept. `global` applies to the cluster, its nodes and virtual hosts, `basic` to a queue, exchange, connection or channel while somebody looks at it. Without that, these have a history of one minute.',
     add: addRetention,
   }),
+  areStatisticsHidden: scalar({
+    key: 'management.disable_stats',
+    type: boolean,
+    default: false,
+    doc: 'The management API omits counts and rates, as if every request had `disable_stats=true`.',
+  }),
+  hasQueueTotals: scalar({
+    key: 'management.enable_queue_totals',
+    type: boolean,
+    default: false,
+    doc: 'Keeps the message counts of queues in spite of `disable_stats`.',
+  }),
   isCollectorDisabled: scalar({
     key: 'management_agent.disable_metrics_collector',
     type: boolean,

@@ -13,6 +13,17 @@ export const GARBAGE_COLLECTION = {
   garbage_collection: { fullsweep_after: 0, max_heap_size: 0, min_bin_vheap_size: 0, min_heap_size: 0, minor_gcs: 0 },
 };
 
+/** Returns which statistics a response has, according to the request and the configuration. @throws ApiError 400 */
+export function shownStatistics(
+  query: URLSearchParams,
+  { config: { values } }: BrokerOperations['node'],
+): { readonly hasStatistics: boolean; readonly hasQueueTotals: boolean } {
+  return {
+    hasStatistics: !flagOf(query, 'disable_stats') && !values.areStatisticsHidden,
+    hasQueueTotals: flagOf(query, 'enable_queue_totals') || values.hasQueueTotals,
+  };
+}
+
 export class ObjectReader {
   readonly survey: ClusterSurvey;
   /** False with `disable_stats=true`. */
@@ -25,10 +36,11 @@ export class ObjectReader {
   private readonly nodesWithoutStatistics = new Set<string>();
 
   /** @throws ApiError 400 */
-  constructor(query: URLSearchParams, { objects, statistics }: BrokerOperations) {
+  constructor(query: URLSearchParams, { node, objects, statistics }: BrokerOperations) {
+    const shown = shownStatistics(query, node);
     this.survey = objects.survey();
-    this.hasStatistics = !flagOf(query, 'disable_stats');
-    this.hasQueueTotals = flagOf(query, 'enable_queue_totals');
+    this.hasStatistics = shown.hasStatistics;
+    this.hasQueueTotals = shown.hasQueueTotals;
     this.statistics = statistics;
     this.history = historyOf(query);
   }

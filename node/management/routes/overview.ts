@@ -2,8 +2,9 @@
 import type { BrokerOperations } from '../../admin/operations.ts';
 import { rabbitmqVersion, warrenVersion } from '../../version.ts';
 import type { JsonObject } from '../json-input.ts';
-import { flagOf, objectAnswer } from '../list-query.ts';
+import { objectAnswer } from '../list-query.ts';
 import { contextObjects, exchangeTypeObjects, listenerObjects } from '../objects/node-objects.ts';
+import { shownStatistics } from '../objects/object-reader.ts';
 import { listedVhosts } from '../objects/requests.ts';
 import { type Answer, type ApiRequest, json, type Route } from '../route.ts';
 import { counterFields, historyOf, historyParameters } from '../statistics-json.ts';
@@ -33,7 +34,7 @@ export const overviewRoutes: readonly Route[] = [
 async function overview(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {
   const { node, statistics, cluster } = operations;
   const { user, query } = request;
-  const hasStatistics = !flagOf(query, 'disable_stats');
+  const { hasStatistics, hasQueueTotals } = shownStatistics(query, node);
   const vhosts = user.has('monitoring') ? null : await listedVhosts(request, operations);
   const [totals, status] = await Promise.all([statistics.totals(vhosts, historyOf(query)), cluster.status()]);
   const { runtime, clusterName } = node.status();
@@ -56,7 +57,7 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
     release_series_support_status: 'supported',
     disable_stats: !hasStatistics,
     is_op_policy_updating_enabled: true,
-    enable_queue_totals: flagOf(query, 'enable_queue_totals'),
+    enable_queue_totals: hasQueueTotals,
     object_totals: { ...totals.objectTotals },
     statistics_db_event_queue: 0,
     node: node.name,

@@ -4,7 +4,8 @@ import type { BrokerOperations } from '../../../admin/operations.ts';
 import { vhostJson } from '../../../admin/records.ts';
 import type { VhostChanges } from '../../../admin/vhost-operations.ts';
 import type { JsonObject } from '../../json-input.ts';
-import { flagOf, type ListSource, listAnswer, objectAnswer } from '../../list-query.ts';
+import { type ListSource, listAnswer, objectAnswer } from '../../list-query.ts';
+import { shownStatistics } from '../../objects/object-reader.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, type Route } from '../../route.ts';
 import { counterFields, historyOf, historyParameters } from '../../statistics-json.ts';
 import { existing, putAnswer, sortedByName } from './answers.ts';
@@ -128,11 +129,12 @@ function changesOf(body: JsonObject): VhostChanges {
 async function withStatistics(
   vhosts: readonly VhostDefinition[],
   query: URLSearchParams,
-  { cluster, records, statistics }: BrokerOperations,
+  { cluster, node, records, statistics }: BrokerOperations,
   silent: Set<string>,
 ): Promise<readonly JsonObject[]> {
   const names = vhosts.map(({ name }) => name);
-  const result = flagOf(query, 'disable_stats') ? null : await statistics.objects('vhosts', names, historyOf(query));
+  const { hasStatistics } = shownStatistics(query, node);
+  const result = hasStatistics ? await statistics.objects('vhosts', names, historyOf(query)) : null;
   for (const name of result?.silentNodes ?? []) silent.add(name);
   const running = cluster.runningNodes().filter((name) => !silent.has(name));
   const clusterState = Object.fromEntries(
