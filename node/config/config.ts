@@ -21,6 +21,7 @@ import { statisticsSettings } from './settings-statistics.ts';
 import { telemetrySettings } from './settings-telemetry.ts';
 import { tlsSettings } from './settings-tls.ts';
 import { userSettings } from './settings-users.ts';
+import { usableEntries } from './unusable-values.ts';
 
 /** All settings. */
 export const settings = {
@@ -73,7 +74,7 @@ export function resolveConfig(
 ): ResolvedConfig {
   const problems = [...problemsSoFar];
   const warnings = [...warningsSoFar];
-  const ordered = [...entries].sort((a, b) => a.layer - b.layer);
+  const ordered = usableEntries(entries, Object.values(settings), warnings).sort((a, b) => a.layer - b.layer);
   const values: Record<string, unknown> = {};
   const isSet = new Set<SettingName>();
   const used = new Set<Entry>();

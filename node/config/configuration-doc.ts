@@ -53,6 +53,9 @@ const withoutEffect = `## RabbitMQ settings without effect
 Warren accepts these settings of RabbitMQ 3.13 and ignores them. For each one that is set, the log has a warning with the
 reason. \`*\` stands for one word, \`**\` for any number of words.
 
+A time-out or size of TLS, HTTP, statistics or an authentication backend that is outside the supported range is also
+ignored with a warning. Encrypted values (\`encrypted:...\`) are not decrypted.
+
 | Reason | Settings |
 |---|---|`;
 

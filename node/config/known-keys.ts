@@ -63,6 +63,10 @@ export const knownKeys: readonly KnownKeys[] = [
     patterns: ['tracing.**'],
   },
   {
+    reason: 'the event exchange and the message interceptors have no such setting here',
+    patterns: ['event_exchange.**', 'message_interceptors.**'],
+  },
+  {
     reason: 'OpenSSL decides this',
     patterns: [
       'ssl_options.honor_ecc_order',

@@ -1,0 +1,50 @@
+/**
+ * Values that RabbitMQ accepts and Warren can't use, such as a time-out of 0. They cause a warning instead of a mistake,
+ * so that the node starts with the same file. Values that decide who may log in do not belong here.
+ */
+import { isSecretName } from './secret.ts';
+import type { Entry, Problem, Setting } from './setting.ts';
+
+const LIMIT = /^(-?\d+|infinity)$/;
+const EMPTY = /^$/;
+
+/** Keys, and the form of their values that is ignored if the setting refuses it. */
+const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
+  [/^(collect_statistics_interval|connection_max|ssl_handshake_timeout|trust_store\.refresh_interval)$/, LIMIT],
+  [/^auth_(cache|http|ldap|oauth2)\..*(timeout|cache_ttl|pool_size|depth)$/, LIMIT],
+  [/^(management|prometheus)\..*(timeout|max_keepalive|backlog|max_age)$/, LIMIT],
+  [/^management\.sample_retention_policies\.(global|basic|detailed)\./, LIMIT],
+  [/^(ssl_options|management|prometheus)\.(.+\.)?versions\./, /^sslv3$/],
+  [/^(ssl_options|management|prometheus)\.(.+\.)?(password$|ciphers\.)/, EMPTY],
+  [/^(prometheus\.path|event_exchange\.vhost)$/, EMPTY],
+  [/^event_exchange\.protocol$/, /^amqp_1_0$/],
+];
+
+/** Returns the entries that the settings should get, and adds a warning for each unusable value. */
+export function usableEntries(
+  entries: readonly Entry[],
+  settings: readonly Setting<unknown>[],
+  warnings: string[],
+): Entry[] {
+  const usable: Entry[] = [];
+  for (const entry of entries) {
+    const { origin, key, text } = entry;
+    const problem = toleratedProblem(entry, settings);
+    if (problem === null) usable.push(entry);
+    else warnings.push(`${origin}: ${problem.text}; it has no effect`);
+    // It is not ignored, because the default password would then apply.
+    if (isSecretName(key) && /^(encrypted:|\{encrypted,)/.test(text)) {
+      warnings.push(
+        `${origin}: ${key} looks encrypted, but Warren does not decrypt values and uses it as it is written`,
+      );
+    }
+  }
+  return usable;
+}
+
+function toleratedProblem(entry: Entry, settings: readonly Setting<unknown>[]): Problem | null {
+  if (!tolerated.some(([key, text]) => key.test(entry.key) && text.test(entry.text))) return null;
+  const problems: Problem[] = [];
+  settings.find((setting) => setting.matches(entry.key))?.resolve([entry], problems);
+  return problems[0] ?? null;
+}
