@@ -29,6 +29,7 @@ import type { NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
 import { NodeReplication } from './node-replication.ts';
 import type { NodeStores } from './stores.ts';
+import type { WatchedTls } from './tls/node-tls.ts';
 
 export interface ClusterNodeParts {
   readonly options: NodeOptions;
@@ -49,13 +50,22 @@ export class ClusterNode {
   /** Direct and relayed links, used by everything above. */
   readonly network: RelayedLinks;
   readonly replication: NodeReplication;
+  /** The certificates of the links, or null without TLS. */
+  readonly tls: WatchedTls | null;
   private readonly parts: ClusterNodeParts;
   private readonly searchOver = new AbortController();
 
-  private constructor(member: ClusterMember, links: PeerLinks, network: RelayedLinks, parts: ClusterNodeParts) {
+  private constructor(
+    member: ClusterMember,
+    links: PeerLinks,
+    network: RelayedLinks,
+    tls: WatchedTls | null,
+    parts: ClusterNodeParts,
+  ) {
     this.member = member;
     this.links = links;
     this.network = network;
+    this.tls = tls;
     this.parts = parts;
     this.replication = new NodeReplication({ ...parts, member, network });
     member.metadata.subscribe({
@@ -76,7 +86,7 @@ export class ClusterNode {
       node: { ...node, clusterId: null },
       cookie,
       listen: settings.listen,
-      tls,
+      tls: tls?.pems ?? null,
       clock,
       turn,
       random: Math.random,
@@ -86,6 +96,7 @@ export class ClusterNode {
       onSuperseded: (text) => member?.onSuperseded(text) ?? false,
       log: (level, text) => log[level](text),
     });
+    tls?.keepCurrent(links);
     const network = new RelayedLinks({
       node,
       direct: links,
@@ -136,7 +147,7 @@ export class ClusterNode {
     };
     showCluster();
     metadata.subscribe({ onChanges: showCluster });
-    return new ClusterNode(member, links, network, parts);
+    return new ClusterNode(member, links, network, tls, parts);
   }
 
   /** Connects to the other nodes and waits until this node is registered. @throws StartError, Error if that fails */
@@ -200,6 +211,7 @@ export class ClusterNode {
         port: this.links.port,
         protocol: 'clustering',
         purpose: 'inter-node communication',
+        ...(this.tls === null ? {} : { certificates: this.tls.status() }),
       }),
     };
   }

@@ -49,7 +49,7 @@ export class FrontEnds {
   private readonly watch: RoomWatch;
   private readonly stopWatch: () => void;
   /** Shown in `status`; set when the admin service listens. */
-  adminPort: number | null = null;
+  adminListeners: () => readonly ListenerStatus[] = () => [];
   /** Shown in `status`; set when the HTTP services are open. */
   httpListeners: () => readonly ListenerStatus[] = () => [];
 
@@ -105,15 +105,7 @@ export class FrontEnds {
         ? { protocol: 'amqp', purpose: 'AMQP 0-9-1' }
         : { protocol: 'amqp/ssl', purpose: 'AMQP 0-9-1 over TLS', certificates: listener.tls.certificates.status() }),
     }));
-    const clients = [...amqp, ...this.httpListeners()];
-    if (this.adminPort === null) return clients;
-    const admin = {
-      interface: '127.0.0.1',
-      port: this.adminPort,
-      protocol: 'clustering',
-      purpose: 'CLI tool communication',
-    };
-    return [admin, ...clients];
+    return [...this.adminListeners(), ...amqp, ...this.httpListeners()];
   }
 
   descriptors(): DescriptorStatus {

@@ -3,11 +3,12 @@ import { loadCookie } from '../cluster/drivers/cookie.ts';
 import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../cluster/drivers/peer/tls.ts';
 import type { NodeConfig } from './config/config.ts';
 import { StartError } from './node-options.ts';
+import type { GrpcTls } from './tls/grpc-tls.ts';
 
 export interface LinkFiles {
   readonly cookie: string;
   /** Null: links are not encrypted. */
-  readonly tls: PeerTls | null;
+  readonly tls: GrpcTls<PeerTls> | null;
 }
 
 /** @throws StartError for a cookie or certificates that can't be used */
@@ -16,7 +17,10 @@ export async function readLinkFiles(config: NodeConfig): Promise<LinkFiles> {
   try {
     const { text } = await loadCookie({ dataDir, file: cookieFile, environment: cookie?.expose() ?? null });
     const files = peerTlsFilesOf(config);
-    return { cookie: text, tls: files === null ? null : await readPeerTls(files) };
+    if (files === null) return { cookie: text, tls: null };
+    const { GrpcTls } = await import('./tls/grpc-tls.ts');
+    const tls = await GrpcTls.load({ prefix: 'cluster.tls', ...files, read: () => readPeerTls(files) });
+    return { cookie: text, tls };
   } catch (error) {
     // A fault: a file is missing or invalid.
     throw new StartError(error instanceof Error ? error.message : String(error), error);

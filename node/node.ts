@@ -45,7 +45,7 @@ import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
 import { SystemTimers } from './protocols/timers.ts';
 import { type NodeStores, nameOf, openStores } from './stores.ts';
 import { startSpanExport } from './telemetry/span-export.ts';
-import { NodeTls } from './tls/node-tls.ts';
+import { NodeTls, type WatchedTls } from './tls/node-tls.ts';
 import { warrenVersion } from './version.ts';
 
 /** Ends one part. Called in the reverse order of the starts. */
@@ -92,11 +92,13 @@ export class WarrenNode implements RunningNode {
       const values = config.values;
       const turn = new TurnQueue(setImmediate);
       const warnings = new Warnings(log);
+      const tls = new NodeTls({ warnings, log, timers: new SystemTimers(), wallMs: () => clock.wallMs() });
+      stopParts.push(() => tls.stop());
 
       const definitions = await readBootDefinitions(values);
 
       const { door } = options;
-      door?.prepare();
+      door?.prepare(tls);
       const stores = await openStores(options, turn);
       stopParts.push(() => stores.close());
       const { name, warning } = nameOf(options, stores);
@@ -113,6 +115,7 @@ export class WarrenNode implements RunningNode {
       const agreement = await openAgreement(options, stores, turn, time, name, founding, warnings);
       const { metadata, network, policies, placement } = agreement;
       stopParts.push(() => agreement.stop());
+      if (agreement.tls !== null) tls.watch(agreement.tls);
       const remote = network === null ? null : new RemotePeers(network, turn);
       const peers = agreement.peers();
       const keepFeatureLevel = (): void => stores.keepFeatureLevel(featureLevelOf(metadata.view));
@@ -185,8 +188,6 @@ export class WarrenNode implements RunningNode {
         alarms,
       });
       stopParts.push(() => announcements.stop());
-      const tls = new NodeTls({ warnings, log, timers: new SystemTimers(), wallMs: () => clock.wallMs() });
-      stopParts.push(() => tls.stop());
       const frontEnds = await FrontEnds.open(
         options,
         broker,
@@ -240,7 +241,7 @@ export class WarrenNode implements RunningNode {
         stopParts.push(() => door.serve(null));
         ports.admin = admin.port;
         cookieFile = admin.cookieFile;
-        frontEnds.adminPort = admin.port;
+        frontEnds.adminListeners = () => admin.status();
       }
       stopParts.push(() => agreement.handOver());
       options.testing?.onOperable?.({ admin: operations, alarms: alarms.setter });
@@ -263,6 +264,8 @@ async function stopAll(stopParts: StopPart[]): Promise<void> {
 interface Agreement {
   readonly metadata: MetadataDriver;
   readonly network: PeerNetwork | null;
+  /** The certificates of the links to other nodes, or null without TLS. */
+  readonly tls: WatchedTls | null;
   /** Told of changes before the broker. */
   readonly policies: MetadataPolicySource;
   /** Where copies of new queues go; null where there are no other nodes. */
@@ -307,6 +310,7 @@ async function openAgreement(
     return {
       metadata,
       network: cluster.network,
+      tls: cluster.tls,
       policies: cluster.replication.policies,
       placement: cluster.replication.placement,
       peers: () => cluster.peers(),
@@ -338,6 +342,7 @@ async function openAgreement(
   return {
     metadata,
     network: null,
+    tls: null,
     policies,
     placement: null,
     peers: () => null,

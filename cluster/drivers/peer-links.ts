@@ -167,6 +167,11 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     this.connections.setPeers(addresses);
   }
 
+  /** Replaces the certificates for new links in both directions. Existing links continue. */
+  renewTls(tls: PeerTls): void {
+    this.connections.renewTls(tls);
+  }
+
   /** Sets what this node presents in later handshakes. */
   setCluster({ clusterId, featureLevel = FIRST_FEATURE_LEVEL }: MetadataTables['cluster']): void {
     this.connections.clusterId = clusterId;

@@ -12,7 +12,7 @@ import { clusterService, LINK_MESSAGE_BYTES_MAX } from './peer/link-codec.ts';
 import { keepGrpcQuiet } from './peer/quiet-grpc.ts';
 import { PeerStream } from './peer/stream.ts';
 import { addressOf, cut, gateStreams, isCompressed } from './peer/stream-gate.ts';
-import { listenerCredentials, type PeerTls } from './peer/tls.ts';
+import { ListenerCredentials, type PeerTls } from './peer/tls.ts';
 
 /** Two messages (a hello and a proof), each after the 5 bytes with flag and length that gRPC adds. */
 const UNPROVED_BYTES_MAX = 2 * (LINK_MESSAGE_BYTES_MAX + 5);
@@ -37,6 +37,7 @@ export interface PeerServerOptions {
 export class PeerServer {
   private readonly listener: GuardedListener;
   private readonly options: PeerServerOptions;
+  private readonly credentials: ListenerCredentials;
   private readonly grpc = new Server(listenerOptions);
 
   private constructor(options: PeerServerOptions, listener: GuardedListener) {
@@ -46,7 +47,8 @@ export class PeerServer {
       Control: (call: ServerDuplexStream<Buffer, Buffer>) => this.begin(call, false),
       Bulk: (call: ServerDuplexStream<Buffer, Buffer>) => this.begin(call, true),
     });
-    const injector = this.grpc.createConnectionInjector(listenerCredentials(options.tls));
+    this.credentials = new ListenerCredentials(options.tls);
+    const injector = this.grpc.createConnectionInjector(this.credentials);
     gateStreams(this.grpc, (stream, headers, serve) => {
       if (this.isAllowed(stream, headers)) serve();
       else cut(stream);
@@ -76,6 +78,10 @@ export class PeerServer {
 
   get port(): number {
     return this.listener.port;
+  }
+
+  renewTls(tls: PeerTls): void {
+    this.credentials.renew(tls);
   }
 
   /** Call it when the other end of `stream` has proved that it knows the cookie. */

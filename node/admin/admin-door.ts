@@ -3,6 +3,7 @@
  * first broker serves clients or waits for other nodes, and closes when the process exits.
  */
 import type { NodeOptions } from '../node-options.ts';
+import type { NodeTls } from '../tls/node-tls.ts';
 import { AdminListener } from './admin-listener.ts';
 import { CurrentOperations } from './current-operations.ts';
 import type { BrokerOperations, ProcessOperations } from './operations.ts';
@@ -19,6 +20,7 @@ export class AdminDoor {
   private readonly operations: CurrentOperations;
   private readonly events: AdminDoorEvents;
   private listener: AdminListener | null = null;
+  private nodeTls: NodeTls | null = null;
 
   constructor(
     options: Pick<NodeOptions, 'config' | 'clock' | 'log'>,
@@ -30,8 +32,12 @@ export class AdminDoor {
     this.events = events;
   }
 
-  /** Preloads the modules that `open` needs, while the node waits for its disk. */
-  prepare(): void {
+  /**
+   * Call it at each start of the broker. Preloads the modules that `open` needs, while the node waits for its disk.
+   * @param nodeTls watches the certificate of the TLS port, from `open` until the broker stops
+   */
+  prepare(nodeTls: NodeTls): void {
+    this.nodeTls = nodeTls;
     AdminListener.load().catch(() => {}); // a fault, which `open` will report
   }
 
@@ -41,6 +47,7 @@ export class AdminDoor {
       this.listener = await AdminListener.start(this.options, amqpPort, this.operations);
       this.events.onAdminPort(this.listener.port);
     }
+    if (this.listener.tls !== null) this.nodeTls?.watch(this.listener.tls);
     return this.listener;
   }
 

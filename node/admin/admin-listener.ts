@@ -13,20 +13,29 @@ import { readPem } from '../../cluster/drivers/peer/pem.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { StartError } from '../node-options.ts';
-import type { AdminServer, AdminServerOptions } from './admin-server.ts';
-import type { AdminOperations } from './operations.ts';
+import type { GrpcTls } from '../tls/grpc-tls.ts';
+import type { WatchedTls } from '../tls/node-tls.ts';
+import type { AdminServer, AdminTls } from './admin-server.ts';
+import type { AdminOperations, ListenerStatus } from './operations.ts';
+
+interface EncryptedServer {
+  readonly server: AdminServer;
+  /** Null: all interfaces. */
+  readonly host: string | null;
+  readonly tls: WatchedTls;
+}
 
 export class AdminListener {
   readonly cookieFile: string | null;
   private server: AdminServer;
   private readonly listen: (port: number | null) => Promise<AdminServer>;
   /** The TLS server for remote administrators, or null if none is configured. */
-  private readonly encrypted: AdminServer | null;
+  private readonly encrypted: EncryptedServer | null;
   private readonly temporaryFolder: string | null;
 
   private constructor(
     server: AdminServer,
-    encrypted: AdminServer | null,
+    encrypted: EncryptedServer | null,
     listen: (port: number | null) => Promise<AdminServer>,
     cookieFile: string | null,
     temporaryFolder: string | null,
@@ -47,6 +56,29 @@ export class AdminListener {
     return this.server.port;
   }
 
+  /** The certificate of the TLS port, or null if there is no such port. */
+  get tls(): WatchedTls | null {
+    return this.encrypted?.tls ?? null;
+  }
+
+  status(): readonly ListenerStatus[] {
+    const local = {
+      interface: '127.0.0.1',
+      port: this.port,
+      protocol: 'clustering',
+      purpose: 'CLI tool communication',
+    };
+    if (this.encrypted === null) return [local];
+    const { server, host, tls } = this.encrypted;
+    const remote = {
+      interface: host ?? '[::]',
+      port: server.port,
+      protocol: 'admin/ssl',
+      purpose: 'admin API over TLS',
+    };
+    return [local, { ...remote, certificates: tls.status() }];
+  }
+
   /** @throws StartError for an unusable cookie or a port that was set and is taken */
   static async start(
     options: Pick<NodeOptions, 'config' | 'clock' | 'log'>,
@@ -54,10 +86,10 @@ export class AdminListener {
     operations: AdminOperations,
   ): Promise<AdminListener> {
     const { config, clock, log } = options;
-    const { cookieFile, cookie: environment, adminPort } = config.values;
+    const { cookieFile, cookie: environment, adminPort, adminTlsPort, adminTlsInterface: host } = config.values;
     const needsFolder = config.values.isEphemeral && cookieFile === null && environment === null;
     const temporaryFolder = needsFolder ? mkdtempSync(join(tmpdir(), 'warren-')) : null;
-    let encrypted: AdminServer | null = null;
+    let encrypted: EncryptedServer | null = null;
     try {
       const dataDir = temporaryFolder ?? config.values.dataDir;
       const cookie = await loadCookie({ dataDir, file: cookieFile, environment: environment?.expose() ?? null });
@@ -68,12 +100,17 @@ export class AdminListener {
         const place = { host: '127.0.0.1', port: port ?? usualAdminPort(amqpPort), isStrict };
         return AdminServer.start({ ...place, tls: null, strangers }, auth, operations, log);
       };
-      const outside = await encryptedPlace(config.values);
-      encrypted = outside === null ? null : await AdminServer.start({ ...outside, strangers }, auth, operations, log);
-      if (encrypted !== null) log.info(`administrators reach the admin service with TLS on port ${encrypted.port}`);
+      if (adminTlsPort !== null) {
+        const tls = await loadAdminTls(config.values);
+        const place = { host: host ?? '::', port: adminTlsPort, isStrict: true };
+        const server = await AdminServer.start({ ...place, tls: tls.pems, strangers }, auth, operations, log);
+        tls.keepCurrent(server);
+        encrypted = { server, host, tls };
+        log.info(`administrators reach the admin service with TLS on port ${server.port}`);
+      }
       return new AdminListener(await listen(adminPort), encrypted, listen, cookie.file, temporaryFolder);
     } catch (error) {
-      await encrypted?.stop();
+      await encrypted?.server.stop();
       if (temporaryFolder !== null) rmSync(temporaryFolder, { recursive: true, force: true });
       if (!(error instanceof Error)) throw error;
       throw new StartError(error.message, error); // a fault: cookie, port
@@ -88,20 +125,18 @@ export class AdminListener {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.server.stop(), this.encrypted?.stop()]);
+    await Promise.all([this.server.stop(), this.encrypted?.server.stop()]);
     if (this.temporaryFolder !== null) rmSync(this.temporaryFolder, { recursive: true, force: true });
   }
 }
 
-/**
- * Returns the options of the TLS server, or null if it has no port. @throws Error if a file is missing or unreadable
- */
-async function encryptedPlace(config: NodeConfig): Promise<Omit<AdminServerOptions, 'strangers'> | null> {
-  const { adminTlsPort: port, adminTlsInterface, adminTlsCertFile: certFile, adminTlsKeyFile: keyFile } = config;
-  if (port === null) return null;
+/** @throws Error if a file is missing or unreadable */
+async function loadAdminTls(config: NodeConfig): Promise<GrpcTls<AdminTls>> {
+  const { adminTlsCertFile: certFile, adminTlsKeyFile: keyFile } = config;
   if (certFile === null || keyFile === null) {
     throw new Error('warren.admin_tls.port needs warren.admin_tls.certfile and warren.admin_tls.keyfile');
   }
-  const [cert, key] = await Promise.all([readPem(certFile), readPem(keyFile)]);
-  return { host: adminTlsInterface ?? '::', port, isStrict: true, tls: { cert, key } };
+  const { GrpcTls } = await import('../tls/grpc-tls.ts');
+  const read = async (): Promise<AdminTls> => ({ cert: await readPem(certFile), key: await readPem(keyFile) });
+  return GrpcTls.load({ prefix: 'warren.admin_tls', certFile, keyFile, caFile: null, read });
 }

@@ -6,7 +6,6 @@
  */
 import {
   Server,
-  ServerCredentials,
   type ServerReadableStream,
   type ServerUnaryCall,
   type ServerWritableStream,
@@ -16,6 +15,7 @@ import {
 import { GuardedListener, type StrangerBounds } from '../../cluster/drivers/peer/guarded-listener.ts';
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { gateStreams } from '../../cluster/drivers/peer/stream-gate.ts';
+import { ListenerCredentials } from '../../cluster/drivers/peer/tls.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { Log } from '../log.ts';
 import { describeCall, resultOf } from './admin-audit.ts';
@@ -71,10 +71,12 @@ interface Context {
 export class AdminServer {
   private readonly grpc: Server;
   private readonly listener: GuardedListener;
+  private readonly credentials: ListenerCredentials;
 
-  private constructor(grpc: Server, listener: GuardedListener) {
+  private constructor(grpc: Server, listener: GuardedListener, credentials: ListenerCredentials) {
     this.grpc = grpc;
     this.listener = listener;
+    this.credentials = credentials;
   }
 
   /** @throws Error when a port that was set is taken. */
@@ -86,7 +88,9 @@ export class AdminServer {
   ): Promise<AdminServer> {
     const definitions = loadAdminMethods();
     const grpc = newServer(definitions, { auth, operations, log, audit: new AuditLog(log) });
-    const injector = grpc.createConnectionInjector(credentialsOf(options.tls));
+    const { tls } = options;
+    const credentials = new ListenerCredentials(tls === null ? null : { cert: tls.cert, key: tls.key });
+    const injector = grpc.createConnectionInjector(credentials);
     const listener = await listen(options, log);
     const open = [...definitions].filter(([name]) => adminMethods[name]?.kind === 'open');
     const gate = new AdminGate({
@@ -94,7 +98,7 @@ export class AdminServer {
       openPaths: new Set(open.map(([, { path }]) => path)),
       auth,
       operations,
-      isEncrypted: options.tls !== null,
+      isEncrypted: tls !== null,
       log,
     });
     gateStreams(grpc, gate.decide);
@@ -102,11 +106,16 @@ export class AdminServer {
       (socket) => injector.injectConnection(socket),
       (address) => auth.forget(address),
     );
-    return new AdminServer(grpc, listener);
+    return new AdminServer(grpc, listener, credentials);
   }
 
   get port(): number {
     return this.listener.port;
+  }
+
+  /** Replaces the certificate for new connections. */
+  renewTls(tls: AdminTls): void {
+    this.credentials.renew(tls);
   }
 
   /** Stops accepting connections. Calls in progress may finish, without a time limit. */
@@ -180,11 +189,6 @@ async function listen({ host, port, isStrict, strangers }: AdminServerOptions, l
     log.info(`admin port ${port} is taken, using a free one`);
     return GuardedListener.listen({ ...place, port: 0 });
   }
-}
-
-function credentialsOf(tls: AdminTls | null): ServerCredentials {
-  if (tls === null) return ServerCredentials.createInsecure();
-  return ServerCredentials.createSsl(null, [{ cert_chain: tls.cert, private_key: tls.key }]);
 }
 
 function handlerOf(name: string, method: AdminMethod, context: Context): UntypedHandleCall {

@@ -30,7 +30,7 @@ export async function meetMember(options: NodeOptions, name: string, address: Pe
     },
     cookie,
     listen: null,
-    tls,
+    tls: tls?.pems ?? null,
     clock: options.clock,
     turn: new TurnQueue(setImmediate),
     random: Math.random,

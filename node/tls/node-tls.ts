@@ -1,6 +1,6 @@
 /**
- * All certificates that a node shows to clients. Each kind of listener opens its own with `open`; the files are
- * checked for changes and for their expiry while the node runs.
+ * All certificates of a node. Listeners for clients load theirs with `open`; the gRPC services register theirs with
+ * `watch`. The files are checked for changes and for their expiry while the node runs.
  *
  * Loads the code for TLS when the first listener needs it.
  */
@@ -9,13 +9,22 @@ import type { TlsSettings } from '../config/settings-tls.ts';
 import type { Log } from '../log.ts';
 import { StartError } from '../node-options.ts';
 import type { TimerHandle, Timers } from '../protocols/timers.ts';
-import type { ServerTls } from './server-tls.ts';
+import type { CertificateStatus, ServerTls } from './server-tls.ts';
 import type { TrustStore } from './trust-store.ts';
 
 /** Time between two checks of the files. */
 export const CHECK_MS = 5000;
 /** An expiring certificate causes a warning this long before. */
 export const EXPIRY_WARNING_MS = 14 * 24 * 3600 * 1000;
+
+/** The certificates of one kind of listener. */
+export interface WatchedTls {
+  /** Name of the warning about files that can't be used. */
+  readonly warningName: string;
+  status(): readonly CertificateStatus[];
+  /** Reads changed files. */
+  check(warnings: Warnings): Promise<void>;
+}
 
 export interface NodeTlsOptions {
   readonly warnings: Warnings;
@@ -27,7 +36,7 @@ export interface NodeTlsOptions {
 
 export class NodeTls {
   private readonly options: NodeTlsOptions;
-  private readonly opened = new Set<ServerTls>();
+  private readonly opened = new Set<WatchedTls>();
   private timer: TimerHandle | null = null;
   private trustStoreTimer: TimerHandle | null = null;
   private isStopped = false;
@@ -42,19 +51,24 @@ export class NodeTls {
    * @throws StartError if they can't be used
    */
   async open(prefix: string, settings: TlsSettings, trustStore: TrustStore | null = null): Promise<ServerTls> {
-    const { warnings, wallMs } = this.options;
+    const { wallMs } = this.options;
     const [{ ServerTls }, { TlsFault }] = await Promise.all([import('./server-tls.ts'), import('./tls-files.ts')]);
     try {
-      const tls = await ServerTls.load({ prefix, settings, trustStore, warnings, wallMs });
+      const tls = await ServerTls.load({ prefix, settings, trustStore, wallMs });
       for (const note of tls.notes) this.options.log.warn(note);
-      this.opened.add(tls);
-      this.warnOfExpiry();
-      this.plan();
+      this.watch(tls);
       return tls;
     } catch (error) {
       if (error instanceof TlsFault) throw new StartError(error.message, error);
       throw error;
     }
+  }
+
+  /** Checks the files for changes and for their expiry from now on. */
+  watch(tls: WatchedTls): void {
+    this.opened.add(tls);
+    this.warnOfExpiry();
+    this.plan();
   }
 
   /** Stops watching the files of a closed listener, and clears its warnings. */
@@ -79,7 +93,7 @@ export class NodeTls {
 
   /** Reads changed files. Called regularly. */
   async check(): Promise<void> {
-    for (const tls of this.opened) await tls.check();
+    for (const tls of this.opened) await tls.check(this.options.warnings);
     this.warnOfExpiry();
   }
 

@@ -2,15 +2,15 @@
  * TLS of one kind of listener while the node runs: the options for its servers, and the renewal of its
  * certificates.
  *
- * The owner calls `check` every few seconds. If a file has changed, all of them are read again and given to the
- * servers: new connections use the new certificate, existing ones continue. If the new files can't be used, the
- * old certificate stays, and a warning says why.
+ * Renewed files are given to the servers: new connections use the new certificate, existing ones continue.
  */
 import type { DetailedPeerCertificate, SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { TlsSettings } from '../config/settings-tls.ts';
-import { type CertificateFile, type LoadedTls, loadTls, stampOfFile, TlsFault } from './tls-files.ts';
+import type { WatchedTls } from './node-tls.ts';
+import { type CertificateFile, type LoadedTls, loadTls } from './tls-files.ts';
 import type { TrustStore } from './trust-store.ts';
+import { WatchedFiles } from './watched-files.ts';
 
 /** A certificate file that a listener uses, for reports. */
 export interface CertificateStatus {
@@ -30,35 +30,32 @@ export interface ServerTlsOptions {
   readonly settings: TlsSettings;
   /** Client certificates that are accepted in addition to those signed by `cacertfile`. */
   readonly trustStore: TrustStore | null;
-  readonly warnings: Warnings;
   /** Milliseconds since 1970. */
   readonly wallMs: () => number;
 }
 
-export class ServerTls {
+export class ServerTls implements WatchedTls {
   private readonly options: ServerTlsOptions;
   private readonly servers = new Set<Server>();
-  private loaded: LoadedTls;
-  /** Of the files in use. */
-  private stamp: string;
-  /** Of files that could not be used. Only a second failure is reported: the first may occur during a replacement. */
-  private failedStamp = '';
+  private readonly files: WatchedFiles<LoadedTls>;
 
-  private constructor(options: ServerTlsOptions, loaded: LoadedTls, stamp: string) {
+  private constructor(options: ServerTlsOptions, files: WatchedFiles<LoadedTls>) {
     this.options = options;
-    this.loaded = loaded;
-    this.stamp = stamp;
+    this.files = files;
   }
 
   /** @throws TlsFault if the files can't be used */
   static async load(options: ServerTlsOptions): Promise<ServerTls> {
-    const stamp = await stampOf(options.settings);
-    return new ServerTls(options, await loadTls(options.settings, options.prefix), stamp);
+    const { settings, prefix } = options;
+    return new ServerTls(options, await WatchedFiles.load(prefix, pathsOf(settings), () => loadTls(settings, prefix)));
   }
 
-  /** Name of the warning about files that can't be used. */
+  private get loaded(): LoadedTls {
+    return this.files.content;
+  }
+
   get warningName(): string {
-    return `tls-files ${this.options.prefix}`;
+    return this.files.warningName;
   }
 
   status(): readonly CertificateStatus[] {
@@ -101,22 +98,9 @@ export class ServerTls {
     return `the client's certificate has ${count} intermediate certificates, ${prefix}.depth is ${settings.depth}`;
   }
 
-  /** Reads changed files. */
-  async check(): Promise<void> {
-    const { settings, prefix, warnings } = this.options;
-    const stamp = await stampOf(settings);
-    if (stamp === this.stamp && this.failedStamp === '') return;
-    try {
-      this.loaded = await loadTls(settings, prefix);
-    } catch (error) {
-      if (!(error instanceof TlsFault)) throw error; // expected: the files are wrong, or are being replaced
-      if (stamp === this.failedStamp) warnings.raise(this.warningName, `${error.message}; the old one is used`);
-      this.failedStamp = stamp;
-      return;
-    }
-    this.stamp = stamp;
-    this.failedStamp = '';
-    warnings.clear(this.warningName);
+  async check(warnings: Warnings): Promise<void> {
+    const { settings, prefix } = this.options;
+    if (!(await this.files.reload(() => loadTls(settings, prefix), warnings))) return;
     for (const server of this.servers) server.setSecureContext(this.loaded.options);
   }
 
@@ -129,11 +113,9 @@ export class ServerTls {
   }
 }
 
-/** Returns a text that changes when one of the files is replaced. */
-async function stampOf(settings: TlsSettings): Promise<string> {
+function pathsOf(settings: TlsSettings): readonly (string | null)[] {
   const identities = [settings, ...settings.sniHosts.values()].flatMap(({ certFile, keyFile }) => [certFile, keyFile]);
-  const files = [...identities, settings.caFile, settings.dhFile].filter((file) => file !== null);
-  return (await Promise.all(files.map(stampOfFile))).join(' ');
+  return [...identities, settings.caFile, settings.dhFile];
 }
 
 /** Counts the certificates between the client's and its root, which has issued itself. */
@@ -148,7 +130,7 @@ function intermediateCount(ofClient: DetailedPeerCertificate): number {
 }
 
 /** A chain expires with its earliest certificate. Authorities expire with the latest: it may be the successor. */
-function statusOf({ key, file, use, certificates }: CertificateFile): CertificateStatus {
+export function statusOf({ key, file, use, certificates }: CertificateFile): CertificateStatus {
   const byExpiry = [...certificates].sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
   const { subject, issuer, validTo } = byExpiry.at(use === 'certfile' ? 0 : -1)!;
   return { key, file, subject: oneLine(subject), issuer: oneLine(issuer), expiresAtMs: Date.parse(validTo) };

@@ -32,6 +32,7 @@ import {
   refusalBesides,
 } from './refusals.ts';
 import type { PeerStream } from './stream.ts';
+import type { PeerTls } from './tls.ts';
 
 /** The identity of this node since its start. */
 export type OwnNode = Omit<PeerIdentity, 'protocolVersion'>;
@@ -80,6 +81,7 @@ export class PeerConnections {
   private readonly dialers = new Map<string, PeerDialer>();
   private readonly dialerByCandidate = new Map<PeerLink, PeerDialer>();
   private readonly candidates = new Set<PeerLink>();
+  private tls: PeerTls | null;
   private wanted: readonly PeerAddress[] = [];
   private state: 'new' | 'started' | 'stopped' = 'new';
   private opening: Promise<void> | null = null;
@@ -89,6 +91,7 @@ export class PeerConnections {
 
   constructor(options: PeerLinksOptions, timings: PeerTimings, user: ConnectionsUser) {
     this.options = options;
+    this.tls = options.tls;
     this.timings = timings;
     this.user = user;
     this.clusterId = options.node.clusterId;
@@ -135,6 +138,11 @@ export class PeerConnections {
       () => this.startDialers(),
       (error: unknown) => this.options.log('warn', `what links nodes can't be loaded: ${String(error)}`),
     );
+  }
+
+  renewTls(tls: PeerTls): void {
+    this.tls = tls;
+    this.server?.renewTls(tls);
   }
 
   onLinked(link: PeerLink): void {
@@ -189,7 +197,8 @@ export class PeerConnections {
   }
 
   private async listen(parts: Parts): Promise<void> {
-    const { listen, tls, log } = this.options;
+    const { listen, log } = this.options;
+    const { tls } = this;
     if (listen === null || this.state !== 'started') return;
     const server = await parts.PeerServer.listen({
       ...listen,
@@ -201,6 +210,7 @@ export class PeerConnections {
       onFault: (error) => log('warn', `the port for nodes takes no more connections: ${error.message}`),
     });
     this.server = server;
+    if (this.tls !== null && this.tls !== tls) server.renewTls(this.tls); // renewed while the port was being opened
     if (this.state !== 'started') await server.stop();
   }
 
@@ -240,7 +250,7 @@ export class PeerConnections {
 
   private dial(dialer: PeerDialer): PeerDial {
     const { PeerDial } = this.parts!;
-    return new PeerDial(dialer.address, this.options.tls, this.timings.handshakeMs, this.context(), {
+    return new PeerDial(dialer.address, this.tls, this.timings.handshakeMs, this.context(), {
       isWanted: (card) => {
         dialer.nodeId = card.nodeId;
         return !this.user.isLinked(card.nodeId);

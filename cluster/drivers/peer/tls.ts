@@ -2,8 +2,8 @@
  * TLS between nodes. All nodes use one certificate authority. Each node has one certificate and key, for both
  * directions. Both ends must present a certificate. They also prove that they know the cookie.
  *
- * Certificates are read once, at the start. The certificate of a node must contain the host name that other
- * nodes use.
+ * The certificate of a node must contain the host name that other nodes use. A renewed certificate applies to new
+ * connections only.
  */
 import { ChannelCredentials, ServerCredentials } from '@grpc/grpc-js';
 import { readPem } from './pem.ts';
@@ -15,11 +15,17 @@ export interface PeerTlsFiles {
   readonly keyFile: string;
 }
 
-/** PEM texts. */
-export interface PeerTls {
-  readonly ca: Buffer;
+/** PEM texts of a gRPC listener. */
+export interface ListenerTls {
+  /** If present, clients need a certificate of one of these authorities. */
+  readonly ca?: Buffer;
   readonly cert: Buffer;
   readonly key: Buffer;
+}
+
+/** PEM texts of a node, for both directions. */
+export interface PeerTls extends ListenerTls {
+  readonly ca: Buffer;
 }
 
 /** @throws Error with one line that names the file */
@@ -28,9 +34,22 @@ export async function readPeerTls(files: PeerTlsFiles): Promise<PeerTls> {
   return { ca: ca!, cert: cert!, key: key! };
 }
 
-export function listenerCredentials(tls: PeerTls | null): ServerCredentials {
-  if (tls === null) return ServerCredentials.createInsecure();
-  return ServerCredentials.createSsl(tls.ca, [{ cert_chain: tls.cert, private_key: tls.key }], true);
+/** Credentials of a gRPC listener whose certificate can be replaced while it listens. */
+export class ListenerCredentials extends ServerCredentials {
+  /** @param tls null for a listener without TLS */
+  constructor(tls: ListenerTls | null) {
+    super(tls === null ? null : { requestCert: tls.ca !== undefined, rejectUnauthorized: true });
+    if (tls !== null) this.renew(tls);
+  }
+
+  renew(tls: ListenerTls): void {
+    // The credentials of grpc-js, which the dialer uses, read the same variable.
+    this.updateSecureContextOptions({ ...tls, ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
+  }
+
+  override _equals(other: ServerCredentials): boolean {
+    return other === this;
+  }
 }
 
 export function dialerCredentials(tls: PeerTls | null): ChannelCredentials {

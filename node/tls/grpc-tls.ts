@@ -1,0 +1,101 @@
+/**
+ * The certificates of a gRPC service while the node runs: links between nodes, or the admin service.
+ *
+ * At the start, the files only have to be acceptable to grpc-js. Changed files are checked more strictly, because they
+ * replace a certificate that works.
+ */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { createSecureContext } from 'node:tls';
+import type { ListenerTls } from '../../cluster/drivers/peer/tls.ts';
+import type { Warnings } from '../alarms/warnings.ts';
+import type { WatchedTls } from './node-tls.ts';
+import { type CertificateStatus, statusOf } from './server-tls.ts';
+import { type CertificateFile, certificatesIn, reasonOf, TlsFault } from './tls-files.ts';
+import { WatchedFiles } from './watched-files.ts';
+
+export interface GrpcTlsOptions<Pems> {
+  /** Prefix of the settings: `cluster.tls`. */
+  readonly prefix: string;
+  readonly certFile: string;
+  readonly keyFile: string;
+  /** Null if clients need no certificate. */
+  readonly caFile: string | null;
+  /** Reads these files. @throws Error that names the file */
+  readonly read: () => Promise<Pems>;
+}
+
+export class GrpcTls<Pems extends ListenerTls> implements WatchedTls {
+  private readonly options: GrpcTlsOptions<Pems>;
+  private readonly files: WatchedFiles<Pems>;
+  private readonly users = new Set<{ renewTls(pems: Pems): void }>();
+  private certificates: readonly CertificateStatus[];
+
+  private constructor(options: GrpcTlsOptions<Pems>, files: WatchedFiles<Pems>) {
+    this.options = options;
+    this.files = files;
+    this.certificates = this.describe();
+  }
+
+  /** @throws Error if a file can't be read */
+  static async load<Pems extends ListenerTls>(options: GrpcTlsOptions<Pems>): Promise<GrpcTls<Pems>> {
+    const { prefix, certFile, keyFile, caFile, read } = options;
+    return new GrpcTls(options, await WatchedFiles.load(prefix, [certFile, keyFile, caFile], read));
+  }
+
+  /** The PEM texts in use. */
+  get pems(): Pems {
+    return this.files.content;
+  }
+
+  get warningName(): string {
+    return this.files.warningName;
+  }
+
+  status(): readonly CertificateStatus[] {
+    return this.certificates;
+  }
+
+  /** Gives renewed certificates to `user`. */
+  keepCurrent(user: { renewTls(pems: Pems): void }): void {
+    this.users.add(user);
+  }
+
+  async check(warnings: Warnings): Promise<void> {
+    if (!(await this.files.reload(() => this.readChecked(), warnings))) return;
+    this.certificates = this.describe();
+    for (const user of this.users) user.renewTls(this.pems);
+  }
+
+  /** @throws TlsFault */
+  private async readChecked(): Promise<Pems> {
+    const { prefix, certFile, keyFile, caFile, read } = this.options;
+    try {
+      const pems = await read();
+      if (caFile !== null && pems.ca !== undefined) certificatesIn(pems.ca, caFile);
+      if (!new X509Certificate(pems.cert).checkPrivateKey(createPrivateKey(pems.key))) {
+        throw new Error(`the key in ${keyFile} does not belong to the certificate in ${certFile}`);
+      }
+      createSecureContext(pems); // if this fails inside grpc-js, it refuses all new connections
+      return pems;
+    } catch (error) {
+      throw new TlsFault(`the certificate of ${prefix}.* was not renewed: ${reasonOf(error)}`, error);
+    }
+  }
+
+  private describe(): readonly CertificateStatus[] {
+    const { prefix, certFile, caFile } = this.options;
+    const { cert, ca } = this.pems;
+    const authorities = caFile === null || ca === undefined ? [] : describeFile(prefix, 'cacertfile', caFile, ca);
+    return [...describeFile(prefix, 'certfile', certFile, cert), ...authorities];
+  }
+}
+
+/** Returns the status of a file, or nothing if it can't be parsed. */
+function describeFile(prefix: string, use: CertificateFile['use'], file: string, pem: Buffer): CertificateStatus[] {
+  try {
+    return [statusOf({ key: `${prefix}.${use}`, file, use, certificates: certificatesIn(pem, file) })];
+  } catch (error) {
+    if (!(error instanceof TlsFault)) throw error;
+    return []; // must not prevent the start: OpenSSL uses the authorities that precede a damaged one
+  }
+}
