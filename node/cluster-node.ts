@@ -28,6 +28,7 @@ import { addressesOf, memberText } from './membership-note.ts';
 import type { NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
 import { NodeReplication } from './node-replication.ts';
+import { referencedTimers } from './referenced-timers.ts';
 import type { NodeStores } from './stores.ts';
 import type { WatchedTls } from './tls/node-tls.ts';
 
@@ -118,7 +119,7 @@ export class ClusterNode {
       store: stores.raft,
       network,
       turn,
-      timers: { every: everyUnreferenced },
+      timers: referencedTimers,
       clock,
       time,
       random: Math.random,
@@ -228,9 +229,4 @@ export class ClusterNode {
     await this.member.stop();
     await this.links.stop();
   }
-}
-
-function everyUnreferenced(intervalMs: number, run: () => void): () => void {
-  const timer = setInterval(run, intervalMs);
-  return () => clearInterval(timer);
 }

@@ -1,10 +1,9 @@
 /**
- * One node, put together by hand. Read top to bottom: this is the order in
- * which it starts; `stop` is the reverse.
+ * Creates the parts of a node and connects them. They start in this order, and stop in the reverse order:
  *
  *   data directory -> stores -> metadata -> access -> broker -> alarms -> listeners -> admin
  *
- * Knows no command line and no process: see `node/main.ts` and `node/index.ts`.
+ * The command line and the process are handled by `node/main.ts` and `node/index.ts`.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -43,12 +42,13 @@ import { HttpServices } from './management/http-services.ts';
 import { NodeMetrics } from './metrics/node-metrics.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
 import { SystemTimers } from './protocols/timers.ts';
+import { referencedTimers } from './referenced-timers.ts';
 import { type NodeStores, nameOf, openStores } from './stores.ts';
 import { startSpanExport } from './telemetry/span-export.ts';
 import { NodeTls, type WatchedTls } from './tls/node-tls.ts';
 import { warrenVersion } from './version.ts';
 
-/** Ends one part. Called in the reverse order of the starts. */
+/** Stops one part of the node. */
 type StopPart = () => Promise<void> | void;
 
 export class WarrenNode implements RunningNode {
@@ -73,12 +73,12 @@ export class WarrenNode implements RunningNode {
     this.stopParts = stopParts;
   }
 
-  /** Of messages: what waits for the disk. */
+  /** Bytes of messages that are not yet written to disk. */
   get unwrittenBytes(): number {
     return this.messages.unwrittenBytes;
   }
 
-  /** @throws StartError, DamageError, or what else keeps it from serving; nothing stays open then. */
+  /** @throws StartError, DamageError or another error, after stopping the parts that have already started */
   static async start(options: NodeOptions): Promise<WarrenNode> {
     const stopParts: StopPart[] = [];
     try {
@@ -106,7 +106,7 @@ export class WarrenNode implements RunningNode {
       if (door !== null) door.nodeName = name;
 
       const time = new RunningTime(clock, stores.timeNotes);
-      const stopTime = everyUnreferenced(TIME_TICK_MS, () => time.tick());
+      const stopTime = referencedTimers.every(TIME_TICK_MS, () => time.tick());
       stopParts.push(() => {
         stopTime();
         time.stop();
@@ -128,7 +128,7 @@ export class WarrenNode implements RunningNode {
       keepFeatureLevel();
       if (network !== null) {
         const clockWarning = new ClockWarning(warnings, (id) => metadata.view.get('nodes', id)?.name ?? id);
-        stopParts.push(everyUnreferenced(TIME_TICK_MS, () => clockWarning.show(agreement.clockDifferences())));
+        stopParts.push(referencedTimers.every(TIME_TICK_MS, () => clockWarning.show(agreement.clockDifferences())));
       }
 
       const onNote = (text: string): void => log.info(text);
@@ -260,25 +260,25 @@ async function stopAll(stopParts: StopPart[]): Promise<void> {
   for (let stop = stopParts.pop(); stop !== undefined; stop = stopParts.pop()) await stop();
 }
 
-/** The metadata, and the way to other nodes where there are any. */
+/** The parts that differ between a single node and a member of a cluster: metadata, links and replication. */
 interface Agreement {
   readonly metadata: MetadataDriver;
   readonly network: PeerNetwork | null;
   /** The certificates of the links to other nodes, or null without TLS. */
   readonly tls: WatchedTls | null;
-  /** Told of changes before the broker. */
+  /** Receives metadata changes before the broker does. */
   readonly policies: MetadataPolicySource;
-  /** Where copies of new queues go; null where there are no other nodes. */
+  /** Chooses the nodes for the replicas of new queues. Null on a single node. */
   readonly placement: QueuePlacement | null;
-  /** What operators ask of other nodes; null where there are none. Called once, before `begin`. */
+  /** Returns the cluster interface for admin operations, or null on a single node. Call it once, before `begin`. */
   peers(): ClusterPeers | null;
-  /** Resolves when this node is registered. Nothing is heard of other nodes before it is called. */
+  /** Resolves when this node is registered. No frame from another node arrives before this call. */
   begin(): Promise<void>;
-  /** The broker takes queues with replicas from now on. */
+  /** Starts the replication of queues. `listener` is told which queues this node leads. */
   replicate(listener: LeadershipListener): void;
-  /** Clocks of nodes that differ from those of the majority. */
+  /** Returns the nodes whose clocks differ from those of the majority. */
   clockDifferences(): readonly ClockDifference[];
-  /** Before a stop: others lead what this node led, where they can. */
+  /** Transfers the leadership of queues and of the metadata log to other nodes, if possible. Called before a stop. */
   handOver(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -327,12 +327,12 @@ async function openAgreement(
     founding,
     store: stores.raft,
     turn,
-    timers: { every: everyUnreferenced },
+    timers: referencedTimers,
     random: Math.random,
     events: {
       onFatal: (error) => options.onFatal(error),
       onLeader: (leader, term) => log.debug('metadata leader', { leader, term }),
-      onMessage: () => {}, // nobody is there to get it
+      onMessage: () => {}, // a single node has no peers to send to
       log: (line) => log.debug(line.text, { raft: line.level }),
     },
   });
@@ -352,9 +352,4 @@ async function openAgreement(
     handOver: () => Promise.resolve(),
     stop: () => metadata.stop(),
   };
-}
-
-function everyUnreferenced(intervalMs: number, run: () => void): () => void {
-  const timer = setInterval(run, intervalMs);
-  return () => clearInterval(timer);
 }
