@@ -21,6 +21,8 @@ export interface CertificateRequest {
   readonly days?: number;
   /** Extended key usage: `serverAuth`. */
   readonly usage?: string;
+  /** True: an RSA key instead of an EC key. */
+  readonly isRsa?: boolean;
   /** Encrypts the key. */
   readonly password?: string;
   /** True: it may sign other certificates. */
@@ -91,7 +93,8 @@ function issue(
   const requestFile = join(folder, `${name}.csr`);
   const protection = password === undefined ? ['-nodes'] : ['-passout', `pass:${password}`];
   const common = ['-config', configFile, '-utf8', '-multivalue-rdn', '-subj', subject, '-keyout', keyFile];
-  const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', ...protection];
+  const keyType = request.isRsa === true ? ['rsa:2048'] : ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
+  const newKey = ['-newkey', ...keyType, ...protection];
   if (issuer === null) {
     openssl([
       'req',

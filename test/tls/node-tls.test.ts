@@ -23,6 +23,7 @@ const localhost = { alternativeNames: 'DNS:localhost' };
 const first = authority.issue('first-server', { subject: '/CN=first', ...localhost });
 const second = authority.issue('second-server', { subject: '/CN=second', ...localhost, days: 60 });
 const locked = authority.issue('locked', { subject: '/CN=locked', password: 'open sesame' });
+const rsa = authority.issue('rsa', { subject: '/CN=shop', isRsa: true });
 
 function settingsOf(values: Readonly<Record<string, string>>): TlsSettings {
   const entries = Object.entries(values).map(([key, text]) => ({
@@ -56,6 +57,16 @@ const mistakes: readonly (readonly [what: string, values: Readonly<Record<string
     'unknown ciphers only',
     { certfile: first.certFile, keyfile: first.keyFile, 'ciphers.1': 'NONE-SUCH' },
     /none of the ciphers is known/,
+  ],
+  [
+    'an SNI certificate with another key type',
+    {
+      certfile: first.certFile,
+      keyfile: first.keyFile,
+      'sni_hosts.shop.certfile': rsa.certFile,
+      'sni_hosts.shop.keyfile': rsa.keyFile,
+    },
+    /^ssl_options.sni_hosts.shop.certfile has a key of type rsa, expected ec as in ssl_options.certfile$/,
   ],
 ];
 for (const [what, values, text] of mistakes) {
