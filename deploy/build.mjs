@@ -1,8 +1,7 @@
-// Builds dist/: tsc compiles every file, for the tests and the declarations;
-// esbuild makes of that what is run and published: few large files in
-// dist/lib, with what is needed only sometimes (log, gRPC, disk) in chunks of
-// their own. Then the declarations of the embedding interface, the licences of
-// what was bundled, and the stamp that setup.mjs compares.
+// Builds dist/. tsc compiles every file, for the tests and the type declarations. esbuild bundles the result into
+// dist/lib, which is the code that runs and is published. Code that is loaded on demand gets its own chunks. The build
+// also writes the declarations of the embedding API, the licences of the bundled packages, and a time stamp for
+// setup.mjs.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -13,11 +12,10 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
 const entryPoints = { index: 'node/index.js', main: 'node/main.js', warrenctl: 'node/cli/warrenctl.js' };
 
-// What bundled packages ask for and we never use. The raft port asks one
-// constant of a file that would load a whole framework (the module that
-// answers for it when nothing is bundled is not needed here); grpc-js reads
-// the description of a service that we don't offer; fastify has parts that check
-// schemas, that call routes without a socket, and that log nothing.
+// Modules that bundled packages import but Warren does not need:
+// - The Raft library imports one constant from a file that would load a whole framework.
+// - grpc-js loads the description of a service that Warren does not offer.
+// - fastify imports schema compilers, request injection and an empty logger.
 const leftOutPackages =
   /^(@grpc\/proto-loader|@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request|abstract-logging)$/;
 const leftOut = {
@@ -42,7 +40,7 @@ copyProto();
 noteLicences(await bundle());
 publishDeclarations('node/index.d.ts');
 await writeConfigurationDoc();
-// As old as what went in: a source that changed meanwhile is newer.
+// The stamp has the start time of the build, so that a file edited during the build counts as newer.
 writeFileSync(join(dist, 'stamp'), `${startedAt.toISOString()}\n`);
 utimesSync(join(dist, 'stamp'), startedAt, startedAt);
 
@@ -55,7 +53,7 @@ function compile() {
   }
 }
 
-// Beside the files of tsc; those of dist/lib find it at its own place.
+// Copies the .proto files next to the output of tsc. The bundle reads them from the source folder.
 function copyProto() {
   mkdirSync(join(dist, 'proto/peer'), { recursive: true });
   for (const name of readdirSync(join(root, 'proto/peer'))) {
@@ -63,7 +61,7 @@ function copyProto() {
   }
 }
 
-// Names stay as they are: stacks in bug reports have to be readable.
+// Bundles without shortening names, so that stack traces stay readable.
 async function bundle() {
   const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const { metafile } = await build({
@@ -92,7 +90,7 @@ async function bundle() {
   return packages;
 }
 
-// The licence texts of what was bundled travel with it; NOTICE names each.
+// Copies the licences of the bundled packages, and checks that NOTICE names each package.
 function noteLicences(packages) {
   const folder = join(dist, 'licences');
   const notice = readFileSync(join(root, 'NOTICE'), 'utf8');
@@ -109,7 +107,7 @@ function noteLicences(packages) {
   }
 }
 
-// The declarations that an embedding program can reach, and no others.
+// Copies the type declarations that are reachable from `entry`.
 function publishDeclarations(entry) {
   const waiting = [entry];
   const seen = new Set(waiting);
@@ -125,7 +123,7 @@ function publishDeclarations(entry) {
   }
 }
 
-// A checkout only: a published package has no docs folder.
+// Generates docs/configuration.md.
 async function writeConfigurationDoc() {
   const target = join(root, 'docs/configuration.md');
   const { configurationDoc } = await import(new URL('../dist/node/config/configuration-doc.js', import.meta.url).href);

@@ -1,13 +1,13 @@
-// Starts a cluster of local nodes for anybody who wants to see one:
+// Starts a cluster on this machine, for trying Warren out:
 //
 //   npm run cluster -- [--nodes 3] [--data-dir ./cluster-data] [--ready-file FILE] [--program FILE]
 //
-// Each node is a process with its own folder and free ports; they share a
-// cookie. Prints what to try once all of them serve; Ctrl-C stops them, SIGUSR2
-// starts those again that have ended. The ready file says {nodes: [{nodeName,
-// pid, cookieFile, ports}]}, anew after each start. Started again on the same
-// folder the same cluster comes back, on the same peer ports. Another program than
-// bin/warren is for tests.
+// Each node is a process with its own folder and free ports. When all nodes are ready, the script prints example
+// commands. Ctrl-C stops the nodes, and SIGUSR2 restarts those that have exited. Running the script again with the same
+// folder restores the cluster on the same peer ports.
+//
+// The ready file is written after each start and contains {nodes: [{nodeName, pid, cookieFile, ports}]}. Tests use
+// --program to replace bin/warren.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -53,7 +53,7 @@ async function main() {
 }
 
 async function startAgain(plan, cookieFile) {
-  // The end of a process just before the signal is told after it.
+  // Wait briefly: the exit of a process may be reported after a signal that was sent later.
   await new Promise((resume) => setTimeout(resume, pollMs));
   for (const node of plan) if (!children.has(node.name)) start(node, plan, cookieFile);
   publish(await Promise.all(plan.map(ready)));
@@ -63,7 +63,7 @@ function publish(nodes) {
   if (values['ready-file'] !== undefined) writeWhole(values['ready-file'], JSON.stringify({ nodes }));
 }
 
-/** Names and peer ports, as the last run on this folder had them. */
+/** Returns the names and peer ports of the nodes, reusing those of the previous run in this folder. */
 async function planOf() {
   const file = join(root, 'cluster.json');
   const kept = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : [];

@@ -1,13 +1,12 @@
-// Puts the built Warren below a folder as it lies on a machine; the container
-// image and the Debian package are made of that:
+// Installs the built Warren under a root folder, for the container image and the Debian package:
 //
 //   node deploy/install.mjs --root DIR [--cpu x64|arm64|arm]
 //
-//   usr/lib/warren/       what runs, with the packages it needs and their licences
-//   usr/bin/warren        a link to it
-//   usr/bin/warrenctl     the same, for the node whose data is in /var/lib/warren
+//   usr/lib/warren/       the program, its dependencies and their licences
+//   usr/bin/warren        a link to the program
+//   usr/bin/warrenctl     runs warrenctl for the node whose data is in /var/lib/warren
 //
-// Of LevelDB only what is compiled for Linux on that processor comes along.
+// Only the LevelDB binaries for Linux on the given CPU are included.
 import {
   chmodSync,
   cpSync,
@@ -25,7 +24,7 @@ import { parseArgs } from 'node:util';
 const checkout = fileURLToPath(new URL('..', import.meta.url));
 const ours = ['bin', 'dist/lib', 'dist/licences', 'proto/peer', 'package.json', 'LICENSE', 'NOTICE'];
 const warrenctl = `#!/bin/sh
-# For the node of this machine; another --data-dir behind it wins.
+# Addresses the node of this machine, unless the caller passes another --data-dir.
 if [ -z "$RABBITMQ_ENABLED_PLUGINS_FILE" ]; then
   # The same file as in the systemd unit.
   file=$(sed -n 's/^RABBITMQ_ENABLED_PLUGINS_FILE=//p' /etc/default/warren 2>/dev/null | tail -n 1 | tr -d "\\"'")
@@ -34,7 +33,7 @@ fi
 exec "$(dirname "$0")/../lib/warren/bin/warrenctl" --data-dir /var/lib/warren "$@"
 `;
 
-/** @param root made where it is missing. @param cpu as Node.js names it */
+/** Installs Warren under `root`, which is created if necessary. `cpu` is a value of `process.arch`. */
 export function install(root, cpu = process.arch) {
   if (!existsSync(join(checkout, 'dist/stamp'))) throw new Error('install: dist is not built: npm run build');
   const library = join(root, 'usr/lib/warren');
@@ -46,7 +45,7 @@ export function install(root, cpu = process.arch) {
   makeReadable(join(root, 'usr'));
 }
 
-/** Folders of the packages that are not for development only. */
+/** Returns the folders of the runtime dependencies. */
 function packagesNeeded() {
   const { packages } = JSON.parse(readFileSync(join(checkout, 'package-lock.json'), 'utf8'));
   return Object.keys(packages).filter((path) => path !== '' && packages[path].dev !== true);
@@ -63,7 +62,7 @@ function isNeeded(source, cpu) {
   return basename(dirname(source)) !== 'prebuilds' || basename(source) === `linux-${cpu}`;
 }
 
-/** For everybody, whatever the umask of the checkout was. */
+/** Makes a folder readable for all users, regardless of the umask of the checkout. */
 function makeReadable(folder) {
   chmodSync(folder, 0o755);
   for (const entry of readdirSync(folder, { withFileTypes: true })) {

@@ -1,9 +1,9 @@
-// Builds the Debian package of what `npm run build` made, and prints its path:
+// Builds the Debian package from the output of `npm run build`, and prints its path:
 //
 //   node deploy/debian/build.mjs [--to DIR] [--architecture amd64|arm64|armhf]
 //
-// It holds what install.mjs makes, the systemd unit, /etc/warren and the
-// documentation. Nothing is compiled and no root is needed, only dpkg-deb.
+// The package contains the files from install.mjs, the systemd unit, /etc/warren and the documentation. The script
+// needs dpkg-deb, but no compiler and no root privileges.
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -23,10 +23,10 @@ import { parseArgs } from 'node:util';
 import { install } from '../install.mjs';
 
 const checkout = fileURLToPath(new URL('../..', import.meta.url));
-/** Debian's names of processors, and those of Node.js. */
+/** Maps Debian's architecture names to those of Node.js. */
 const cpus = { amd64: 'x64', arm64: 'arm64', armhf: 'arm' };
 const documentation = '/usr/share/doc/warren';
-/** Where each file lies on the machine, and its mode. */
+/** The source, installed path and mode of each file. */
 const files = [
   ['deploy/systemd/warren.service', '/usr/lib/systemd/system/warren.service', 0o644],
   ['deploy/debian/warren.conf', '/etc/warren/warren.conf', 0o644],
@@ -79,7 +79,7 @@ function write(place, text) {
   writeFileSync(join(root, place), text, { mode: 0o644 });
 }
 
-/** A pre-release comes before its release: 1.0.0~rc.1 */
+/** Returns the version in Debian's form, in which 1.0.0~rc.1 sorts before 1.0.0. */
 function version() {
   return JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).version.replace('-', '~');
 }

@@ -1,8 +1,7 @@
 /**
- * warrenctl's commands about the cluster that the node belongs to: who is in it,
- * waiting until enough of it runs, taking out a node that will not come back.
+ * warrenctl's cluster commands: show the members, wait until enough of them are running, and remove a lost node.
  *
- * Source: output of rabbitmqctl 3.10 for a cluster of two, one of them stopped.
+ * Source: the output of rabbitmqctl 3.10 for a cluster of two nodes, one of them stopped.
  */
 import { votersMissingText } from '../../cluster/drivers/missing-voters.ts';
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../admin/admin-codec.ts';
@@ -122,7 +121,7 @@ async function awaitOnlineNodes({ link, args, options, nodeName }: CommandContex
     try {
       running = textsOf(await link.call('RunningNodes', {}), 'names').length;
     } catch (error) {
-      // The link ends at the same time.
+      // The call has the same deadline as this command, so its timeout is reported below.
       if (!(error instanceof LinkFault) || error.kind !== 'timeout') throw error;
     }
     if (running < wanted && performance.now() >= untilMs) {
@@ -142,7 +141,7 @@ interface Member {
   readonly isRam: boolean;
   readonly isRunning: boolean;
   readonly isDrained: boolean;
-  /** Null: it did not answer. */
+  /** Null if the member did not answer. */
   readonly report: Fields | null;
 }
 
@@ -162,7 +161,7 @@ const maintenanceOf = ({ isDrained }: Member): string => `${isDrained ? '' : 'no
 
 const namesOf = (members: readonly Member[]): readonly string[] => members.map(({ name }) => name);
 
-/** Keys of rabbitmqctl's, and Warren's own version beside RabbitMQ's. */
+/** Returns the status with rabbitmqctl's JSON keys, plus Warren's version. */
 function clusterJson(
   clusterName: string,
   members: readonly Member[],
@@ -237,7 +236,7 @@ function clusterText(clusterName: string, members: readonly Member[], flags: rea
   return shown.join('\n');
 }
 
-/** Of every node, then what the cluster lacks: every disc node is a voter. */
+/** Returns the resource alarms of all nodes, followed by any alarm about missing voters (disc nodes). */
 function alarmLines(members: readonly Member[]): readonly string[] {
   const ofNodes = members.flatMap(({ name, report }) => resourceAlarmLines(name, textsOf(report ?? {}, 'alarms')));
   const voters = members.filter(({ isRam }) => !isRam);
@@ -245,7 +244,7 @@ function alarmLines(members: readonly Member[]): readonly string[] {
   return missingCount === 0 ? ofNodes : [...ofNodes, votersMissingText(missingCount, voters.length)];
 }
 
-/** Several nodes may see the same: each is shown with its node. */
+/** Returns each warning with the name of its node, because several nodes may report the same one. */
 function warningLines(members: readonly Member[]): readonly string[] {
   return members.flatMap(({ name, report }) =>
     textsOf(report ?? {}, 'warnings').map((text) => `Node: ${name}, warning: ${text}`),

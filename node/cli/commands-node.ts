@@ -1,7 +1,4 @@
-/**
- * warrenctl's commands about the node itself: ping, version, status, stop, and
- * stop_app and start_app, which end and begin the broker in it.
- */
+/** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../admin/admin-codec.ts';
 import type { CliCommand, CommandContext } from './command.ts';
 
@@ -76,7 +73,7 @@ export const nodeCommands: readonly CliCommand[] = [
   },
 ];
 
-/** The process is asked to stop; the command waits until nobody answers. */
+/** Asks the process to stop, and waits until it stops answering. */
 async function stop({ link, options }: CommandContext): Promise<void> {
   await link.call('Stop', {});
   const untilMs = performance.now() + options.timeoutSeconds * 1000;
@@ -90,7 +87,7 @@ async function stop({ link, options }: CommandContext): Promise<void> {
   }
 }
 
-/** Keys of rabbitmqctl's, and Warren's own name and version beside them. */
+/** Returns the status with rabbitmqctl's JSON keys, plus Warren's name and version. */
 function statusJson(status: Fields): Record<string, unknown> {
   return {
     pid: numberOf(status, 'pid'),

@@ -1,11 +1,9 @@
 /**
- * Buffers that are used again once the kernel has their bytes, shared by all
- * connections of a node: of output, and of parts of large bodies.
+ * Reusable buffers for socket output and for the parts of large bodies, shared by all connections of a node.
  *
- * Two sizes for output, because thousands of idle connections send heartbeats in
- * one turn while a few busy ones send hundreds of kilobytes: a small one for
- * what is likely to be one frame, a large one for everything else. Parts of
- * bodies are many at a time: those that nobody wanted for a while are let go.
+ * Output buffers have two sizes. Small ones serve thousands of idle connections that each send a heartbeat in the same
+ * turn. Large ones serve busy connections. Buffers for body parts are needed in bursts, so unused ones are freed after
+ * a delay.
  */
 import type { TimerHandle, Timers } from './timers.ts';
 
@@ -13,11 +11,11 @@ export const SMALL_BUFFER_BYTES = 4 * 1024;
 export const LARGE_BUFFER_BYTES = 128 * 1024;
 export const PART_BUFFER_BYTES = 256 * 1024;
 
-/** Most buffers of a size kept for later: 64 x 128 KiB = 8 MiB, 1024 x 4 KiB = 4 MiB and 512 x 256 KiB = 128 MiB. */
+/** Maximum number of free buffers per size: 8 MiB of large ones, 4 MiB of small ones and 128 MiB of parts. */
 const LARGE_BUFFERS_KEPT = 64;
 const SMALL_BUFFERS_KEPT = 1024;
 export const PART_BUFFERS_KEPT = 512;
-/** Parts that were not wanted for so long are left to the collector. */
+/** Part buffers that stay unused for this time are freed. */
 export const PARTS_KEPT_MS = 1000;
 
 export class BufferPool {
@@ -25,7 +23,7 @@ export class BufferPool {
   private readonly small: Buffer[] = [];
   private readonly large: Buffer[] = [];
   private readonly parts: Buffer[] = [];
-  /** Fewest parts that lay here since the timer was set: so many were not wanted. */
+  /** The lowest length of `parts` since the timer was set, which is the number of buffers that stayed unused. */
   private partsUnwanted = 0;
   private timer: TimerHandle | null = null;
 
@@ -33,7 +31,7 @@ export class BufferPool {
     this.timers = timers;
   }
 
-  /** A buffer of at least `bytes` bytes with whatever content; pooled up to PART_BUFFER_BYTES. */
+  /** Returns an uninitialised buffer of at least `bytes` bytes. Sizes above PART_BUFFER_BYTES are not pooled. */
   take(bytes: number): Buffer {
     if (bytes <= SMALL_BUFFER_BYTES) return this.small.pop() ?? Buffer.allocUnsafeSlow(SMALL_BUFFER_BYTES);
     if (bytes <= LARGE_BUFFER_BYTES) return this.large.pop() ?? Buffer.allocUnsafeSlow(LARGE_BUFFER_BYTES);
@@ -48,7 +46,7 @@ export class BufferPool {
     return part;
   }
 
-  /** The caller may not touch `buffer` again. */
+  /** Returns `buffer` to the pool. The caller must not use it again. */
   give(buffer: Buffer): void {
     if (buffer.length === SMALL_BUFFER_BYTES) {
       if (this.small.length < SMALL_BUFFERS_KEPT) this.small.push(buffer);

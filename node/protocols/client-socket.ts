@@ -1,10 +1,11 @@
 /**
- * One client's byte stream as the front-ends use it: a TCP socket in
- * production, a pair of arrays in tests.
+ * The byte stream of one client, independent of the protocol. `TcpClientSocket` implements it for TCP, a subclass for
+ * TLS, and test/protocols/support has an implementation in memory.
  *
- * In: chunks that belong to the receiver (the socket never writes into them
- * again). Out: buffers that stay the caller's until `onWritten`. Knows no
- * protocol.
+ * Rules for an implementation:
+ * - A chunk passed to `onData` belongs to the listener. Messages refer to it, so it must never be overwritten.
+ * - Each `write` gets one call of `onWritten`, in the order of the writes. `Outbox` then reuses the buffers.
+ * - `onClosed` is called once, whichever side closed the stream. Network errors are reported there, not thrown.
  */
 import type { Socket } from 'node:net';
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
@@ -13,11 +14,14 @@ import { type ReadTaker, withOwnReads } from './reading.ts';
 
 export interface SocketListener {
   onData(chunk: Buffer): void;
-  /** Takes `chunk`, which is used again when this returns. False: did nothing, an own copy has to come with `onData`. */
+  /**
+   * Offers a chunk that the socket overwrites after this call. Returns true if the listener has processed it and keeps
+   * no reference to it. After false, the socket passes the same bytes to `onData`.
+   */
   borrow(chunk: Buffer): boolean;
-  /** The client will send no more. */
+  /** Called when the client has closed its sending side. */
   onEnd(): void;
-  /** The stream is gone, for whatever reason; nothing follows. Called once. */
+  /** Called once when the stream has closed. No other call follows. */
   onClosed(cause: string): void;
 }
 
@@ -29,19 +33,22 @@ export interface ClientSocket {
   /** The address that access checks use. Behind a proxy, it can differ from `peerHost`: see `proxiedEnds`. */
   readonly accessHost: string;
   readonly isTls: boolean;
-  /** What was agreed on, and the client's certificate; null without TLS, or when the socket is closed. */
+  /** Returns the negotiated parameters and the client's certificate. Null without TLS or after the socket closed. */
   tlsStatus(): TlsStatus | null;
   /** The names in the client's verified certificate; null if there is none. */
   peerNames(): CertificateNames | null;
   /** Replaces the listener. */
   listen(listener: SocketListener): void;
-  /** Writes all `pieces` in order as one system call where possible; `onWritten` is called when they are with the kernel or lost. */
+  /**
+   * Writes `pieces` (at least one) in order, with one system call if possible. The caller must not change them until
+   * `onWritten`, which is called when the kernel has accepted them or the write has failed.
+   */
   write(pieces: readonly Buffer[], onWritten: () => void): void;
   pause(): void;
   resume(): void;
-  /** Sends what is written, then closes. */
+  /** Sends the pending output, then closes the socket. */
   end(): void;
-  /** Closes at once. */
+  /** Closes the socket immediately and discards the pending output. */
   destroy(): void;
 }
 
@@ -67,8 +74,8 @@ export class TcpClientSocket implements ClientSocket, ReadTaker {
   private listener: SocketListener | null = null;
 
   /**
-   * @param accepted paused; this object takes ownership
-   * @param onGone called once, as soon as the system has its descriptor back
+   * @param accepted a paused socket, of which this object takes ownership
+   * @param onGone called once, as soon as the file descriptor is closed
    */
   constructor(accepted: Socket, ends: ConnectionEnds, onGone: () => void) {
     this.socket = accepted;
@@ -158,7 +165,7 @@ export function endsOf(accepted: Socket): ConnectionEnds {
   };
 }
 
-/** IPv4 clients of a dual-stack listener: `::ffff:10.0.0.1` is shown, and checked for loopback, as `10.0.0.1`. */
+/** Turns `::ffff:10.0.0.1`, the address of an IPv4 client on a dual-stack listener, into `10.0.0.1`. */
 function withoutMappedPrefix(address: string): string {
   return address.startsWith('::ffff:') ? address.slice(7) : address;
 }

@@ -1,24 +1,24 @@
 /**
- * Releases the channels and consumers of ended connections, a limited number per turn. Releasing 20,470 channels at
- * once blocks the event loop for 270 ms. A small connection is released immediately if no other one is waiting.
+ * Releases the channels and consumers of ended connections, a limited number per turn, so that thousands of channels do
+ * not block the event loop. A small connection is released immediately if no other one is waiting.
  *
  * The consumers of all ended connections are stopped before anything is released, so that a requeued message is not
  * delivered to another ended connection. Knows no protocol and no broker.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 
-/** Channels and consumers stopped or released per turn, of all connections together: some 4 ms. */
+/** Maximum number of channels and consumers that the node stops or releases per turn (about 4 ms of work). */
 export const ENDED_PER_TURN_MAX = 64;
-/** ...of one connection while others wait as well. */
+/** Number of channels and consumers released for one connection before the next connection is served. */
 const SHARE_MAX = 16;
 
-/** A connection that has ended: nothing comes in from it any more. */
+/** A connection that has ended but still has channels or consumers. */
 export interface Ending {
-  /** Channels and consumers it has. */
+  /** The number of channels and consumers that are not released yet. */
   readonly remaining: number;
-  /** Has about `countMax` of them take no more. @returns how many; 0 when all are stopped */
+  /** Stops deliveries to about `countMax` channels and consumers. Returns their number, or 0 if all were stopped. */
   stopSome(countMax: number): number;
-  /** Gives back what about `countMax` of them hold. @returns how many; 0 when nothing remains */
+  /** Releases about `countMax` channels and consumers. Returns their number, or 0 if none was left. */
   releaseSome(countMax: number): number;
 }
 
@@ -39,12 +39,12 @@ export class Endings implements Flushable {
     this.turn = turn;
   }
 
-  /** Connections of which something remains. */
+  /** The number of connections that are not fully released. */
   get count(): number {
     return this.stopping.length + this.releasing.length;
   }
 
-  /** @param onReleased nothing remains; may be called before `begin` returns */
+  /** Starts to release a connection. Calls `onReleased` when that is complete, possibly before returning. */
   begin(ending: Ending, onReleased: () => void): void {
     const { remaining } = ending;
     if (remaining > 0) this.turn.markDirty(this);
@@ -54,7 +54,7 @@ export class Endings implements Flushable {
     }
     this.left -= remaining;
     while (ending.releaseSome(ENDED_PER_TURN_MAX) > 0) {
-      // there is little of it
+      // The whole connection fits into the budget of this turn.
     }
     onReleased();
   }

@@ -1,7 +1,4 @@
-/**
- * What every front-end connection is given by the node: the broker, access,
- * limits, and the things that only production has (timers, buffers, log).
- */
+/** The services and settings that the node passes to every client connection. Tests replace the timers and the log. */
 import type { Access } from '../access/access.ts';
 import type { BrokerForFrontEnds } from '../broker/front-end.ts';
 import type { CertificateLogin } from '../tls/certificate-user.ts';
@@ -33,14 +30,14 @@ export interface FrontEndSettings {
 }
 
 export interface ProductInfo {
-  /** Our own name and version; towards clients the product is RabbitMQ. */
+  /** Warren's own name. The product that is announced to clients is RabbitMQ. */
   readonly name: string;
   readonly version: string;
   readonly platform: string;
   clusterName(): string;
 }
 
-/** Connections in the log: opened, refused, closed. Never per message, never a secret. */
+/** Logs opened, refused and closed connections. Never log single messages or secrets. */
 export interface ConnectionLog {
   info(text: string): void;
   warning(text: string): void;
@@ -55,9 +52,9 @@ export interface FrontEndContext {
   readonly product: ProductInfo;
   readonly log: ConnectionLog;
   readonly room: ConnectionRoom;
-  /** Connections that have not been opened yet, of all listeners. */
+  /** The connections of all listeners that are still in their handshake. */
   readonly handshakes: Handshakes;
-  /** Connections that have ended but still hold resources, of all listeners. */
+  /** The connections of all listeners that have ended but still hold resources. */
   readonly endings: Endings;
   readonly unfinished: UnfinishedContents;
   readonly inputTurn: InputTurn;

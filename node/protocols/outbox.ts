@@ -1,18 +1,14 @@
 /**
- * Everything that goes out on one socket: written by many during a turn into
- * pooled buffers, given to the socket once, when the turn ends.
+ * Collects the output of one socket in pooled buffers, and writes it once at the end of the turn.
  *
  *   pieces: [view of pool buffer][large body, not copied][view of pool buffer]...
  *   buffer: [ ..already in pieces.. | pieceStart ... at ) free ]
  *
- * Counts what the kernel has not taken yet. Above `highWaterBytes` the owner is
- * told, once, to close the flow of what can be stopped (consumers), and told
- * again when half of that is left. The same for answers and confirms, which stop
- * when nothing more is read from a client that does not read them. What comes in
- * spite of both has an absolute limit.
- *
- * A client that does not read gets no further writes either: they join those that
- * wait, so that many small ones do not keep a buffer each.
+ * Three limits apply to the bytes that the kernel has not accepted yet. "Control bytes" are all output other than
+ * messages, such as replies and confirms.
+ * - Above HIGH_WATER_BYTES in total, the owner pauses its consumers until half of that is left.
+ * - Above CONTROL_HIGH_WATER_BYTES of control bytes, the owner stops reading until half of that is left.
+ * - Above CONTROL_BYTES_MAX of control bytes, the owner closes the connection.
  */
 
 import { RingQueue } from '../../proto/base/ring-queue.ts';
@@ -20,29 +16,29 @@ import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn
 import { type BufferPool, LARGE_BUFFER_BYTES, SMALL_BUFFER_BYTES } from './buffer-pool.ts';
 import type { ClientSocket } from './client-socket.ts';
 
-/** Unsent bytes above which consumers of this socket get no more: two to four turns of a fast client. */
+/** Unsent bytes above which consumers are paused. A fast client reads this much in two to four turns. */
 export const HIGH_WATER_BYTES = 512 * 1024;
-/** Unsent bytes that are not message content (answers, confirms) above which the client's requests are not read. */
+/** Unsent control bytes above which the client's requests are not read. */
 export const CONTROL_HIGH_WATER_BYTES = 1024 * 1024;
-/** ...and above which the connection ends. */
+/** Unsent control bytes above which the connection is closed. */
 export const CONTROL_BYTES_MAX = 4 * 1024 * 1024;
-/** Writes the system has not taken yet; more wait for it and become one. */
+/** Maximum number of incomplete writes. Further output is merged, so that small writes do not keep a buffer each. */
 const FLIGHTS_MAX = 4;
-/** Pieces at least this large are sent from where they are; smaller ones are cheaper to copy than to hand over. */
+/** Pieces of at least this size are sent without a copy. For smaller ones, copying is cheaper. */
 export const BORROWED_PIECE_BYTES_MIN = 16 * 1024;
 
 export interface OutboxOwner {
-  /** More than the high-water mark is unsent (false), or half of it again (true). Alternates. */
+  /** Called with false above HIGH_WATER_BYTES, then with true when half of that is left. */
   onOutputFlow(isOpen: boolean): void;
-  /** The same for what is no content. Alternates. */
+  /** Called with false above CONTROL_HIGH_WATER_BYTES, then with true when half of that is left. */
   onAnswerFlow(isOpen: boolean): void;
-  /** More than `controlBytesMax` is unsent that no flow control could stop. Called once; the owner ends the connection. */
+  /** Called once above CONTROL_BYTES_MAX. The owner must close the connection. */
   onOutputOverflow(controlBytes: number): void;
-  /** Bytes given to the socket. */
+  /** Called with the size of each write to the socket. */
   onSent(bytes: number): void;
 }
 
-/** What one flush gave to the socket. */
+/** One write to the socket that has not completed yet. */
 class Flight {
   readonly bytes: number;
   readonly controlBytes: number;
@@ -61,13 +57,13 @@ export class Outbox implements Flushable {
   readonly turnStage = TurnStage.sockets;
   isDirty = false;
   readonly pool: BufferPool;
-  /** Where writers put bytes, from `at` on, after `reserve`. */
+  /** The current buffer. After `reserve`, callers write into it at offset `at`. */
   buffer: Buffer = NO_BYTES;
   at = 0;
-  /** Not yet with the kernel, content included. */
+  /** All bytes that the kernel has not accepted yet. */
   unsentBytes = 0;
   controlBytes = 0;
-  /** Ever written here, sent or not. */
+  /** Total bytes written to this outbox, including unsent ones. */
   writtenBytes = 0;
   /** False from the high-water mark until half of it is left. */
   isFlowOpen = true;
@@ -93,18 +89,18 @@ export class Outbox implements Flushable {
     this.owner = owner;
   }
 
-  /** Makes room for `bytes` in one piece at `buffer[at]`; write them, then call `wrote` or `wroteContent`. */
+  /** Reserves `bytes` contiguous bytes at `buffer[at]`. Write them, then call `wrote` or `wroteContent`. */
   reserve(bytes: number): void {
     if (this.at + bytes > this.buffer.length) this.changeBuffer(bytes);
   }
 
-  /** `bytes` of message content were put at `at`: flow control bounds these. */
+  /** Records that the caller wrote `bytes` bytes of message content at `at`. */
   wroteContent(bytes: number): void {
     this.at += bytes;
     this.count(bytes);
   }
 
-  /** `bytes` of anything else were put at `at`. */
+  /** Records that the caller wrote `bytes` control bytes at `at`. */
   wrote(bytes: number): void {
     this.at += bytes;
     this.pendingControlBytes += bytes;
@@ -113,14 +109,14 @@ export class Outbox implements Flushable {
     if (this.controlBytes > CONTROL_HIGH_WATER_BYTES) this.checkAnswers();
   }
 
-  /** A complete small frame, copied. */
+  /** Copies a small control frame to the output. */
   append(frame: Buffer): void {
     this.reserve(frame.length);
     frame.copy(this.buffer, this.at);
     this.wrote(frame.length);
   }
 
-  /** Content that may stay where it is; `bytes` must never change. Short ranges are copied. */
+  /** Appends message content. A large range is not copied, so `bytes` must never change. */
   appendContent(bytes: Buffer, start: number, end: number): void {
     const length = end - start;
     if (length >= BORROWED_PIECE_BYTES_MIN) {
@@ -135,12 +131,12 @@ export class Outbox implements Flushable {
     this.wroteContent(length);
   }
 
-  /** `buffers` of the pool are given back when what was written in this turn has left. Nobody else may have them. */
+  /** Returns `buffers` to the pool after the output of this turn was sent. They must have no other user. */
   giveWhenSent(buffers: readonly Buffer[]): void {
     for (const buffer of buffers) this.used.push(buffer);
   }
 
-  /** One write for everything of this turn. */
+  /** Writes the collected output, unless FLIGHTS_MAX writes are still incomplete. */
   flush(): void {
     if (this.flights.length < FLIGHTS_MAX || this.state !== 'open') this.flushAll();
     else this.isFlushDue = true;
@@ -170,7 +166,7 @@ export class Outbox implements Flushable {
     this.socket.end();
   }
 
-  /** The socket is gone: what is written from now on is dropped. */
+  /** Discards all further output. Call it when the socket has closed. */
   close(): void {
     this.state = 'closed';
   }
@@ -188,7 +184,7 @@ export class Outbox implements Flushable {
     this.controlBytes -= this.pendingControlBytes;
   }
 
-  /** Writes complete in order, so the oldest flight is the one that landed. */
+  /** Completes the oldest write. The socket completes writes in order. */
   private readonly onWritten = (): void => {
     const flight = this.flights.shift();
     if (flight === null) return;

@@ -1,18 +1,14 @@
 /**
- * Where the next bytes of a socket are read to.
+ * Chooses the buffer for the next read of a socket.
  *
- *   shared  [..n..|            ]   one for all sockets: what comes is lent, or a copy is handed over
- *   own     [........n........ ]   after a read that was full: handed over as it is
+ *   shared  [..n..|            ]   one for all sockets; the receiver borrows the bytes or gets a copy
+ *   own     [........n........ ]   used after a read that filled its buffer; the receiver keeps it
  *
- * Node makes a buffer of 64 KiB for each read, of which V8 learns as memory: 64
- * MiB of them, full or not, are a garbage collection (a third of the broker's
- * time with bodies of 64 MiB). Most reads bring little, and a copy of that is
- * cheaper; large bodies are copied to where they stay anyway.
+ * By default, Node.js allocates 64 KiB for each read, and every 64 MiB of such buffers trigger a garbage collection.
+ * Most reads are small, so copying them from a shared buffer is cheaper. Large bodies are copied in any case.
  *
- * `onread` is for sockets that connect. The server's are made by Node without
- * it: `withOwnReads` sets on them what Socket's constructor would have, where that
- * can be found; everybody else reads as usual. (Another Socket of the same
- * handle, as before, was a tenth of what a short connection costs.)
+ * Node.js offers its `onread` option only for outgoing sockets. `withOwnReads` therefore sets the same internal fields
+ * on an accepted socket. If this version of Node.js lacks those fields, it falls back to 'data' events.
  */
 import { Socket } from 'node:net';
 
@@ -22,12 +18,12 @@ export interface ReadTaker {
   borrow(chunk: Buffer): boolean;
 }
 
-/** What node makes for each read, too. */
+/** The default read size of Node.js. */
 const READ_BYTES = 64 * 1024;
-/** Large bodies: few system calls, and it stays in the processor's cache. */
+/** Read size for large bodies. It needs few system calls and still fits into the CPU cache. */
 const LENT_READ_BYTES = 256 * 1024;
 
-/** Reading and handling what was read is one call: nobody else reads meanwhile. */
+/** All sockets can share this buffer, because each read is processed synchronously. */
 const shared = Buffer.allocUnsafeSlow(LENT_READ_BYTES);
 const sharedForAll = shared.subarray(0, READ_BYTES);
 
@@ -64,7 +60,7 @@ interface Places {
 
 const places = findPlaces();
 
-/** Null in a Node.js that keeps them elsewhere. */
+/** Returns null if this version of Node.js does not use these symbols. */
 function findPlaces(): Places | null {
   const symbols = Object.getOwnPropertySymbols(new Socket());
   const [buffer, callback, nextBuffer] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
@@ -79,8 +75,8 @@ interface ReadingHandle {
 }
 
 /**
- * Has a socket read as above.
- * @param accepted by a server with `pauseOnConnect`
+ * Starts reading from a socket and passes its bytes to `taker`.
+ * @param accepted a socket from a server with `pauseOnConnect`
  */
 export function withOwnReads(accepted: Socket, taker: ReadTaker): void {
   const { _handle: handle } = accepted as Socket & { _handle?: Partial<ReadingHandle> | null };

@@ -1,7 +1,4 @@
-/**
- * One-shot timers as the front-ends ask for them. Production uses the event
- * loop's, tests a clock of their own: no test ever waits for real time.
- */
+/** One-shot timers for client connections. Tests replace them with a manual clock, so that they never have to wait. */
 export interface TimerHandle {
   cancel(): void;
 }

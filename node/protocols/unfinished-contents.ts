@@ -4,15 +4,15 @@
  * most bytes is therefore closed. A single message of the maximum size always fits.
  */
 
-/** The limit where none is set: a share of the memory watermark. */
+/** The default limit, as a fraction of the memory watermark. */
 const WATERMARK_SHARE = 0.4;
 
 export interface UnfinishedOwner {
-  /** Its connection ends with this text as a resource error. */
+  /** Must close the connection with a resource error that has this text. */
   onUnfinishedOverflow(text: string): void;
 }
 
-/** @param setBytes 0 for the share of the watermark */
+/** Returns the effective limit. @param setBytes the configured limit, or 0 for the default */
 export function unfinishedBytesMax(setBytes: number, watermarkBytes: number, messageBytesMax: number): number {
   const bytes = setBytes === 0 ? Math.floor(WATERMARK_SHARE * watermarkBytes) : setBytes;
   return Math.max(bytes, messageBytesMax);
@@ -31,7 +31,7 @@ export class UnfinishedContents {
     return this.heldBytes;
   }
 
-  /** Owned by UnfinishedShare. */
+  /** Records that `share` has changed by `bytes`. Only UnfinishedShare calls this. */
   change(share: UnfinishedShare, bytes: number): void {
     this.heldBytes += bytes;
     if (share.bytes === 0) this.holders.delete(share);
@@ -49,7 +49,7 @@ export class UnfinishedContents {
   }
 }
 
-/** What one connection has of it. */
+/** Counts the bytes of one connection's partly received messages. */
 export class UnfinishedShare {
   bytes = 0;
   private readonly contents: UnfinishedContents;
@@ -71,7 +71,7 @@ export class UnfinishedShare {
     if (bytes > 0) this.add(-bytes);
   }
 
-  /** The connection is closed; what it holds goes with it and counts no more. */
+  /** Subtracts the connection's bytes from the total and closes the connection. */
   end(text: string): void {
     const { bytes } = this;
     this.remove(bytes);

@@ -1,13 +1,11 @@
 /**
- * The consuming half of a channel: consumers, deliveries and their tags, limits
- * and settles.
+ * The consuming half of a channel: consumers, deliveries and their tags, limits and settles.
  *
  *   queue -> Consumer -> deliver: global limit? -> delivery tag -> outbox
  *   basic.ack -> settle: tag -> (holding, epoch, position) -> queue
  *
- * The per-consumer prefetch is the queue's business. The channel's global limit
- * is kept here, for every type of queue: at the limit the flow of all consumers
- * is closed and what still comes is held in order (behaviours 120, 139).
+ * The queue enforces the prefetch of each consumer. This class enforces the channel's global prefetch, for every queue
+ * type. At that limit, it pauses all consumers and buffers late deliveries in order (behaviours 120, 139).
  */
 
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
@@ -51,7 +49,7 @@ class HeldDelivery {
 /** Unsettled deliveries that one channel may hold (about 300 bytes each): normally, and while memory is critical. */
 export const UNSETTLED_MAX = 1_000_000;
 export const UNSETTLED_CRITICAL_MAX = 2000;
-/** Deliveries that one `multiple` settles per turn. Settling 1,000,000 at once blocked the event loop for 240 ms. */
+/** Maximum number of deliveries that one `multiple` settles per turn, so that it does not block the event loop. */
 export const SETTLES_PER_TURN_MAX = 3_000;
 
 const TWO_TO_32 = 4_294_967_296;
@@ -228,7 +226,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.refill();
   }
 
-  /** basic.recover with requeue: everything unsettled goes back and comes again under new tags (behaviour 119). */
+  /** Handles basic.recover: requeues all unsettled deliveries, which get new tags on redelivery (behaviour 119). */
   recover(onDone: (() => void) | null): void {
     this.settleThrough(this.unsettled.lastTag, SettleOutcome.requeue, onDone);
     this.refill();
@@ -290,7 +288,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.updateFlow();
   }
 
-  /** For a basic.get that has to be acknowledged. @throws AmqpError 406 */
+  /** Checks that basic.get may add another unsettled delivery. @throws AmqpError 406 */
   checkRoom(): void {
     if (this.unsettled.count < UNSETTLED_MAX) return;
     const text = `${this.unsettled.count} deliveries are not acknowledged, at most ${UNSETTLED_MAX} are possible`;
@@ -310,7 +308,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   }
 
   updateFlow(): void {
-    // A queue serves its consumers in the order in which they are opened: begin behind the one that was served last.
+    // A queue serves consumers in the order in which they resume, so start after the one that was served last.
     const { lastServed } = this;
     let isBehind = false;
     for (const consumer of this.consumersByTag.values()) {

@@ -1,12 +1,11 @@
 /**
- * The publishing half of a channel: content to Message, exchange and key to
- * Route, outcomes to returns, confirms or a transaction.
+ * The publishing half of a channel. It builds a Message from the frames, finds its Route, and publishes it or adds it
+ * to the transaction. It reports the result with a return or a confirm.
  *
  *   publish unit (hot) ----------------------\
  *   method, header, bodies -> assembler ------> route cache -> door -> publisher -> return / confirm
  *
- * Hot path: a publish with the same exchange and key as the last one makes one
- * Message and nothing else. No exception, string or closure.
+ * Hot path: a publish with the same exchange and routing key as the previous one allocates only the Message.
  */
 
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
@@ -29,7 +28,7 @@ import { CachedRoute, RouteCache } from './route-cache.ts';
 import { Transaction, type TransactionPublish } from './transaction.ts';
 import { NextTurn } from './waiting.ts';
 
-/** Publishes of a transaction that are applied per turn. 100,000 at once blocked the event loop for 60 ms. */
+/** Maximum number of a transaction's publishes that are applied per turn, so that they do not block the event loop. */
 export const COMMITTED_PER_TURN_MAX = 4096;
 /** The reserved ticket before exchange and routing key. */
 const TICKET_BYTES = 2;
@@ -50,7 +49,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   private content: ContentAssembler | null = null;
   private confirms: Confirms | null = null;
   private commit: Commit | null = null;
-  /** Publishes of this channel so far: the publisher's tokens. */
+  /** Counts the publishes of this channel. The count is the token that identifies a publish to the Publisher. */
   private lastToken = 0;
   /** Token of the last publish before confirm.select or the last tx.commit: later ones are answered to the client. */
   private tokenBase = 0;
@@ -107,7 +106,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     return this.content;
   }
 
-  /** May end the connection, and this channel with it. */
+  /** Counts bytes of a partly received message. This may close the connection if the node's limit is exceeded. */
   private holdUnfinished(bytes: number): void {
     this.unfinishedBytes += bytes;
     this.channel.host.unfinished.add(bytes);
@@ -257,7 +256,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     else if (this.channel.state === 'open') this.sendReturn(message);
   }
 
-  /** The whole message comes back, before its confirm (behaviours 100, 107). */
+  /** Sends basic.return with the whole message. It precedes the confirm (behaviours 100, 107). */
   private sendReturn(message: Message): void {
     const { channel } = this;
     const { host } = channel;

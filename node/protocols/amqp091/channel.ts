@@ -1,14 +1,12 @@
 /**
- * One channel: takes its frames in order, waits where a method needs an answer,
- * and closes in good order.
+ * One AMQP channel. It processes its frames in order, and pauses while a method waits for an answer.
  *
  *   open --- AmqpError (channel) ---> closing --- close-ok ---> closed
  *     \---- channel.close ---------------------------------------^
  *      \--- the connection has ended ---> ending --- released ---^
  *
- * While it waits its frames are kept; while it is closing they are dropped
- * (behaviour 28). What methods do is in channel-methods/, publishing in
- * channel-publish, deliveries and settles in channel-consume.
+ * A paused channel buffers its frames, and a closing channel drops them (behaviour 28). The methods are implemented in
+ * channel-methods/, publishing in channel-publish.ts, and deliveries and settles in channel-consume.ts.
  */
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
@@ -50,7 +48,7 @@ export class Channel implements QueueReplySink {
   readonly publishing: ChannelPublish;
   readonly consuming: ChannelConsume;
   state: 'open' | 'closing' | 'ending' | 'closed' = 'open';
-  /** What the empty queue name means (behaviour 64); '' while none was declared. */
+  /** The queue that an empty queue name refers to (behaviour 64). Empty before the first declaration. */
   lastDeclaredQueue = '';
 
   private isWaiting = false;
@@ -185,7 +183,7 @@ export class Channel implements QueueReplySink {
 
   // Ending.
 
-  /** The connection has ended: nothing comes in or goes out any more; `close` follows, perhaps turns later. */
+  /** Stops all input and output when the connection has ended. `close` follows, possibly in a later turn. */
   end(): void {
     if (this.state !== 'open') return;
     this.state = 'ending';

@@ -83,7 +83,7 @@ export class Confirms implements Flushable {
     return this.last - this.base + 1;
   }
 
-  /** The next publish is safe already. */
+  /** Records the next publish as accepted. */
   accept(): void {
     this.counters.confirm++;
     const tag = ++this.last;

@@ -1,10 +1,8 @@
 /**
- * One subscription of a channel: what the queue calls with deliveries, and the
- * holder of what the client has not settled.
+ * One subscription of a channel. It receives deliveries from the queue and passes them to the channel, which assigns
+ * their tags and writes them. It is also the holder of its unsettled deliveries.
  *
- * Deliveries go on to the channel, which numbers and writes them. When the
- * queue's leader moves, the consumer subscribes again by itself unless the
- * client asked for a cancel then (x-cancel-on-ha-failover).
+ * When the queue's leader moves, the consumer subscribes again. With x-cancel-on-ha-failover, it is cancelled instead.
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type {

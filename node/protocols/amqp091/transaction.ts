@@ -1,6 +1,5 @@
 /**
- * What a transactional channel has not committed: publishes and settles, in
- * order, up to a limit.
+ * The uncommitted publishes and settles of a transactional channel, in order. Their number and size are limited.
  *
  * Source: AMQP 0-9-1 §1.9 (tx), behaviours 110 to 112.
  */
@@ -14,7 +13,7 @@ import { UnsettledEntry } from './unsettled.ts';
 export const TRANSACTION_OPERATIONS_MAX = 100_000;
 export const TRANSACTION_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Size of the shared buffers into which messages are copied. One buffer per message caused GC pauses of 30 ms. */
+/** Size of the shared buffers into which messages are copied. One buffer per message would cause long GC pauses. */
 const SLAB_BYTES_MIN = 4 * 1024;
 const SLAB_BYTES_MAX = 64 * 1024;
 

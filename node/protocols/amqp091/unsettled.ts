@@ -1,20 +1,19 @@
 /**
- * Deliveries of one channel that the client has not settled, by delivery tag.
+ * The deliveries of one channel that the client has not settled, by delivery tag.
  *
- *       base                                pagesFrom                    next
- *        v                                   v                            v
- *   ... [ e | . | e | e | . ........ | e | . ][ page ][ page ][ e | . |    ] -
- *    \    slot of tag t is t & mask; a hole was settled, or was a delivery that needs no ack
- *     \
- *      stragglers: the few a client keeps for long, moved out so that the rest
- *      stays as large as what is unsettled, not as the distance between tags
+ *              base                          pagesFrom                  next
+ *               v                             v                          v
+ *   stragglers [ e | . | e | e | ... | e | . ][ page ][ page ][ e | . |    ]
  *
- * A ring that grows up to PAGE_SLOTS; what does not fit into that goes to pages
- * behind it, each of which becomes the ring when it is the oldest: nothing that
- * is large is ever copied (a ring of a million took 50 ms to grow).
+ * Tag t uses slot `t & mask` of a ring. An empty slot is a delivery that was settled or needs no ack. The ring grows up
+ * to PAGE_SLOTS. Later tags go to pages, and the oldest page replaces the ring when the ring is empty. This avoids
+ * copying large arrays.
  *
- * Parallel arrays, nothing allocated per delivery. Tags start at 1 and rise by
- * 1 per delivery, basic.get and no-ack ones included (behaviours 30, 117, 157).
+ * Deliveries that stay unsettled for long ("stragglers") move to a map. Memory therefore depends on the number of
+ * unsettled deliveries, not on the distance between their tags.
+ *
+ * Slots are parallel arrays, so a delivery allocates nothing. Tags start at 1 and increase with every delivery,
+ * including basic.get and no-ack deliveries (behaviours 30, 117, 157).
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -134,7 +133,7 @@ export class Unsettled {
     return this.next - 1;
   }
 
-  /** Of the ring and all pages. */
+  /** The number of slots in the ring and all pages. */
   get slots(): number {
     return this.ring.mask + 1 + this.pages.length * PAGE_SLOTS;
   }
@@ -181,7 +180,7 @@ export class Unsettled {
     return entry;
   }
 
-  /** @param tag `base` to `next`, and there is room for it */
+  /** Returns the page of `tag`, which must be between `base` and `next` and already have a slot. */
   private pageOf(tag: number): Page {
     return tag < this.pagesFrom ? this.ring : this.pages.at(Math.floor((tag - this.pagesFrom) / PAGE_SLOTS));
   }
@@ -228,8 +227,8 @@ export class Unsettled {
   }
 
   /**
-   * The older half of the ring becomes stragglers, or all of it when there are pages: only where at most a quarter of
-   * the slots hold an entry, so this costs O(1) per delivery.
+   * Moves the older half of the ring to `stragglers`, or the whole ring if there are pages. It is called only when at
+   * most a quarter of the slots are in use, so the amortised cost per delivery is constant.
    */
   private moveOld(): void {
     const { holdings, epochs, positions, mask } = this.ring;

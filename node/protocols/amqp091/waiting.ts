@@ -1,10 +1,9 @@
 /**
- * What a channel waits for, one thing at a time: an answer of the metadata (a
- * promise) or of a queue's leader (a question). While it waits, frames that
- * arrive on the channel are kept, up to a number of bytes.
+ * Types and limits for a waiting channel. A channel waits for one answer at a time, either from the metadata (a
+ * promise) or from a queue's leader (a Question). Meanwhile, it buffers a limited amount of incoming frames.
  *
- * `moved` is followed: the queue is looked up again and asked again, at once
- * the first time and then every MOVED_RETRY_MS.
+ * After the answer `moved`, the channel looks the queue up and asks again: first immediately, then every
+ * MOVED_RETRY_MS.
  */
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { HolderId, Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
