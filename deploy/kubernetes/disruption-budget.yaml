@@ -1,4 +1,4 @@
-# Machines are emptied one after the other: with two of three nodes gone nothing is confirmed.
+# Evicts one pod at a time, because publishes are not confirmed while two of three nodes are down.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

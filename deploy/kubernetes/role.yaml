@@ -1,4 +1,4 @@
-# A pod that ends asks how many pods are wanted, to know whether it comes back. It may ask nothing else.
+# Lets a terminating pod read the desired number of replicas, to distinguish a restart from a scale-down.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

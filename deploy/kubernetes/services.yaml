@@ -1,4 +1,4 @@
-# For clients: any node that serves. Every queue is reached from each of them.
+# Connects clients to any ready node. Every queue is reachable through every node.
 apiVersion: v1
 kind: Service
 metadata:
@@ -22,7 +22,7 @@ spec:
       port: 15671
       targetPort: management-tls
 ---
-# For the nodes: a name for each pod (warren-0.warren-nodes), also before it serves, since they need each other for that.
+# Gives each pod a DNS name (warren-0.warren-nodes) even before it is ready, because nodes need each other to start.
 apiVersion: v1
 kind: Service
 metadata:

@@ -7,10 +7,9 @@ metadata:
 spec:
   replicas: 3
   serviceName: warren-nodes
-  # After a cold start a node serves when most of the others are there. Started in order,
-  # the first one would wait for ever for pods that wait for it.
+  # After a cold start, a node becomes ready only when a majority is running. Starting pods in order would deadlock.
   podManagementPolicy: Parallel
-  # The volume of a pod that is gone stays: with Delete, scaling to 0 would delete every message.
+  # Keep the volumes of removed pods. With Delete, scaling to 0 would delete every message.
   persistentVolumeClaimRetentionPolicy:
     whenScaled: Retain
     whenDeleted: Retain
@@ -23,7 +22,7 @@ spec:
         app.kubernetes.io/name: warren
     spec:
       serviceAccountName: warren
-      # Variables made of services' names could be taken for RabbitMQ's.
+      # The environment variables that Kubernetes derives from service names could collide with RABBITMQ_* settings.
       enableServiceLinks: false
       # The time of the preStop hook, and 30 s for the stop after it.
       terminationGracePeriodSeconds: 600
@@ -55,13 +54,13 @@ spec:
           image: warren:0.1.0
           command: [warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
           env:
-            # Not a file: Kubernetes gives those of a pod with an fsGroup to the group, and a cookie that others may read is refused.
+            # The cookie is not mounted as a file: fsGroup would make it group-readable, which Warren refuses.
             - name: RABBITMQ_ERLANG_COOKIE
               valueFrom:
                 secretKeyRef:
                   name: warren
                   key: cookie
-            # Created when the cluster is founded. Without them there is guest, who may log in from the node's own pod only.
+            # The user that is created with the cluster. The default is guest, who may log in only from the same pod.
             - name: RABBITMQ_DEFAULT_USER
               valueFrom:
                 secretKeyRef:
@@ -92,7 +91,8 @@ spec:
               containerPort: 15691
             - name: peers
               containerPort: 25672
-          # The process answers, also while it waits for other nodes: for 10 minutes after a start, for 2 later.
+          # These probes also pass while the node waits for other nodes. They tolerate 10 minutes without an answer at
+          # startup, and 2 minutes afterwards.
           startupProbe:
             exec:
               command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
@@ -105,7 +105,7 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 12
             failureThreshold: 4
-          # It serves clients. That does not end when the majority does: their connections stay.
+          # Passes when the node accepts clients. It keeps passing without a majority, so that clients stay connected.
           readinessProbe:
             exec:
               command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', check_port_connectivity]
@@ -116,7 +116,7 @@ spec:
             preStop:
               exec:
                 command: [warrenctl, --data-dir, /var/lib/warren, -t, '570', pre_stop]
-          # One processor is what a node can use, and a little more for its disk.
+          # A node uses one CPU core, plus a little for disk I/O.
           resources:
             requests:
               cpu: 500m

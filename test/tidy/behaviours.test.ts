@@ -1,8 +1,7 @@
 /**
- * Every numbered behaviour of RabbitMQ that Warren keeps has a test that bears
- * its number in its title: `[12]`, `[12, 13]` or `behaviour 12`. Method: titles
- * are read from the sources, nothing else of a file counts; where a title says
- * `${behaviour}`, the rows of the table beside it (`behaviour: '[12]'`) do.
+ * Checks that every numbered RabbitMQ behaviour has a test with its number in the title: `[12]`, `[12, 13]` or
+ * `behaviour 12`. Titles are read from the source files. If a title contains `${behaviour}`, the numbers come from the
+ * table rows in the same file (`behaviour: '[12]'`).
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -11,11 +10,11 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 const last = 161;
-/** Not here yet, or not to be copied: a crash of RabbitMQ, streams, HTTP, policies over HTTP, tracing, STOMP, MQTT. */
+/** Behaviours that need no numbered test: a crash of RabbitMQ, streams, the HTTP API, tracing, STOMP and MQTT. */
 const exceptions = new Set([79, 92, 140, 141, 148, 151, 152, 155, 160, 161]);
 const titlesMin = 300;
 
-/** A call of test or it, and its first argument when that is a text. */
+/** Matches a call of `test` or `it` and captures its title. */
 const titlePattern = /\b(?:test|it)\(\s*(?:'((?:[^'\\\n]|\\.)*)'|"((?:[^"\\\n]|\\.)*)"|`((?:[^`\\]|\\.)*)`)/g;
 // biome-ignore lint/suspicious/noTemplateCurlyInString: it is looked for in sources
 const rowMark = '${behaviour}';

@@ -1,7 +1,6 @@
 /**
- * The documentation points at what is there: every link of README and docs
- * leads to a file, and every word in backticks that looks like a file of ours
- * is one (test files may be named from their own folder).
+ * Checks that every link and every file name in backticks in the README and the docs refers to an existing file. Test
+ * files may be named relative to their own folder.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -23,7 +22,7 @@ const pages: readonly Page[] = [
     .filter((name) => name.endsWith('.md')),
 ].map((path) => ({ path, text: readFileSync(join(repositoryRoot, path), 'utf8') }));
 
-/** Targets of `pattern` that are in none of the folders that `foldersOf` names. */
+/** Asserts that each match of `pattern` exists in one of the folders that `foldersOf` returns. */
 function check(pattern: RegExp, targetsMin: number, foldersOf: (page: Page) => readonly string[]): void {
   const broken: string[] = [];
   let checked = 0;

@@ -1,6 +1,5 @@
 /**
- * The house rules that a program can check: who imports whom, what pure
- * folders stay away from, how long files are, that each says what it is.
+ * Checks the coding rules: allowed imports between folders, no I/O in pure folders, file length and header comments.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -48,7 +47,7 @@ function read(path: string): SourceFile {
   return { path, text, code: codeOf(text), imports: imports.map((match) => match[1] ?? match[2] ?? match[3]!) };
 }
 
-/** Comments and string contents become blanks; good enough for words that must not occur. */
+/** Blanks out comments and string contents. This is approximate, but sufficient to search for forbidden words. */
 function codeOf(text: string): string {
   return text
     .replace(/\/\*[\s\S]*?\*\//g, '')
@@ -93,7 +92,7 @@ test('proto <- storage <- cluster <- node: nothing is imported from a later room
 
 test('a folder of storage/ imports only from itself and the folders after it', () => {
   const order = ['directory', 'loss', 'replicas', 'raft', 'messages', 'reclaim', 'level-files', 'database'];
-  /** Imports that go the other way and are known. */
+  /** Accepted exceptions to the import order. */
   const exceptions = new Set([
     'storage/messages/level-message-store.ts -> storage/loss/accept-loss.ts',
     'storage/database/level-database.ts -> storage/level-files/orphans.ts',
@@ -176,8 +175,8 @@ test('the simulator plays what is shipped: nothing of a cluster asks whether it 
   });
 });
 
-// In Node 20 a tick that clears the next immediate and then throws leaves the loop calling for one that is gone, for ever:
-// where something catches the exception, as node:test does, no immediate comes any more, and with them ends every turn.
+// Node 20 stops running immediates if a tick clears the next immediate and then throws an exception that is caught (as
+// node:test does). Turns end in an immediate, so the broker would hang.
 test('nothing clears an immediate', () => {
   check(production, (file) => (/\bclearImmediate\b/.test(file.code) ? 'calls clearImmediate' : null));
 });

@@ -1,13 +1,13 @@
 /**
- * Every queue argument and policy key, declared once: name, policy key, queue
- * types that know it, check of type and range; and what a redeclare compares.
+ * Declares every queue argument with its policy key, the queue types that support it, and its valid values. Also
+ * defines which arguments a redeclaration must repeat.
  *
- * In: field tables of queue.declare and the definition of the policy in force.
- * Out: a Refusal in RabbitMQ's exact words (behaviours 68, 71, 80 to 91), or
- * the settings that a live queue works by. Where argument and policy both give
- * a number the lower wins, otherwise the argument does (behaviour 151).
+ * In: the arguments of queue.declare and the effective policy.
+ * Out: the settings of the queue, or a Refusal with RabbitMQ's exact text (behaviours 68, 71, 80 to 91).
+ * If both an argument and a policy set a number, the lower one applies. For other values, the argument takes precedence
+ * (behaviour 151).
  *
- * Must not know: exchanges, permissions, who owns an exclusive queue.
+ * Must not know: exchanges, permissions, the owner of an exclusive queue.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { formatString } from '../../../proto/amqp091/erlang-term.ts';
@@ -45,7 +45,7 @@ export interface QueueProperties {
   readonly isAutoDelete: boolean;
 }
 
-/** Gives RabbitMQ's term for what is wrong, null when the value is fine. */
+/** Returns RabbitMQ's error term for an invalid value, or null for a valid one. */
 type Check = (value: FieldValue, all: FieldTable) => string | null;
 
 export interface QueueArgument {
@@ -212,7 +212,7 @@ export function effectiveSettings(definition: QueueDefinition, policy: Effective
   };
 }
 
-/** Null when no row has that name. A later duplicate wins. */
+/** Returns the value of the last field with this name, or null. */
 export function lookup(table: FieldTable, name: string): FieldValue | null {
   for (let i = table.length - 1; i >= 0; i--) {
     const entry = table[i]!;
@@ -367,7 +367,7 @@ function checkFlag(flag: string, where: string, current: boolean, received: bool
   throw refuse(`inequivalent arg '${flag}' for ${where}: received '${received}' but current is '${current}'`);
 }
 
-/** Null when the two mean the same. Integer width does not matter. */
+/** Describes how two values differ, or returns null if they are equivalent. Integer width does not matter. */
 function differenceOf(current: FieldValue | null, received: FieldValue | null): string | null {
   if (current === null && received === null) return null;
   if (current === null || received === null) {

@@ -1,8 +1,6 @@
 /**
- * Arguments of a consumer (basic.consume): which queue types know which, and
- * their checks in RabbitMQ's order and words (behaviour 121).
- *
- * In: the field table. Out: a Refusal, or what the consumer asks for.
+ * Reads and validates the arguments of basic.consume for each queue type. The order of the checks and their error texts
+ * are RabbitMQ's (behaviour 121).
  */
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { Refusal } from '../refusal.ts';
@@ -16,7 +14,7 @@ export interface ConsumerArguments {
 interface ConsumerArgument {
   readonly name: string;
   readonly types: readonly QueueTypeName[];
-  /** Gives RabbitMQ's term for what is wrong, null when the value is fine. */
+  /** Returns RabbitMQ's error term for an invalid value, or null for a valid one. */
   readonly check: (value: FieldValue) => string | null;
 }
 

@@ -22,9 +22,9 @@ export const DYING_BYTES_MAX = 8 * 1024 * 1024;
 export interface DyingOwner {
   onBuried(item: QueuedMessage): void;
   fetchContent(item: QueuedMessage): void;
-  /** The content of a message handed to `revive` is there. */
+  /** Called when the content of a message passed to `revive` has been read. */
   onRevived(item: QueuedMessage): void;
-  /** There is room again. */
+  /** Called when more messages can be dead-lettered. */
   onDyingRoom(): void;
 }
 
@@ -152,7 +152,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return this.items.has(token);
   }
 
-  /** The dead-letter exchange takes more again. */
+  /** Called when the dead-letter exchange accepts messages again. */
   onDeadLetterRoom(): void {
     this.owner.onDyingRoom();
     this.beginWaiting();

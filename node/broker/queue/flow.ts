@@ -30,7 +30,7 @@ export class QueueFlow {
   private drainedBytes = 0;
   private drainedSinceMs = 0;
   private drainedPerMs = 0;
-  /** Read on every publish: a plain field. */
+  /** A field instead of a getter, because every publish reads it. */
   isFull = false;
 
   constructor(limits: QueueMemoryLimits) {
@@ -52,7 +52,7 @@ export class QueueFlow {
     this.drainedBytes += bytes;
   }
 
-  /** A sink that publishes to a full queue is told once. */
+  /** Pauses a sink that has published to the full queue, unless it is already paused. */
   hold(queue: Queue, sink: PublishSink): void {
     if (this.held.has(sink)) return;
     this.held.add(sink);
@@ -60,9 +60,10 @@ export class QueueFlow {
   }
 
   /**
-   * @param unwrittenBytes what the store has not written yet, 0 when nothing of this queue is among it
-   * @param memoryBytes content of ready messages in memory
-   * @param isDying every publish makes a dead letter, and too many are under way
+   * Updates `isFull`.
+   * @param unwrittenBytes the store's unwritten bytes, or 0 if none of them belong to this queue
+   * @param memoryBytes the size of the ready messages in memory
+   * @param isDying true if every publish causes a dead letter and too many are in flight
    */
   evaluate(queue: Queue, nowMs: number, unwrittenBytes: number, memoryBytes: number, isDying: boolean): void {
     this.measure(nowMs);
@@ -108,7 +109,7 @@ export class QueueFlow {
     this.drainedSinceMs = nowMs;
   }
 
-  /** Bytes per millisecond: of the last whole window, or of the running one when that is quicker already. */
+  /** Returns the delivered bytes per millisecond in the previous or the current interval, whichever is higher. */
   private rate(nowMs: number): number {
     const running = this.drainedBytes / Math.max(nowMs - this.drainedSinceMs, RATE_WINDOW_MIN_MS);
     return Math.max(this.drainedPerMs, running);

@@ -1,10 +1,10 @@
-/** How much may be ready in a queue: x-max-length and x-max-length-bytes (behaviour 128). */
+/** The limits on a queue's ready messages: x-max-length and x-max-length-bytes (behaviour 128). */
 import type { QueueSettings } from './arguments.ts';
 
 const NONE = Number.POSITIVE_INFINITY;
 
 export class LengthLimits {
-  /** Read on every publish: a plain field. */
+  /** A field instead of a getter, because every publish reads it. */
   isSet = false;
   private countMax = NONE;
   private bytesMax = NONE;
@@ -15,7 +15,7 @@ export class LengthLimits {
     this.isSet = maxLength !== null || maxBytes !== null;
   }
 
-  /** @param bytes of bodies */
+  /** @param bytes the total size of the message bodies */
   isOver(count: number, bytes: number): boolean {
     return count > this.countMax || bytes > this.bytesMax;
   }

@@ -1,6 +1,4 @@
-/**
- * What operators see of a queue, put together from its parts. Cold path.
- */
+/** Builds the status of a queue for operators. Cold path. */
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Contents } from './contents.ts';

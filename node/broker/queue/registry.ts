@@ -1,6 +1,4 @@
-/**
- * The one table of queue types. Nothing else in the program names them.
- */
+/** The table of queue types. docs/architecture.md lists the other places that a new type touches. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { ClassicQueue } from './classic-queue.ts';
 import type { QueueContext } from './context.ts';
@@ -9,7 +7,7 @@ import { classicReturns, quorumReturns } from './returns.ts';
 
 export interface QueueType {
   readonly name: QueueDefinition['type'];
-  /** Deliveries of it carry the header x-delivery-count (behaviour 137). */
+  /** True if deliveries carry the header x-delivery-count (behaviour 137). */
   readonly showsDeliveryCount: boolean;
   create(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): ClassicQueue;
 }
@@ -27,7 +25,7 @@ export const queueTypes: Readonly<Record<QueueDefinition['type'], QueueType>> = 
   },
 };
 
-/** How topology makes live queues: a test may wrap them. */
+/** The function with which the topology creates queues. Tests replace it. */
 export type QueueFactory = (definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext) => LiveQueue;
 
 /** Makes the live queue of a definition; `start` it before use. */

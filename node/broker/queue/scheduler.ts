@@ -11,7 +11,7 @@ import type { ConsumerSink, SubscribeRequest } from './queue.ts';
 export class Consumer {
   readonly request: SubscribeRequest;
   readonly sink: ConsumerSink;
-  /** The client's side can take more. */
+  /** False while the channel has paused this consumer. */
   isOpen = true;
   /** Deliveries not settled yet; kept by the holder. */
   unsettledCount = 0;
@@ -19,7 +19,7 @@ export class Consumer {
   next: Consumer | null = null;
   previous: Consumer | null = null;
   readonly unsettledMax: number;
-  /** It can take a message, as far as the scheduler was told. */
+  /** Whether the consumer could take a message at the last `update`. */
   isFree = false;
 
   constructor(request: SubscribeRequest, sink: ConsumerSink) {
@@ -33,7 +33,7 @@ export class Consumer {
   }
 }
 
-/** Consumers of one priority in their turn: a ring, `first` is next. */
+/** The ring of consumers with the same priority. `first` gets the next message. */
 class Level {
   readonly priority: number;
   first: Consumer | null = null;
@@ -96,7 +96,7 @@ export class Scheduler {
     return this.freeCount > 0;
   }
 
-  /** The consumer that has the queue to itself by request. */
+  /** The consumer that subscribed with the exclusive flag, if any. */
   get exclusiveConsumer(): Consumer | null {
     return this.exclusive;
   }
@@ -173,7 +173,7 @@ export class Scheduler {
     return isFree;
   }
 
-  /** The subscription with the highest priority, the oldest of those, takes over. */
+  /** Activates the oldest of the consumers with the highest priority. */
   private activateNext(): void {
     let next: Consumer | null = null;
     for (const consumer of this.consumers.values()) {

@@ -1,4 +1,4 @@
-/** Flags of the question `remove`, and how answers to questions look as JSON between nodes. */
+/** The JSON encoding of queue replies between nodes, and the flags of the request `remove`. */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueReply } from '../queue/queue.ts';
 import { Refusal, type RefusalKind } from '../refusal.ts';
@@ -15,7 +15,7 @@ export function encodeReply(reply: QueueReply): string {
   return JSON.stringify(reply);
 }
 
-/** @throws RangeError when it is no answer of this release */
+/** Decodes a reply. @throws RangeError if it is malformed or of an unknown type */
 export function decodeReply(text: string, got: QueuedMessage | null): QueueReply {
   const value = parse(text);
   switch (value.type) {

@@ -1,4 +1,4 @@
-/** A client of one broker, which notes down what it is told: publishes to queues by name, consumes, asks. */
+/** A test client of one broker. It publishes, consumes and sends requests to queues, and records all answers. */
 import type {
   ConsumerSink,
   Queue,

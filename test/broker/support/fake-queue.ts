@@ -1,7 +1,4 @@
-/**
- * A queue whose answers the test decides: it takes what comes, and says what it
- * was told to say, at once or when the test lets it.
- */
+/** A queue that records publishes. The test chooses their outcomes, and when pending ones are answered. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
 import type { EffectivePolicy, LiveQueue } from '../../../node/broker/queue/live-queue.ts';
@@ -29,13 +26,13 @@ export class FakeQueue implements LiveQueue {
   readonly readyCount = 0;
   readonly unsettledCount = 0;
   readonly consumerCount = 0;
-  /** What the next publishes are answered; the last one again and again. */
+  /** The outcomes of the next publishes. The last one repeats. */
   outcomes: PublishOutcome[] = [PublishOutcome.accepted];
-  /** Runs inside the next publishes. */
+  /** Called during each publish. */
   onPublish: ((taken: Taken) => void) | null = null;
-  /** Everything it was asked to take, whatever it answered. */
+  /** All publishes, regardless of their outcome. */
   readonly asked: Taken[] = [];
-  /** Given and answered with `accepted` or `pending`. */
+  /** The publishes whose outcome was `accepted` or `pending`. */
   readonly taken: Taken[] = [];
   readonly pending: Taken[] = [];
   readonly events: string[] = [];

@@ -1,4 +1,4 @@
-/** Messages for tests, from properties as words. */
+/** Creates messages for tests from a body and named properties. */
 
 import { MessageDoor } from '../../../node/broker/message-door.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
@@ -13,7 +13,7 @@ export interface MessageOptions extends Partial<Properties> {
   readonly replyAddress?: string;
 }
 
-/** Through the door, as a front-end does it, from a window into a larger buffer. */
+/** Creates a message as a protocol does: with MessageDoor, from a range of a larger buffer. */
 export function admit(address: Address, options: MessageOptions = {}): Message | Refusal {
   const { body = 'hello', user = 'guest', tags = [], replyAddress = null, ...properties } = options;
   const door = new MessageDoor(user, tags);

@@ -1,8 +1,6 @@
 /**
- * Two brokers with one metadata log and a link between them, in one test: A
- * leads what is declared there, B's clients use it, and the other way round.
- * Frames travel when the test says so; the link can be cut and made again, and
- * what was on its way is lost then.
+ * Two brokers, A and B, with a shared metadata log and a link in memory. Each broker leads the queues that are declared
+ * on it. The test decides when frames arrive. It can cut and restore the link, which loses the frames in transit.
  */
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import type {
@@ -73,12 +71,12 @@ class FakeNetwork implements PeerNetwork {
     for (const listener of this.listeners) listener.onLinkDown(this.other!.identity.nodeId, link, false);
   }
 
-  /** One frame reaches the other end. */
+  /** Delivers one frame to the other end. */
   step(): boolean {
     const frame = this.sent.shift();
     if (frame === undefined) return false;
     const { other } = this;
-    // Borrowed: the handler must not keep it, so it is spoilt afterwards.
+    // The handler must not keep the frame. Overwriting it afterwards exposes a handler that does.
     const borrowed = Uint8Array.from(frame);
     other!.handlers.get(borrowed[0]!)!.onFrame(this.identity.nodeId, other!.link, borrowed);
     borrowed.fill(0xee);
@@ -126,7 +124,7 @@ export class TwoBrokers {
     this.apply({ type: 'register-node', node: { nodeId, name, incarnation, kind, version: '0' } });
   }
 
-  /** The shared log: A has it first. */
+  /** Applies a metadata command to A, then to B. */
   apply(command: Command): CommandReply {
     this.commands.push(command);
     this.a.metadata.apply(command);
@@ -145,7 +143,7 @@ export class TwoBrokers {
     this.networkB.down();
   }
 
-  /** B's process ends and another begins, with nothing of what the former knew. */
+  /** Simulates a restart of B, which loses its state in memory. */
   restartB(): void {
     this.cut();
     this.networkB = new FakeNetwork(NODE_B, this.networkB.identity.incarnation + 1);
@@ -155,7 +153,7 @@ export class TwoBrokers {
     this.connect();
   }
 
-  /** Turns and frames, until nothing moves any more. */
+  /** Runs turns and delivers frames until both brokers are idle. */
   settle(): void {
     for (let round = 0; round < 10_000; round++) {
       const turns = this.a.endTurns() + this.b.endTurns();
@@ -165,7 +163,7 @@ export class TwoBrokers {
     throw new Error('the two brokers do not come to rest');
   }
 
-  /** Turns only: what is sent stays on its way. */
+  /** Runs turns without delivering frames. */
   turns(): void {
     this.a.endTurns();
     this.b.endTurns();

@@ -1,7 +1,4 @@
-/**
- * A broker on the real metadata state machine, with fake queues, a clock that
- * the test sets and turns that the test ends.
- */
+/** A broker with the real metadata state machine and fake queues. The test sets the clock and ends the turns. */
 import { apply } from '../../../cluster/metadata/apply.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition, VhostDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -40,11 +37,11 @@ export class FakeMetadata implements MetadataClient {
   readonly view = new MetadataState();
   readonly proposed: Command[] = [];
   appliedIndex = 0;
-  /** Not null: the log takes nothing, for this reason. */
+  /** If set, all commands fail with this reason. */
   unavailable: string | null = null;
-  /** Not null: commands go there, to a log shared with other nodes. */
+  /** If set, commands go to this function, which stands for a log shared with other nodes. */
   shared: ((command: Command) => CommandReply) | null = null;
-  /** Runs before the next command is applied: another client that is faster. */
+  /** Runs before the next command is applied, to simulate a concurrent client. */
   beforeApply: (() => void) | null = null;
   private readonly listeners: MetadataListener[] = [];
 
@@ -124,13 +121,13 @@ export interface WorldOptions {
   readonly before?: readonly Command[];
   /** Puts rows into the metadata before the broker is made, past all checks. Policies then come from the metadata. */
   readonly putRows?: (state: MetadataState) => void;
-  /** The queues of the broker, on a store in memory, in place of fake ones. */
+  /** Uses real queues with a store in memory instead of fake queues. */
   readonly hasRealQueues?: boolean;
   /** Default node1. */
   readonly nodeId?: string;
   /** Default 3. */
   readonly incarnation?: number;
-  /** To other brokers; none by default. */
+  /** The network to other brokers; none by default. */
   readonly network?: PeerNetwork;
 }
 
@@ -140,10 +137,10 @@ export class World {
   readonly rights = new FakeRights();
   readonly policies = new FakePolicies();
   readonly wakes: number[] = [];
-  /** What an operator would read. */
+  /** The broker's log messages. */
   readonly notes: string[] = [];
   readonly broker: Broker;
-  /** What the broker gives each queue. */
+  /** The context that the broker passes to each queue. */
   context: QueueContext | null = null;
   knownToStore: ReadonlySet<number> | null = null;
   private readonly scheduled: (() => void)[] = [];
@@ -206,7 +203,7 @@ export class World {
     return queue;
   }
 
-  /** Ends the turn, and those that it calls for, up to a number. */
+  /** Ends turns until the broker is idle, at most `max` of them. */
   endTurns(max = 100): number {
     let turns = 0;
     for (let run = this.scheduled.shift(); run !== undefined && turns < max; run = this.scheduled.shift()) {

@@ -1,7 +1,4 @@
-/**
- * A client on the other end of a FakeSocket: sends methods and contents, reads
- * back what the broker wrote as methods in order.
- */
+/** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
 import { ChannelPace } from '../../../node/protocols/amqp091/channel-pace.ts';
 import { InputTurn } from '../../../node/protocols/amqp091/input-turn.ts';
@@ -53,7 +50,7 @@ export const allCapabilities: FieldTable = [
   ],
 ];
 
-/** What the broker sent: a method with its channel, or a body or header of some bytes. */
+/** A frame from the broker: a method, a content header or a body. */
 export type Seen =
   | { readonly channel: number; readonly method: Method }
   | { readonly channel: number; readonly content: 'header' | 'body'; readonly bytes: Buffer }
@@ -116,7 +113,7 @@ export class TestClient {
     return this.broker.session!;
   }
 
-  /** Lets promises and turns run until nothing moves. */
+  /** Runs promises and turns until the broker is idle. */
   async settle(): Promise<void> {
     for (let i = 0; i < 20; i++) {
       await Promise.resolve();
@@ -124,7 +121,7 @@ export class TestClient {
     }
   }
 
-  /** Time goes by, in which turns end. */
+  /** Advances the clock, and ends turns meanwhile. */
   pass(ms: number): void {
     for (let i = 0; i < ms; i++) {
       this.timers.advance(1);
@@ -132,7 +129,7 @@ export class TestClient {
     }
   }
 
-  /** Everything the broker sent since the last look. */
+  /** Returns the frames that the broker has sent since the last call. */
   async look(): Promise<Seen[]> {
     await this.settle();
     while (this.readWrites < this.socket.writes.length) this.parser.push(this.socket.writes[this.readWrites++]!);
@@ -141,7 +138,7 @@ export class TestClient {
     return seen;
   }
 
-  /** The same as short texts: `1 basic.ack`, `1 header`, ... */
+  /** Like `look`, but returns short texts such as `1 basic.ack` and `1 header`. */
   async names(): Promise<string[]> {
     return (await this.look()).map(nameOf);
   }
@@ -150,7 +147,7 @@ export class TestClient {
     return (await this.look()).flatMap((seen) => ('method' in seen ? [seen.method] : []));
   }
 
-  /** The only method that came, which must be this one. */
+  /** Asserts that the broker sent only the method `name`, and returns it. */
   async one<N extends MethodName>(name: N): Promise<Extract<Method, { name: N }>> {
     const methods = await this.methods();
     const [first] = methods;
@@ -168,12 +165,12 @@ export class TestClient {
     this.socket.receive(bytes);
   }
 
-  /** Method, header and body frames in one chunk. */
+  /** Sends the method, header and body frames in one chunk. */
   publish(channel: number, body: string, options: PublishOptions = {}): void {
     this.socket.receive(publishFrames(channel, body, options));
   }
 
-  /** Protocol header to open-ok. */
+  /** Performs the handshake, from the protocol header to open-ok. */
   async open(heartbeat = 0, clientProperties: FieldTable = allCapabilities, frameMax = 131_072): Promise<this> {
     this.raw(PROTOCOL_HEADER);
     await this.one('connection.start');

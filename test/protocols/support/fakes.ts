@@ -1,8 +1,4 @@
-/**
- * A broker, a socket and a clock in memory, so that a connection can be driven
- * frame by frame: what the client sends goes in as bytes, what the broker says
- * comes out as methods, time passes when told.
- */
+/** A fake broker, socket and clock, with which a test drives a connection frame by frame and controls the time. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Access, AuthResult, Rights } from '../../../node/access/access.ts';
 import { ClientEvents } from '../../../node/broker/client-events.ts';
@@ -68,7 +64,7 @@ export class FakeTimers implements Timers {
   }
 }
 
-/** Turns run when told, until nothing is dirty. */
+/** Turns that end only when the test asks for it. */
 export class FakeTurns {
   private scheduled: (() => void)[] = [];
   readonly turn = new TurnQueue((run) => this.scheduled.push(run));
@@ -97,7 +93,7 @@ export class FakeSocket implements ClientSocket {
   isEnded = false;
   /** Writes since the beginning, one entry per system call. */
   writes: Buffer[] = [];
-  /** False: the client does not read, writes stay with us. */
+  /** Set it to false to simulate a client that does not read. Writes then stay incomplete. */
   isRead = true;
   private unwritten: (() => void)[] = [];
   private listener: SocketListener | null = null;
@@ -115,7 +111,7 @@ export class FakeSocket implements ClientSocket {
     else this.unwritten.push(onWritten);
   }
 
-  /** The client reads everything that waits for it. */
+  /** Completes all pending writes, as if the client had resumed reading. */
   drain(): void {
     this.isRead = true;
     for (const onWritten of this.unwritten.splice(0)) onWritten();
@@ -150,7 +146,7 @@ interface Waiting {
   readonly token: number;
 }
 
-/** Notes every call; answers at once with `replies[call]`, or later when told, or not at all. */
+/** Records every call and answers it with `replies[call]`, immediately or when the test calls `answer`. */
 export class FakeQueue implements Queue {
   readonly id: number;
   readonly definition: QueueDefinition;
@@ -201,7 +197,7 @@ export class FakeQueue implements Queue {
     if (this.answersAtOnce) this.answer();
   }
 
-  /** Answers the oldest open question with `reply`, or what is set for it. */
+  /** Answers the oldest pending request with `reply`, by default with its entry in `replies`. */
   answer(reply: QueueReply | null = null): void {
     const { call, sink, token } = this.waiting.shift()!;
     sink.onQueueReply(this, token, reply ?? this.replies[call]!);
@@ -270,7 +266,7 @@ export class FakeQueue implements Queue {
   }
 }
 
-/** Routes every key of every exchange but 'missing'; outcomes come from `results`, then are `accepted`. */
+/** Finds a route for every exchange except 'missing'. Outcomes come from `results` and default to `accepted`. */
 export class FakePublisher implements Publisher {
   routeAgain(exchange: string, routingKey: string): Route | Refusal {
     return this.route(exchange, routingKey);
@@ -324,7 +320,7 @@ export class FakeSession implements Session {
   readonly publishers: FakePublisher[] = [];
   readonly declared: DeclareQueue[] = [];
   readonly binds: string[] = [];
-  /** Set: what is asked of the metadata waits until `metadata` is released. */
+  /** Metadata operations wait for this promise. Replace it to delay them. */
   gate: Promise<void> = Promise.resolve();
   readonly stamp = null;
   readonly events = new ClientEvents();
