@@ -3,6 +3,9 @@
  * The top bit means that more bytes follow (as in LevelDB and protobuf). Used for small records that every
  * commit writes.
  */
+import { VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
+import type { WriteBatch } from './key-value.ts';
+
 export class VarintWriter {
   private bytes: Buffer = Buffer.allocUnsafeSlow(1024);
   private at = 0;
@@ -37,6 +40,14 @@ export class VarintWriter {
     this.bytes.copy(bytes);
     this.bytes = bytes;
   }
+}
+
+/** Returns the contents of `writer` as a database value with its header, allocated from `batch`. */
+export function writtenValue(batch: WriteBatch, writer: VarintWriter): Buffer {
+  const value = batch.alloc(VALUE_HEADER_BYTES + writer.length);
+  value[0] = VALUE_VERSION;
+  writer.copyTo(value, VALUE_HEADER_BYTES);
+  return value;
 }
 
 /** Returns the numbers, encoded one after the other. */

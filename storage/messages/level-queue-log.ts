@@ -10,11 +10,10 @@ import { invariant } from '../../proto/base/invariant.ts';
 import { LazySet } from '../../proto/base/lazy-map.ts';
 import { MESSAGE_OVERHEAD_BYTES, NO_PARTS } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
-import { VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { KeySpace, keysEnd, Prefix, persistentHead, queueKey, transientHead } from '../database/message-keys.ts';
-import { VarintWriter } from '../database/varint.ts';
+import { VarintWriter, writtenValue } from '../database/varint.ts';
 import { Chain } from './chain.ts';
 import { LaneRead } from './lane-read.ts';
 import type { LogStore } from './log-store.ts';
@@ -378,7 +377,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.choosePaging(lanes);
     for (const chain of lanes) if (chain !== null) this.writePages(batch, chain);
     writeQueueState(writer, this.nextPositionStored, this.lastEpoch, lanes);
-    batch.put(queueKey(this.queueId), writtenValue(batch));
+    batch.put(queueKey(this.queueId), writtenValue(batch, writer));
   }
 
   /** Chooses the lanes that write their settled ranges to pages, so that the others fit into the queue's record. */
@@ -407,7 +406,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
 
   private writeOnePage(batch: WriteBatch, chain: Chain, settled: SettledSet, keys: KeySpace, page: number): void {
     if (writePage(writer, settled, page)) {
-      batch.put(keys.key(page), writtenValue(batch));
+      batch.put(keys.key(page), writtenValue(batch, writer));
       chain.storedPages.add(page);
     } else if (chain.storedPages.delete(page)) batch.delete(keys.key(page));
   }
@@ -485,11 +484,4 @@ export function queueRanges(queueId: number, generation: number): (readonly [Buf
     persistentHead(Prefix.replica, queueId),
   ];
   return heads.map((head) => [head, keysEnd(head)] as const);
-}
-
-function writtenValue(batch: WriteBatch): Buffer {
-  const value = batch.alloc(VALUE_HEADER_BYTES + writer.length);
-  value[0] = VALUE_VERSION;
-  writer.copyTo(value, VALUE_HEADER_BYTES);
-  return value;
 }

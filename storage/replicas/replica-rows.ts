@@ -17,7 +17,7 @@ import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksu
 import { DamageError, type KeyValue, type KeyValueDatabase, type WriteBatch } from '../database/key-value.ts';
 import { type KeySpace, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
 import { keyAfter, readSlice } from '../database/read-all.ts';
-import { VarintReader, VarintWriter } from '../database/varint.ts';
+import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 
 export const RangeKind = { lossy: 0, wanted: 1 } as const;
@@ -50,14 +50,6 @@ export class ReplicaRows {
 /** A shared buffer. Use it only within one call. */
 export const writer = new VarintWriter();
 
-/** Returns the contents of `writer` as a value. */
-export function writtenValue(batch: WriteBatch): Buffer {
-  const value = batch.alloc(VALUE_HEADER_BYTES + writer.length);
-  value[0] = VALUE_VERSION;
-  writer.copyTo(value, VALUE_HEADER_BYTES);
-  return value;
-}
-
 export function putHead(batch: WriteBatch, queueId: number, head: ReplicaHead): void {
   writer.start();
   writer.number(head.last + 1);
@@ -69,13 +61,13 @@ export function putHead(batch: WriteBatch, queueId: number, head: ReplicaHead): 
     writer.number(epoch);
     writer.number(first);
   }
-  batch.put(persistentHead(Prefix.replica, queueId), writtenValue(batch));
+  batch.put(persistentHead(Prefix.replica, queueId), writtenValue(batch, writer));
 }
 
 /** Marks the remaining rows as those of a removed replica. */
 export function putRemoved(batch: WriteBatch, queueId: number): void {
   writer.start();
-  batch.put(persistentHead(Prefix.replica, queueId), writtenValue(batch));
+  batch.put(persistentHead(Prefix.replica, queueId), writtenValue(batch, writer));
 }
 
 export function isRemovedRow(value: Buffer): boolean {
@@ -124,7 +116,7 @@ export function readOperationRow(pair: KeyValue, epoch: number): Operation {
 export function putNumbers(batch: WriteBatch, key: Buffer, ...numbers: readonly number[]): void {
   writer.start();
   for (const number of numbers) writer.number(number);
-  batch.put(key, writtenValue(batch));
+  batch.put(key, writtenValue(batch, writer));
 }
 
 export function readNumbers(value: Buffer): VarintReader {
@@ -138,7 +130,7 @@ export function readNumbers(value: Buffer): VarintReader {
 export function putPages(batch: WriteBatch, keys: KeySpace, ranges: RangePages, isSync: boolean): void {
   for (const page of ranges.changedPages) {
     if (ranges.writePage(writer, page)) {
-      batch.put(keys.key(page), writtenValue(batch));
+      batch.put(keys.key(page), writtenValue(batch, writer));
       ranges.storedPages.add(page);
     } else if (ranges.storedPages.has(page)) {
       batch.delete(keys.key(page));

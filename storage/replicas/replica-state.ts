@@ -2,14 +2,16 @@
  * Writes and reads the record of a replica's queue and its pages of settled ranges, in the format of
  * queue-record. They contain only persistent messages, and are written only in synced commits.
  */
+
 import type { EpochStart } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { KeySpace, Prefix, queueKey } from '../database/message-keys.ts';
+import { writtenValue } from '../database/varint.ts';
 import { INLINE_RANGES_MAX } from '../messages/level-queue-log.ts';
 import { type LaneState, writeQueueState } from '../messages/queue-record.ts';
 import { SettledSet } from '../messages/settled-set.ts';
 import { type ChainStore, newChain, type ReplicaChain } from './replica-chain.ts';
-import { putPages, writer, writtenValue } from './replica-rows.ts';
+import { putPages, writer } from './replica-rows.ts';
 
 export function writeState(
   batch: WriteBatch,
@@ -29,7 +31,7 @@ export function writeState(
     putPages(batch, KeySpace.persistent(Prefix.uncollected, queueId, chain.lane), chain.uncollected, true);
   }
   writeQueueState(writer, last + 1, history.at(-1)?.epoch ?? 0, chains.map(laneState));
-  batch.put(queueKey(queueId), writtenValue(batch));
+  batch.put(queueKey(queueId), writtenValue(batch, writer));
 }
 
 function choosePaging(batch: WriteBatch, chain: ReplicaChain, keys: KeySpace, ranges: number): void {
