@@ -26,11 +26,6 @@ export class EndedConnections implements DeadlineItem {
     this.nodeId = nodeId;
   }
 
-  /** Number of connections that wait for a retry. */
-  get waitingCount(): number {
-    return this.waiting.size;
-  }
-
   /** Whether `connectionId`, of this process, has ended and its queues are about to be deleted. */
   isEnding(connectionId: string): boolean {
     return this.ending.has(connectionId);

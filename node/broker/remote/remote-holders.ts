@@ -24,10 +24,6 @@ export class RemoteHolders {
     this.settles = new RemoteSettles(queue.id);
   }
 
-  get unansweredSettleCount(): number {
-    return this.settles.count;
-  }
-
   ids(): Iterable<HolderId> {
     return this.holders.keys();
   }
