@@ -1,13 +1,13 @@
 /**
  * Sets and clears policies and operator policies. Error messages are those of rabbitmqctl.
  */
+
 import type { PolicyDefinition } from '../../cluster/metadata/definitions.ts';
 import { whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { propose } from './metadata-proposer.ts';
-import { AdminRefusal, type NewPolicy, type PolicyOperations } from './operations.ts';
+import { AdminRefusal, type NewPolicy, noVhost, type PolicyOperations } from './operations.ts';
 import { parseOperatorJson } from './operator-json.ts';
-import { noVhost } from './vhost-operations.ts';
 
 export class MetadataPolicyOperations implements PolicyOperations {
   private readonly metadata: MetadataClient;

@@ -41,6 +41,7 @@ import {
 import {
   AdminRefusal,
   type Cell,
+  noVhost,
   type QueueScope,
   type Table,
   type TableKind,
@@ -230,7 +231,7 @@ export class BrokerTableOperations implements LocalTables {
 
   private vhost(name: string): VhostDefinition {
     const vhost = this.view.get('vhosts', name);
-    if (vhost === null) throw new AdminRefusal('no-vhost', `Virtual host '${name}' does not exist`);
+    if (vhost === null) throw noVhost(name);
     return vhost;
   }
 

@@ -6,7 +6,7 @@ import type { VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { namedVhostLimits, parseVhostLimits, vhostLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
-import { AdminRefusal, type NewVhost, type VhostOperations } from './operations.ts';
+import { AdminRefusal, type NewVhost, noVhost, type VhostOperations } from './operations.ts';
 import { checkVhostMax } from './vhost-max.ts';
 
 export type VhostChanges = Partial<Omit<VhostDefinition, 'name'>>;
@@ -63,8 +63,4 @@ export class MetadataVhostOperations implements VhostOperations {
 function checkQueueType({ defaultQueueType: type = null }: VhostChanges): void {
   if (type === null || type === 'classic' || type === 'quorum') return;
   throw new AdminRefusal('invalid', `Unsupported default queue type: ${type}, expected classic or quorum`);
-}
-
-export function noVhost(name: string): AdminRefusal {
-  return new AdminRefusal('no-vhost', `Virtual host '${name}' does not exist`);
 }

@@ -16,7 +16,7 @@ import { PropertyScan, scanProperties } from '../../proto/amqp091/property-scan.
 import type { Address } from '../../proto/entry/address.ts';
 import { Message, NO_KEYS } from '../../proto/entry/message.ts';
 import type { MessageStamp } from './message-stamp.ts';
-import { Refusal } from './refusal.ts';
+import { preconditionFailed, Refusal } from './refusal.ts';
 import { REPLY_NAME } from './reply-to.ts';
 
 const PERSISTENT = 2;
@@ -111,25 +111,25 @@ export class MessageDoor {
   private check(bytes: Buffer, scan: PropertyScan): Refusal | Admission {
     let replyTo: string | null = null;
     if (scan.replyToStart >= 0 && bytes.toString('utf8', scan.replyToStart, scan.replyToEnd) === REPLY_NAME) {
-      if (this.replyAddress === null) return refused('fast reply consumer does not exist');
+      if (this.replyAddress === null) return preconditionFailed('fast reply consumer does not exist');
       replyTo = this.replyAddress;
     }
     if (scan.userIdStart >= 0 && !this.isImpersonator) {
       const userId = bytes.toString('utf8', scan.userIdStart, scan.userIdEnd);
       if (userId !== this.user) {
-        return refused(`user_id property set to '${userId}' but authenticated user was '${this.user}'`);
+        return preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${this.user}'`);
       }
     }
     if (scan.expirationProblem !== null) {
       const text = bytes.toString('utf8', scan.expirationStart, scan.expirationEnd);
-      return refused(`invalid expiration '${text}': ${scan.expirationProblem}`);
+      return preconditionFailed(`invalid expiration '${text}': ${scan.expirationProblem}`);
     }
     const hasCopies = scan.hasCc || scan.hasBcc;
     const headers = hasCopies ? decodeHeaders(bytes, scan.headersStart, scan.headersEnd) : [];
     const keys = copyKeys(headers);
     if (keys instanceof Refusal) return keys;
     if (scan.deliveryMode > PERSISTENT || scan.deliveryMode === 0) {
-      return refused(`invalid message: {delivery_mode_unknown,${scan.deliveryMode}}`);
+      return preconditionFailed(`invalid message: {delivery_mode_unknown,${scan.deliveryMode}}`);
     }
     if (!hasCopies) return replyTo === null ? UNCHANGED : changed({ replyTo }, NO_KEYS);
     if (!scan.hasBcc) return changed(replyTo === null ? null : { replyTo }, keys);
@@ -158,13 +158,9 @@ function copyKeys(headers: FieldTable): readonly string[] | Refusal {
     const value = findField(headers, name);
     if (value === null) continue;
     if (value.t !== 'A') {
-      return refused(`invalid message: {unacceptable_type_in_header,"${name}",${fieldTypeName(value)}}`);
+      return preconditionFailed(`invalid message: {unacceptable_type_in_header,"${name}",${fieldTypeName(value)}}`);
     }
     for (const key of value.v) if (key.t === 'S') keys.push(key.v);
   }
   return keys;
-}
-
-function refused(reason: string): Refusal {
-  return new Refusal('precondition-failed', reason);
 }

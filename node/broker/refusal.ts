@@ -26,3 +26,7 @@ export class Refusal extends Error {
     this.kind = kind;
   }
 }
+
+export function preconditionFailed(reason: string): Refusal {
+  return new Refusal('precondition-failed', reason);
+}

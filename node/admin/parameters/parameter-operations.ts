@@ -4,13 +4,14 @@
  * Only parameters of a component that Warren implements can be set. Imported definitions may contain others, such as
  * shovels. Those have no effect, but can be listed and deleted.
  */
+
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { propose } from '../metadata-proposer.ts';
-import { AdminRefusal } from '../operations.ts';
+import { AdminRefusal, noVhost } from '../operations.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 import { MetadataPolicyOperations, policyFromJson, validationFailed } from '../policy-operations.ts';
-import { MetadataVhostOperations, noVhost } from '../vhost-operations.ts';
+import { MetadataVhostOperations } from '../vhost-operations.ts';
 import {
   CLUSTER_ID,
   CLUSTER_NAME,

@@ -2,13 +2,15 @@
  * Binds and unbinds queues and exchanges: checks the request, then proposes a command to the metadata log. The order of
  * the checks and the error texts are RabbitMQ's (behaviours 54, 60, 66, 67, 69, 96, 142, 145).
  */
+
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
+import { preconditionFailed } from '../refusal.ts';
 import type { BindingRequest, Identity } from '../session.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import type { Vhost } from '../vhost.ts';
 import { checkOwner } from './declare-queue.ts';
-import { checkNotDefaultExchange, notFound, preconditionFailed, withoutLineEnds } from './names.ts';
+import { checkNotDefaultExchange, notFound, withoutLineEnds } from './names.ts';
 import { checkPermission, topicRefusal } from './permissions.ts';
 
 /** Creates a binding. If it exists, nothing is written to the log. @throws Refusal */

@@ -2,23 +2,17 @@
  * Declares and deletes exchanges: checks the request, then proposes a command to the metadata log. The order of the
  * checks and the error texts are RabbitMQ's (behaviours 46 to 58).
  */
+
 import type { CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { exchangeTypes, missingFeature } from '../exchange/registry.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
-import { Refusal } from '../refusal.ts';
+import { preconditionFailed, Refusal } from '../refusal.ts';
 import type { DeclareExchange, Identity } from '../session.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
-import {
-  checkNotDefaultExchange,
-  checkNotReserved,
-  notFound,
-  preconditionFailed,
-  resourceText,
-  withoutLineEnds,
-} from './names.ts';
+import { checkNotDefaultExchange, checkNotReserved, notFound, resourceText, withoutLineEnds } from './names.ts';
 import { checkPermission } from './permissions.ts';
 
 const ALTERNATE = 'alternate-exchange';

@@ -3,6 +3,7 @@
  * (behaviours 63 to 72, 142 to 146). Only a new queue needs a command in the metadata log. `queue/arguments.ts`
  * validates and compares the arguments.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
@@ -15,12 +16,12 @@ import {
 } from '../queue/arguments.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { Queue } from '../queue/queue.ts';
-import { Refusal } from '../refusal.ts';
+import { preconditionFailed, Refusal } from '../refusal.ts';
 import type { DeclareQueue, Identity } from '../session.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import type { Vhost } from '../vhost.ts';
 import { isBeingDeleted } from './ended-queue.ts';
-import { checkNotReserved, notFound, preconditionFailed, resourceLocked, withoutLineEnds } from './names.ts';
+import { checkNotReserved, notFound, resourceLocked, withoutLineEnds } from './names.ts';
 import { checkPermission } from './permissions.ts';
 
 const GENERATED_PREFIX = 'amq.gen-';

@@ -17,10 +17,6 @@ export function notFound(kind: ResourceKind, name: string, vhost: string): Refus
   return new Refusal('not-found', `no ${resourceText(kind, name, vhost)}`);
 }
 
-export function preconditionFailed(reason: string): Refusal {
-  return new Refusal('precondition-failed', reason);
-}
-
 export function resourceLocked(queue: string, vhost: string): Refusal {
   const what = `cannot obtain exclusive access to locked ${resourceText('queue', queue, vhost)}`;
   const why = 'It could be originally declared on another connection or the exclusive property value does not match';

@@ -13,7 +13,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { formatString } from '../../../proto/amqp091/erlang-term.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
-import { Refusal } from '../refusal.ts';
+import { preconditionFailed, type Refusal } from '../refusal.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 
 export type QueueTypeName = QueueDefinition['type'];
@@ -154,7 +154,9 @@ export function checkQueueArguments(
 ): void {
   const exchange = lookup(table, 'x-dead-letter-exchange');
   if (exchange !== null && exchange.t !== 'S') {
-    throw refuse(`invalid type '${typeName(exchange)}' for arg 'x-dead-letter-exchange' in ${queueText(name, vhost)}`);
+    throw preconditionFailed(
+      `invalid type '${typeName(exchange)}' for arg 'x-dead-letter-exchange' in ${queueText(name, vhost)}`,
+    );
   }
   for (const rule of queueArguments) {
     const value = rule.types.includes(type) ? lookup(table, rule.name) : null;
@@ -164,7 +166,9 @@ export function checkQueueArguments(
   for (const [key] of table) {
     const rule = queueArguments.find((known) => known.name === key);
     if (rule === undefined || rule.types.includes(type)) continue;
-    throw refuse(`invalid arg '${key}' for ${queueText(name, vhost)} of queue type ${RABBIT_TYPE_NAMES[type]}`);
+    throw preconditionFailed(
+      `invalid arg '${key}' for ${queueText(name, vhost)} of queue type ${RABBIT_TYPE_NAMES[type]}`,
+    );
   }
   if (type === 'quorum') checkQuorumProperties(name, vhost, properties);
 }
@@ -182,7 +186,7 @@ export function checkQueueEquivalent(existing: QueueDefinition, properties: Queu
     const received = lookup(table, name);
     if (name === 'x-queue-type' && isClassicType(current) && isClassicType(received)) continue;
     const difference = differenceOf(current, received);
-    if (difference !== null) throw refuse(`inequivalent arg '${name}' for ${where}: ${difference}`);
+    if (difference !== null) throw preconditionFailed(`inequivalent arg '${name}' for ${where}: ${difference}`);
   }
 }
 
@@ -352,7 +356,7 @@ function checkQuorumProperties(name: string, vhost: string, properties: QueuePro
       : properties.isDurable
         ? null
         : 'non-durable';
-  if (wrong !== null) throw refuse(`invalid property '${wrong}' for ${queueText(name, vhost)}`);
+  if (wrong !== null) throw preconditionFailed(`invalid property '${wrong}' for ${queueText(name, vhost)}`);
 }
 
 // Equivalence
@@ -364,7 +368,9 @@ function isClassicType(value: FieldValue | null): boolean {
 
 function checkFlag(flag: string, where: string, current: boolean, received: boolean): void {
   if (current === received) return;
-  throw refuse(`inequivalent arg '${flag}' for ${where}: received '${received}' but current is '${current}'`);
+  throw preconditionFailed(
+    `inequivalent arg '${flag}' for ${where}: received '${received}' but current is '${current}'`,
+  );
 }
 
 /** Describes how two values differ, or returns null if they are equivalent. Integer width does not matter. */
@@ -415,13 +421,9 @@ function isTrue(value: FieldValue | null): boolean {
 }
 
 function invalidArgument(argumentName: string, name: string, vhost: string, term: string): Refusal {
-  return refuse(`invalid arg '${argumentName}' for ${queueText(name, vhost)}: ${term}`);
+  return preconditionFailed(`invalid arg '${argumentName}' for ${queueText(name, vhost)}: ${term}`);
 }
 
 function queueText(name: string, vhost: string): string {
   return `queue '${name}' in vhost '${vhost}'`;
-}
-
-function refuse(reason: string): Refusal {
-  return new Refusal('precondition-failed', reason);
 }

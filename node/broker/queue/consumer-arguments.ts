@@ -3,7 +3,7 @@
  * are RabbitMQ's (behaviour 121).
  */
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
-import { Refusal } from '../refusal.ts';
+import { preconditionFailed } from '../refusal.ts';
 import { lookup, type QueueTypeName, RABBIT_TYPE_NAMES, typeName } from './arguments.ts';
 
 export interface ConsumerArguments {
@@ -34,12 +34,12 @@ export function readConsumerArguments(
   for (const rule of consumerArguments) {
     const value = rule.types.includes(queue.type) ? lookup(table, rule.name) : null;
     const wrong = value === null ? null : rule.check(value);
-    if (wrong !== null) throw refuse(`invalid arg '${rule.name}' for ${where}: ${wrong}`);
+    if (wrong !== null) throw preconditionFailed(`invalid arg '${rule.name}' for ${where}: ${wrong}`);
   }
   for (const [name] of table) {
     const rule = consumerArguments.find((known) => known.name === name);
     if (rule === undefined || rule.types.includes(queue.type)) continue;
-    throw refuse(`invalid arg '${name}' for ${where} of queue type ${RABBIT_TYPE_NAMES[queue.type]}`);
+    throw preconditionFailed(`invalid arg '${name}' for ${where} of queue type ${RABBIT_TYPE_NAMES[queue.type]}`);
   }
   const priority = lookup(table, 'x-priority');
   const failover = lookup(table, 'x-cancel-on-ha-failover');
@@ -57,8 +57,4 @@ function integer(value: FieldValue): string | null {
 
 function boolean(value: FieldValue): string | null {
   return value.t === 't' ? null : `{unacceptable_type,${typeName(value)}}`;
-}
-
-function refuse(reason: string): Refusal {
-  return new Refusal('precondition-failed', reason);
 }
