@@ -2,8 +2,9 @@
  * The running traces of this node. Each one is a tap of the firehose on its vhost. It needs no queue and no connection,
  * and does not change the vhost's `tracing` flag. A trace ends with its vhost, with the plugin, and with the node.
  */
+
 import { join } from 'node:path';
-import { AdminRefusal } from '../../admin/operations.ts';
+import { AdminRefusal, noVhost } from '../../admin/operations.ts';
 import type { FirehoseTap, TracedMessage } from '../../broker/firehose.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
@@ -72,7 +73,7 @@ export class LocalTraces implements NodeTraces {
     const trace = checkTrace(unchecked);
     const fileName = trace.name + FILE_SUFFIX;
     const vhost = this.parts.topology.vhosts.get(trace.vhost);
-    if (vhost === undefined) throw new AdminRefusal('no-vhost', `Virtual host '${trace.vhost}' does not exist`);
+    if (vhost === undefined) throw noVhost(trace.vhost);
     this.removeEnded();
     if (this.running.has(fileName)) throw new AdminRefusal('exists', `trace '${trace.name}' already runs on this node`);
     if (this.running.size >= TRACES_MAX) {

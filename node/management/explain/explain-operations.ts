@@ -2,6 +2,7 @@
  * Collects the state of objects in the whole cluster and has it explained. The rules are in the `explain-*`
  * files, which know neither nodes nor the metadata.
  */
+
 import {
   type ExchangeDefinition,
   type PolicyDefinition,
@@ -13,7 +14,7 @@ import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { AdminRefusal, type Cell, type ClusterOperations } from '../../admin/operations.ts';
+import { AdminRefusal, type Cell, type ClusterOperations, noVhost } from '../../admin/operations.ts';
 import type { PeerReports } from '../../admin/peers/peer-reports.ts';
 import { oneConnection } from '../../admin/peers/report-answers.ts';
 import { fieldTable, plainTable } from '../../admin/plain-table.ts';
@@ -227,7 +228,7 @@ export class NodeExplainOperations implements ExplainOperations {
 
   private vhost(name: string): Vhost {
     const vhost = this.parts.topology.vhosts.get(name);
-    if (vhost === undefined) throw new AdminRefusal('no-vhost', `Virtual host '${name}' does not exist`);
+    if (vhost === undefined) throw noVhost(name);
     return vhost;
   }
 
