@@ -32,7 +32,7 @@ export interface DrainParts {
   readonly nodeId: string;
   readonly incarnation: number;
   readonly metadata: MetadataClient;
-  /** Null: this node is alone. */
+  /** Null on a standalone node. */
   readonly peers: (Pick<ClusterPeers, 'handOver'> & { readonly replicas: ReplicaStatusSource }) | null;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly log: Pick<Log, 'info' | 'warn'>;

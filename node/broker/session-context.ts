@@ -48,7 +48,7 @@ export async function propose(context: SessionContext, command: Command): Promis
   try {
     return await context.metadata.propose(command);
   } catch (error) {
-    // Expected: no majority, disk full, stopping. Anything else is a bug and goes on up.
+    // MetadataUnavailable is expected (no majority, full disk, shutdown). Any other error is a bug.
     if (error instanceof MetadataUnavailable) throw new Refusal('unavailable', error.message);
     throw error;
   }

@@ -43,7 +43,7 @@ export const FrameKind = {
   // Clients of one node on queues of another: 64 to 71.
   queueRequest: 64,
   queueAnswer: 65,
-  // What operators ask about a node at another one: 80, 81.
+  // Admin requests from one node to another: 80, 81.
   reportRequest: 80,
   reportAnswer: 81,
 } as const;

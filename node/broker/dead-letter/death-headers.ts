@@ -1,11 +1,11 @@
 /**
- * What a dead message's headers say about its deaths (behaviours 131 to 135):
+ * The headers that record where and why a message was dead-lettered (behaviours 131 to 135):
  *
  *   x-death: [ {count, reason, queue, time, exchange, routing-keys[, original-expiration]}, ... ]   newest first
  *   x-first-death-reason, -queue, -exchange: set once
  *
- * The same queue and reason again raises that entry's count and moves it to the
- * front. Entries that a publisher sent twice become one, with the sum of their counts.
+ * If an entry with the same queue and reason exists, its count is increased and it moves to the front. Duplicate
+ * entries from a publisher are merged, and their counts are added.
  * Pure functions on field tables. Source: rabbit_dead_letter of RabbitMQ 3.10.
  */
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';

@@ -60,7 +60,7 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
     return sink === this.feeder;
   }
 
-  /** @returns false when every target has it already; else the sink is told when they do. */
+  /** Publishes to all targets. Returns false if all accepted immediately; otherwise, `sink` is notified later. */
   send(targets: readonly QueueDestination[], message: Message, sink: DeadLetterSink, token: number): boolean {
     // The extra count keeps an answer inside the loop from completing the letter.
     const letter: Letter = { sink, token, missing: targets.length + 1 };

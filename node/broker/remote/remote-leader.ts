@@ -1,4 +1,4 @@
-/** What a remote queue needs of the node that leads it. */
+/** The interface through which a RemoteQueue reaches the node of its leader. */
 import type { HolderId, QueueReply } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 import type { RemoteQueue } from './remote-queue.ts';

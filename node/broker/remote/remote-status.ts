@@ -1,4 +1,4 @@
-/** What this node says of a queue that another one leads. */
+/** The status that this node reports for a queue whose leader is on another node. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { QueueCounters, type QueueStatus } from '../queue/queue.ts';
 import { Refusal } from '../refusal.ts';

@@ -112,7 +112,7 @@ export class Channels implements Ending {
     for (const channel of this.byNumber.values()) if (channel.state === 'open') channel.consuming.updateLimit();
   }
 
-  /** The connection has ended: nothing comes in or goes out any more. What the channels hold is released later. */
+  /** Stops all input and output when the connection has ended. The channels are released later. */
   end(): void {
     for (const channel of this.byNumber.values()) channel.end();
     this.unstopped = this.byNumber.values();

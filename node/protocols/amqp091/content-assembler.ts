@@ -128,7 +128,7 @@ export class ContentAssembler {
     return { head, propertiesEnd: this.propertiesBytes, tail, lent };
   }
 
-  /** Forgets what was gathered. */
+  /** Discards the collected parts. */
   release(): void {
     this.parts = [];
     this.lent = [];
@@ -180,7 +180,7 @@ export class ContentAssembler {
     this.partBytes = partBytes;
   }
 
-  /** The part grows by doubling, up to its size: an announced body that never comes takes no memory. */
+  /** Appends bytes to the current part. It grows by doubling, so that memory is used only for bytes that arrive. */
   private fill(bytes: Buffer, start: number, end: number): void {
     const needed = this.filledBytes + end - start;
     if (needed > this.part.length) {

@@ -51,7 +51,7 @@ export function writeDelivery(
   outbox.wroteContent(length);
 }
 
-/** The same with header x-delivery-count. */
+/** Like `writeDelivery`, but adds the header x-delivery-count. */
 export function writeCountedDelivery(
   outbox: Outbox,
   channel: number,

@@ -2,7 +2,7 @@
 import type { Protocol } from '../protocol.ts';
 import { Connection } from './connection.ts';
 
-/** What the client's header asked for: it decides how connection.start names its version. */
+/** The version in the client's protocol header. It determines the version in connection.start. */
 export type ProtocolVersion = '0-9-1' | '0-8';
 
 const versionsByHeader: ReadonlyMap<string, ProtocolVersion> = new Map([

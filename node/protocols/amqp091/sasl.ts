@@ -1,6 +1,5 @@
 /**
- * The two ways in which AMQP 0-9-1 clients give name and password. Pure; the
- * password goes nowhere but into the result.
+ * Reads the user name and password from the response of the SASL mechanisms PLAIN and AMQPLAIN. Pure functions.
  *
  * Source: RFC 4616 (PLAIN), AMQP 0-8's AMQPLAIN; behaviours 11, 12.
  */
@@ -33,7 +32,7 @@ export function amqPlainCredentials(response: Buffer): Credentials | 'malformed'
     if (login === null || login.t !== 'S' || password === null || password.t !== 'S') return 'malformed';
     return { user: login.v, password: password.v };
   } catch (error) {
-    // Refusal: the client's bytes are no table. Anything else is a bug.
+    // A malformed table is the client's error. Any other error is a bug.
     if (error instanceof MalformedTable) return 'malformed';
     throw error;
   }
