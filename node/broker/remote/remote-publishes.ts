@@ -43,10 +43,6 @@ export class RemotePublishes {
     this.queue = queue;
   }
 
-  get count(): number {
-    return this.pending.length;
-  }
-
   get isFull(): boolean {
     return this.bytes > PENDING_BYTES_MAX || this.pending.length > PENDING_COUNT_MAX;
   }
