@@ -35,7 +35,7 @@ import { EpochHistory } from './epoch-history.ts';
 import { PublisherTable } from './publisher-table.ts';
 import { Tail, TailBatch } from './tail.ts';
 
-/** A stored position that was not reported yet. An empty log that is stored has the position -1. */
+/** The value of `stored` until the store has reported it. It differs from -1, which means a stored, empty log. */
 export const UNKNOWN = -2;
 /** Number of epochs above which those without a live message are removed. */
 const EPOCHS_BEFORE_TRIM = 32;
@@ -51,7 +51,7 @@ export interface ReplicaOwner {
 /** A leader's answer to a join that starts a diff sync (rule 24). */
 export interface SyncAnswer {
   readonly cut: number;
-  /** The point P. */
+  /** The sync point: the position in the leader's log that this answer describes (P in docs/replication.md). */
   readonly position: number;
   readonly history: readonly EpochStart[];
   readonly live: PositionSet;
@@ -125,7 +125,7 @@ export class Replica implements ReplicaLogListener {
   }
 
   /**
-   * Appends the next operation everywhere except in the tail. The caller adds the whole batch there.
+   * Appends the next operation to the log. The caller adds it to the tail later, with its batch (`addToTail`).
    * @param isAwaited if false, the write may be delayed until `log.write`
    */
   append(operation: Operation, isAwaited = true): void {
@@ -147,8 +147,8 @@ export class Replica implements ReplicaLogListener {
   }
 
   /**
-   * Removes the oldest operations if the tail is too large. Called after commits, and after sending
-   * operations that were committed before their batch was closed.
+   * Removes the oldest committed operations from the tail if it is too large. Call it when the watermark has advanced,
+   * and after sending a batch whose operations are already committed.
    */
   evict(): void {
     this.tail.evict(this.watermark, this.tailBytesMax);
@@ -172,9 +172,8 @@ export class Replica implements ReplicaLogListener {
   }
 
   /**
-   * Called when a commit begins. If the replica is the only one, everything in this commit is committed when
-   * it ends, so it takes effect now. Messages that are already settled are never written, and neither are
-   * their settles.
+   * Called when the store begins to write a batch. Without other replicas, that write alone commits the operations, so
+   * they are applied now. Messages that are already settled are then never written, and neither are their settles.
    */
   onWriting(): void {
     if (this.owner?.isAlone === true) this.applyUpTo(this.last);

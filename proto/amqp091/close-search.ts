@@ -1,12 +1,12 @@
 /**
- * Looks for connection.close in bytes that are not parsed yet, because their
- * connection is held. In: everything behind the last parsed frame, in pieces.
+ * Searches the unparsed input of a paused connection for connection.close. The input arrives in chunks and starts after
+ * the last parsed frame.
  */
 import { FRAME_OVERHEAD_BYTES, FrameType } from './frame-parser.ts';
 
 /** Frame header, and ids of class and method. */
 const HEAD_BYTES = 11;
-/** A method frame of channel 0, whatever its size; then class 10, method 50. */
+/** The class id (10) and method id (50) of connection.close. */
 const CONNECTION_CLOSE = (10 << 16) | 50;
 
 export class CloseSearch {
@@ -15,7 +15,7 @@ export class CloseSearch {
   bytes = 0;
   private readonly head = Buffer.alloc(HEAD_BYTES);
   private headBytes = 0;
-  /** Of the frame whose head is complete. */
+  /** The remaining bytes of the current frame after its head. */
   private leftBytes = 0;
 
   push(chunk: Buffer): void {
@@ -32,7 +32,7 @@ export class CloseSearch {
     }
   }
 
-  /** Of the frame that began; a heartbeat is shorter than a head. */
+  /** The total size of the current frame. For a heartbeat, it is less than HEAD_BYTES. */
   private get frameBytes(): number {
     return this.headBytes < 7 ? Number.POSITIVE_INFINITY : this.head.readUInt32BE(3) + FRAME_OVERHEAD_BYTES;
   }

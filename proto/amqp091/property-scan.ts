@@ -39,7 +39,7 @@ export class PropertyScan {
   /** Range of the header table with its length prefix, as `decodeTable` expects it. */
   headersStart = -1;
   headersEnd = -1;
-  /** The headers contain CC; the headers contain BCC. */
+  /** Whether the message has a CC header. `hasBcc` is the same for BCC. */
   hasCc = false;
   hasBcc = false;
   userIdStart = -1;

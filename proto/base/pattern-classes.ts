@@ -6,7 +6,7 @@
  * Source: Erlang/OTP 25's re module, compared for each of the 256 bytes.
  */
 
-/** 1 at the index of each byte in the set. Must not change after it has been put into a node. */
+/** Has a 1 at the index of each byte in the set. It must not change once a parsed pattern refers to it. */
 export type ByteSet = Uint8Array;
 
 export function setOf(...ranges: readonly (readonly [first: number, last: number])[]): ByteSet {

@@ -97,7 +97,7 @@ export class Browser {
     }
   }
 
-  /** The log also returns unacknowledged messages, and the lane may have changed during the read. */
+  /** Keeps only messages that are still ready: the log also returns unsettled ones, and the lane may have changed. */
   private onRead(request: BrowseRequest, lane: ReadyLane, from: number, read: QueuedMessage[], until: number): void {
     this.state = 'yielding';
     const inGap = read.filter(({ position }) => lane.isInGap(position));

@@ -2,7 +2,7 @@
  * The messages of released holders that still have to be requeued. This is spread over several turns, so that a large
  * number does not block the event loop.
  *
- * Until all are back, the queue delivers nothing, which preserves their order. The rest counts as unsettled.
+ * To preserve their order, the queue delivers nothing until all are requeued. Waiting messages count as unsettled.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
