@@ -2,9 +2,9 @@
  * Reads one page of a queue's ready messages, or one complete body. A page is limited in count, size and time; its
  * cursor continues the search on any node.
  */
-import { preconditionFailed } from '../../broker/declare/names.ts';
+
 import type { Place } from '../../broker/queue/browser.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import { CHUNK_BYTES } from './leader-reads.ts';
 import { ALL_MESSAGES, type PeekedMessage, type PeekPage, type PeekRequest } from './message-operations.ts';
 import { checkSelection } from './selection.ts';

@@ -7,9 +7,9 @@ import { type FieldValue, findField } from '../../../proto/amqp091/field-table.t
 import type { Properties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
-import { notFound, preconditionFailed } from '../../broker/declare/names.ts';
+import { notFound } from '../../broker/declare/names.ts';
 import { checkPermission } from '../../broker/declare/permissions.ts';
-import { Refusal } from '../../broker/refusal.ts';
+import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import { PublishResult, type Route, type Session } from '../../broker/session.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { ConfirmedPublisher } from './confirmed-publisher.ts';
