@@ -19,6 +19,9 @@ import { parseArgs } from 'node:util';
 const nodesMax = 9;
 const readyWithinMs = 60_000;
 const pollMs = 50;
+// Peer ports must stay free while their nodes are down, so they are below the range from which the system assigns
+// ports. The process id separates clusters that start at the same time.
+const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
 
 const { values } = parseArgs({
   options: {
@@ -68,19 +71,18 @@ async function planOf() {
   const file = join(root, 'cluster.json');
   const kept = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : [];
   const plan = kept.slice(0, count);
-  while (plan.length < count) plan.push({ name: `warren${plan.length + 1}@localhost`, peerPort: await freePort() });
+  for (let peerPort = firstPeerPort; plan.length < count; peerPort++) {
+    if (plan.some((node) => node.peerPort === peerPort) || !(await isFree(peerPort))) continue;
+    plan.push({ name: `warren${plan.length + 1}@localhost`, peerPort });
+  }
   writeWhole(file, JSON.stringify(plan.length > kept.length ? plan : kept));
   return plan;
 }
 
-function freePort() {
-  return new Promise((done, failed) => {
-    const server = createServer();
-    server.once('error', failed);
-    server.listen(0, '127.0.0.1', () => {
-      const { port } = server.address();
-      server.close(() => done(port));
-    });
+function isFree(port) {
+  return new Promise((done) => {
+    const server = createServer().once('error', () => done(false));
+    server.listen(port, '127.0.0.1', () => server.close(() => done(true)));
   });
 }
 
