@@ -2,23 +2,31 @@
  * Finds free ports for processes that can't choose one themselves, and waits until a process answers as an
  * AMQP broker.
  */
-import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { start } from '../raw-client/connect.ts';
 import { type BrokerAddress, RawConnection } from '../raw-client/connection.ts';
 
 const RETRY_MS = 50;
+/** Test files that run at the same time start at different ports. deploy/cluster.mjs uses a lower range. */
+let nextPort = 26_000 + (process.pid % 300) * 20;
 
-/** Returns a port that was free a moment ago. */
+/**
+ * Returns a free port, each time another one. It is below 32768, so the system does not give it to a listener on port 0
+ * or to an outgoing connection before the process opens it, or while the process restarts.
+ */
 export async function freePort(): Promise<number> {
-  const server = createServer();
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const address = server.address();
-  server.close();
-  if (address === null || typeof address === 'string') throw new Error('a TCP listener has no port');
-  return address.port;
+  for (;;) {
+    const port = nextPort++;
+    if (await isFree(port)) return port;
+  }
+}
+
+function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer().once('error', () => resolve(false));
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+  });
 }
 
 /** Resolves when the broker answers a protocol header with connection.start. */

@@ -13,10 +13,12 @@ import { fileURLToPath } from 'node:url';
 import type { BrokerAddress } from '../raw-client/connection.ts';
 import { packageRoot } from './package-root.ts';
 
-const START_WITHIN_MS = 20_000;
+const START_WITHIN_MS = 60_000;
 const STOP_WITHIN_MS = 20_000;
 const LOOK_MS = 5;
 const OUTPUT_CHARACTERS_MAX = 20_000;
+/** With the default ports, the listeners and the log of a node would depend on other tests that run at the same time. */
+const ANY_PORTS = { 'listeners.tcp.default': '0', 'management.tcp.port': '0', 'prometheus.tcp.port': '0' };
 
 export interface WarrenProcessOptions {
   readonly dataDir: string;
@@ -95,10 +97,7 @@ export class WarrenProcess {
       ...(options.isEphemeral === true ? ['--ephemeral'] : ['--data-dir', options.dataDir]),
       ...['--ready-file', readyFile],
       ...(options.words ?? []),
-      ...Object.entries({ 'listeners.tcp.default': '0', ...options.settings }).flatMap(([key, value]) => [
-        '--set',
-        `${key}=${value}`,
-      ]),
+      ...Object.entries({ ...ANY_PORTS, ...options.settings }).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
     ];
     const file = options.outputFile === undefined ? null : openSync(options.outputFile, 'w');
     const child = spawn(program, words, {
