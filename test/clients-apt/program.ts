@@ -31,6 +31,7 @@ export class Program {
       cwd: SCRIPTS,
       env: { ...process.env, PYTHONDONTWRITEBYTECODE: '1', ...options.environment },
     });
+    child.stdin.on('error', () => {}); // the program may end without reading
     child.stdin.end(options.input ?? '');
     createInterface(child.stdout)
       .on('line', (line) => this.lines.put(line))

@@ -5,11 +5,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { parse } from 'yaml';
-import { eventually } from '../clustered/support/local-cluster.ts';
 import { doWork, getOne, startMetricsNode } from '../metrics/support/metrics-node.ts';
 import { urlOf } from '../metrics/support/scrape.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
+import { eventually } from '../support/wait-for.ts';
 import { Program } from './program.ts';
 
 const pathOf = (name: string): string => join(repositoryRoot, 'deploy/monitoring', name);

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { SAMPLE_DEFINITIONS } from '../management/administration/sample-definitions.ts';
 import { ApiClient } from '../management/support/api.ts';
-import { control, eventually, LocalCluster } from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { control, LocalCluster } from './support/local-cluster.ts';
 
 test('with one node down, the others share their changes and name the missing node', async (t) => {
   const cluster = new LocalCluster(t);
@@ -24,7 +25,9 @@ test('with one node down, the others share their changes and name the missing no
     const { json } = await reader.request('GET', '/api/vhosts/team');
     return JSON.stringify([json.description, json.tags, Object.keys(state).map((name) => json.cluster_state?.[name])]);
   });
-  assert.equal((await reader.request('GET', '/api/vhosts')).headers.get('x-silent-nodes'), third.nodeName);
+  await eventually(third.nodeName, async () =>
+    (await reader.request('GET', '/api/vhosts')).headers.get('x-silent-nodes'),
+  );
   assert.deepEqual(await reader.ok('GET', '/api/definitions'), await writer.ok('GET', '/api/definitions'));
 
   const file = join(cluster.folder, 'definitions.json');

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ApiClient } from '../management/support/api.ts';
 import { TestAuthority } from '../support/certificates.ts';
-import { control, eventually, LocalCluster } from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { control, LocalCluster } from './support/local-cluster.ts';
 
 test('one node lists the warnings of all running nodes, and names the one that is down', async (t) => {
   const { certFile, keyFile } = TestAuthority.create().issue('soon', { subject: '/CN=soon', days: 3 });

@@ -4,16 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  bodies,
-  clientOf,
-  control,
-  eventually,
-  LocalCluster,
-  type LocalNode,
-  publish,
-  take,
-} from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { bodies, clientOf, control, LocalCluster, type LocalNode, publish, take } from './support/local-cluster.ts';
 
 test('a queue declared on one node is used from the two others, in order, and survives kill -9 of all three', async (context) => {
   const cluster = new LocalCluster(context);

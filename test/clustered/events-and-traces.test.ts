@@ -1,9 +1,9 @@
 /** Traces and events in a cluster of three processes, also with one of them down. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate } from 'node:timers/promises';
 import { ApiClient } from '../management/support/api.ts';
-import { clientOf, control, eventually, LocalCluster, publish } from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { clientOf, control, LocalCluster, publish } from './support/local-cluster.ts';
 
 test('any node serves the traces of another, and each event is published once, also with a node down', async (context) => {
   const nodes = await new LocalCluster(context).start();
@@ -15,6 +15,8 @@ test('any node serves the traces of another, and each event is published once, a
   await Promise.all(
     nodes.map((node) => control(node, 'plugins', 'enable', 'rabbitmq_tracing', 'rabbitmq_event_exchange')),
   );
+  const secondApi = new ApiClient(second.ports.management);
+  await eventually(200, async () => (await secondApi.request('GET', '/api/exchanges/%2F/amq.rabbitmq.event')).status);
 
   const { channel } = await clientOf(context, second);
   await channel.assertQueue('events', { exclusive: true });
@@ -22,7 +24,7 @@ test('any node serves the traces of another, and each event is published once, a
   const names: unknown[] = [];
   await channel.consume('events', (event) => names.push(event?.properties.headers?.['name']));
   await api.ok('PUT', '/api/users/a', { password: 'p', tags: '' });
-  await eventually('a', () => setImmediate(names.join()));
+  await eventually('a', () => names.join());
 
   await api.ok('PUT', `${traces}/%2F/t`, { format: 'text', pattern: 'publish.#' });
   await control(second, 'start_trace', '--format', 'json', 'u', 'publish.#', '0');

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from 'amqplib';
 import { ApiClient } from '../management/support/api.ts';
-import { control, eventually, LocalCluster } from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { control, LocalCluster } from './support/local-cluster.ts';
 
 test('a revoked login loses its connections on other nodes and can not return, while one node is down', async (t) => {
   const [first, second, third] = await new LocalCluster(t).start();

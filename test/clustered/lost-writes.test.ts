@@ -4,30 +4,14 @@
  * messages is truncated.
  */
 import assert from 'node:assert/strict';
-import {
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { repositoryRoot } from '../support/repository-root.ts';
-import {
-  bodies,
-  clientOf,
-  control,
-  eventually,
-  LocalCluster,
-  type LocalNode,
-  publish,
-} from './support/local-cluster.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+import { eventually } from '../support/wait-for.ts';
+import { bodies, clientOf, control, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
 
 const MESSAGES = 2000;
 
@@ -77,8 +61,7 @@ await import(${JSON.stringify(warren)});
 }
 
 test('messages that only a replica has which comes late stay there, cluster_status says so, and recover_messages brings them back', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'warren-patient-'));
-  context.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryFolder('patient');
   const held = join(folder, 'held');
   const cluster = new LocalCluster(context, patientProgram(folder, held));
   const nodes = await cluster.start();
@@ -95,6 +78,8 @@ test('messages that only a replica has which comes late stay there, cluster_stat
   loseHalf(cluster, nodes[1]!);
 
   writeFileSync(held, '');
+  const second = join(cluster.folder, 'data', 'warren2', 'ready.json');
+  rmSync(second); // it has the ports of the killed process
   const starting = cluster.start();
   const countAt = async (file: string): Promise<number> => {
     if (!existsSync(file)) return 0;
@@ -102,9 +87,11 @@ test('messages that only a replica has which comes late stay there, cluster_stat
     const text = await control(node, 'list_queues', '-s', 'messages').catch(() => '');
     return Number(text.trim());
   };
-  const second = join(cluster.folder, 'data', 'warren2', 'ready.json');
   let left = 0;
-  while (!(left > 0)) left = await countAt(second);
+  await eventually(true, async () => {
+    left = await countAt(second);
+    return left > 0;
+  });
   assert.ok(left < MESSAGES, `${left} messages without the complete replica`);
   rmSync(held);
 

@@ -1,8 +1,9 @@
 /** Every node answers the HTTP API for the whole cluster, and names a member that is down. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { amqpClient, eventually, valuesOf } from '../management/objects/support.ts';
+import { amqpClient, valuesOf } from '../management/objects/support.ts';
 import { ApiClient } from '../management/support/api.ts';
+import { eventually } from '../support/wait-for.ts';
 import { LocalCluster, publish } from './support/local-cluster.ts';
 
 test('the HTTP API of a cluster', async (context) => {
@@ -12,9 +13,9 @@ test('the HTTP API of a cluster', async (context) => {
   const get = (path: string) => api.ok('GET', `/api/${path}`);
   /** Changes of replicas are refused while a new replica catches up. */
   const succeeds = (method: string, path: string, body?: object) =>
-    eventually(async () => (await api.request(method, `/api/${path}`, body)).json?.reason, undefined);
+    eventually(undefined, async () => (await api.request(method, `/api/${path}`, body)).json?.reason);
   const client = await amqpClient(b.ports.amqp, '/');
-  await eventually(async () => valuesOf(await get('nodes'), 'running'), [true, true, true]);
+  await eventually([true, true, true], async () => valuesOf(await get('nodes'), 'running'));
 
   await context.test('shows a queue, its consumer and its counters, each from its own node', async () => {
     await api.ok('PUT', '/api/queues/%2F/on-b', { node: b.nodeName, durable: false });
@@ -24,18 +25,20 @@ test('the HTTP API of a cluster', async (context) => {
     await publish(client.channel, 'on-c', ['1', '2']);
     await client.channel.consume('on-c', () => {});
     await eventually(
-      () => get('queues?sort=messages&columns=node,messages,message_stats.publish'),
       [
         { node: b.nodeName, messages: 1, message_stats: { publish: 1 } },
         { node: c.nodeName, messages: 2, message_stats: { publish: 2 } },
       ],
+      () => get('queues?sort=messages&columns=node,messages,message_stats.publish'),
     );
-    await eventually(() => get('queues/%2F/on-c?columns=consumer_details.channel_details.node'), {
-      consumer_details: [{ channel_details: { node: b.nodeName } }],
-    });
     await eventually(
-      () => get('channels?columns=node,message_stats.publish'),
-      [{ node: b.nodeName, message_stats: { publish: 3 } }],
+      {
+        consumer_details: [{ channel_details: { node: b.nodeName } }],
+      },
+      () => get('queues/%2F/on-c?columns=consumer_details.channel_details.node'),
+    );
+    await eventually([{ node: b.nodeName, message_stats: { publish: 3 } }], () =>
+      get('channels?columns=node,message_stats.publish'),
     );
   });
 
@@ -49,7 +52,7 @@ test('the HTTP API of a cluster', async (context) => {
       ['POST', `replicas/on/${c.nodeName}/grow`, all, 3],
     ] as const) {
       await succeeds(method, `queues/quorum/${path}`, body);
-      await eventually(async () => (await get('queues/quorum/%2F/quorum/status')).length, count);
+      await eventually(count, async () => (await get('queues/quorum/%2F/quorum/status')).length);
     }
     await succeeds('GET', 'health/checks/node-is-quorum-critical');
   });
@@ -62,33 +65,35 @@ test('the HTTP API of a cluster', async (context) => {
       pattern: '^m',
       definition: { 'ha-mode': 'all', 'ha-sync-mode': 'manual' },
     });
-    await eventually(async () => {
-      await api.ok('POST', '/api/queues/%2F/m1/actions', { action: 'sync' });
+    await eventually(2, async () => {
+      await succeeds('POST', 'queues/%2F/m1/actions', { action: 'sync' });
       return (await get('queues/%2F/m1')).synchronised_slave_nodes?.length;
-    }, 2);
+    });
     await succeeds('GET', 'health/checks/node-is-mirror-sync-critical');
-    await eventually(async () => {
-      await api.ok('POST', '/api/rebalance/queues');
+    await eventually(3, async () => {
+      await succeeds('POST', 'rebalance/queues');
       return new Set(valuesOf((await get('queues?page=1&name=m')).items, 'node')).size;
-    }, 3);
+    });
   });
 
   await context.test('answers without a member that is down, and names it', async () => {
     process.kill(c.pid, 'SIGKILL');
     for (const path of ['overview', 'nodes', 'queues', 'exchanges', 'connections', 'channels', 'consumers']) {
-      await eventually(
-        async () => (await api.request('GET', `/api/${path}`)).headers.get('x-silent-nodes'),
-        c.nodeName,
+      await eventually(c.nodeName, async () =>
+        (await api.request('GET', `/api/${path}`)).headers.get('x-silent-nodes'),
       );
     }
-    await eventually(async () => {
-      const page = await get('queues?page=1&name=on-&columns=node,state,messages');
-      return [page.silent_nodes, ...page.items];
-    }, [[c.nodeName], { node: b.nodeName, state: 'running', messages: 1 }, { node: c.nodeName, state: 'down' }]);
-    await eventually(async () => {
+    await eventually(
+      [[c.nodeName], { node: b.nodeName, state: 'running', messages: 1 }, { node: c.nodeName, state: 'down' }],
+      async () => {
+        const page = await get('queues?page=1&name=on-&columns=node,state,messages');
+        return [page.silent_nodes, ...page.items];
+      },
+    );
+    await eventually([503, 'quorum'], async () => {
       const { status, json } = await api.request('GET', '/api/health/checks/node-is-quorum-critical');
       return [status, json.queues?.[0].name];
-    }, [503, 'quorum']);
+    });
     assert.equal((await api.request('GET', `/api/healthchecks/node/${c.nodeName}`)).status, 503);
     assert.equal((await api.request('PUT', '/api/queues/%2F/new', { node: c.nodeName })).status, 400);
     await api.request('DELETE', '/api/connections/username/guest', undefined, { 'x-reason': 'revoked' });

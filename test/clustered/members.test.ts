@@ -1,7 +1,8 @@
 /** A quorum queue changes its members by command while it holds messages: three real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bodies, clientOf, control, eventually, LocalCluster, publish, take } from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { bodies, clientOf, control, LocalCluster, publish, take } from './support/local-cluster.ts';
 
 test('commands add and remove members of a quorum queue without losing messages', async (context) => {
   const cluster = new LocalCluster(context);

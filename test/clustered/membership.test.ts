@@ -11,9 +11,10 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
 import { connect } from 'amqplib';
+import { freePort } from '../support/broker/ports.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { eventually, waitFor } from '../support/wait-for.ts';
 
-const WITHIN_MS = 60_000;
 const COOKIE = 'the cookie of this test';
 
 interface Ended {
@@ -53,7 +54,7 @@ class Machine {
         this.said += part;
       });
     }
-    await eventually(`${this.name} takes commands`, async () => (await this.control('ping')).code === 0);
+    await eventually(0, async () => (await this.control('ping')).code);
   }
 
   async kill(): Promise<void> {
@@ -116,18 +117,18 @@ class Machine {
   }
 }
 
-async function eventually(what: string, isTrue: () => Promise<boolean>): Promise<void> {
-  const untilMs = Date.now() + WITHIN_MS;
-  while (!(await isTrue())) assert.ok(Date.now() < untilMs, `${what}: not within ${WITHIN_MS} ms`);
-}
-
 function statusIs(machine: Machine, expected: string): Promise<void> {
-  return eventually(`${machine.name} says ${expected}`, async () => (await machine.status()) === expected);
+  return eventually(expected, () => machine.status());
 }
 
 async function twoMachines(context: TestContext): Promise<readonly [Machine, Machine]> {
   const machines = [new Machine(context, 'a@localhost'), new Machine(context, 'b@localhost')] as const;
-  await Promise.all(machines.map((machine) => machine.start('cluster.port=0', `warren.node_name=${machine.name}`)));
+  await Promise.all(
+    machines.map(async (machine) =>
+      machine.start(`cluster.port=${await freePort()}`, `warren.node_name=${machine.name}`),
+    ),
+  );
+  await waitFor(() => machines.every((machine) => machine.isServing)); // the admin service answers earlier
   return machines;
 }
 
@@ -184,7 +185,7 @@ test('if one of two nodes is lost, the other waits until it is forced to boot, a
 
   await b.start();
   const refusal = /a@localhost belongs to cluster [0-9a-f]{32}, b@localhost belongs to cluster [0-9a-f]{32}/;
-  await eventually('the refusal', async () => refusal.test(b.said));
+  await waitFor(() => refusal.test(b.said));
   await b.does('stop_app', 'force_reset', `join_cluster --ram ${await a.peerAddress()}`, 'start_app');
   await statusIs(a, 'a@localhost running a@localhost,b@localhost');
   assert.match((await b.control('list_vhosts')).out, /after/);

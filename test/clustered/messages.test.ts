@@ -15,7 +15,8 @@ import {
   transfer,
 } from '../management/messages/support.ts';
 import { ApiClient } from '../management/support/api.ts';
-import { clientOf, control, eventually, LocalCluster } from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { clientOf, control, LocalCluster } from './support/local-cluster.ts';
 
 const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
 
@@ -58,6 +59,7 @@ test('messages in a cluster', async (context) => {
     assert.ok(/\tb.+\n.*\ta\n$/.test(shown) && !shown.includes('\x1b'), shown);
     const get = { count: 5, ackmode: 'ack_requeue_true', encoding: 'auto' };
     await api.ok('POST', '/api/queues/%2F/small/get', get);
+    await eventually(2, async () => (await peekAll(otherApi, 'small')).length); // the leader has requeued both
     const [again] = await otherApi.ok('POST', '/api/queues/%2F/small/get', get);
     assert.deepEqual(again.properties.headers, { 'x-delivery-count': 1 });
   });

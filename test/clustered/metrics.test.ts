@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { scrape, scrapeUntil } from '../metrics/support/scrape.ts';
-import { bodies, clientOf, eventually, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { bodies, clientOf, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
 
 /** Waits until the sums over these nodes are as expected, whichever node leads the queues. */
 function clusterShows(nodes: readonly LocalNode[], expected: Readonly<Record<string, number>>): Promise<void> {

@@ -7,16 +7,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { ChannelModel, ConfirmChannel } from 'amqplib';
 import { repositoryRoot } from '../support/repository-root.ts';
-import {
-  bodies,
-  clientOf,
-  control,
-  eventually,
-  LocalCluster,
-  type LocalNode,
-  publish,
-  take,
-} from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { bodies, clientOf, control, LocalCluster, type LocalNode, publish, take } from './support/local-cluster.ts';
 
 const MESSAGES = 2000;
 /** Number of messages that are confirmed and consumed before the leader is killed. */

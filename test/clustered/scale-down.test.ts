@@ -8,16 +8,8 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { type KubernetesApi, startKubernetesApi, statefulSet } from '../support/kubernetes-api.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
-import {
-  bodies,
-  clientOf,
-  control,
-  eventually,
-  LocalCluster,
-  type LocalNode,
-  publish,
-  take,
-} from './support/local-cluster.ts';
+import { eventually } from '../support/wait-for.ts';
+import { bodies, clientOf, control, LocalCluster, type LocalNode, publish, take } from './support/local-cluster.ts';
 
 /** Runs the preStop hook of the manifest for the pod `name`, and returns its output. */
 async function preStop(api: KubernetesApi, node: LocalNode, name: string): Promise<string> {

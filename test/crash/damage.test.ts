@@ -169,8 +169,8 @@ for (const { name, damage, refused, accepted, orders, hasBills } of CASES) {
       return;
     }
     const warren = await start(data, true);
-    for (const text of accepted) assert.match(warren.output, text);
     assert.equal(await warren.stop(), 0);
+    for (const text of accepted) assert.match(warren.output, text);
     const later = await start(data, false);
     assert.doesNotMatch(later.output, /damage/);
     const channel = await channelOf(later);

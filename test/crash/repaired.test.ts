@@ -87,8 +87,8 @@ for (const database of DATABASES) {
       await assert.rejects(start(data, false), /--accept-damage starts without what is lost/);
       for (const acceptDamage of [true, false, true]) {
         const warren = await start(data, acceptDamage);
-        assert.doesNotMatch(warren.output, /messages are lost|table .* is damaged/);
         assert.equal(await warren.stop(), 0);
+        assert.doesNotMatch(warren.output, /messages are lost|table .* is damaged/);
       }
       const last = await start(data, false);
       const channel = await channelOf(last);

@@ -10,8 +10,8 @@ import { WAITING_MAX } from '../../node/broker/announcer.ts';
 import { type StartNodeOptions, startNode } from '../../node/index.ts';
 import { silentLog } from '../../node/log.ts';
 import { TABLE_VALUES_MAX } from '../../proto/amqp091/field-table-codec.ts';
-import { eventually } from '../clustered/support/local-cluster.ts';
 import { startApiNode } from '../management/support/api.ts';
+import { eventually } from '../support/wait-for.ts';
 
 /** Headers of each event in RabbitMQ, without those that it sends for its own internals. */
 const recorded: Readonly<Record<string, readonly string[]>> = {
@@ -150,7 +150,7 @@ async function start(context: TestContext, options: StartNodeOptions): Promise<S
   context.after(() => node.stop());
   const client = async (login = 'guest:guest') => {
     const connection = await connect(`amqp://${login}@127.0.0.1:${node.ports.amqp}`);
-    context.after(() => connection.close().catch(() => {}));
+    connection.on('error', () => {}); // the node closes it when the test ends
     return connection;
   };
   const { admin, alarms } = operables[0]!;

@@ -15,6 +15,7 @@ import type {
   QueueLog,
   QueueLogListener,
 } from '../../storage/messages/message-store.ts';
+import { WAIT_MS_MAX } from '../support/wait-for.ts';
 
 export const ADDRESS = new Address('orders', 'eu.de');
 export const DATABASE_OPTIONS: DatabaseOptions = {
@@ -152,16 +153,13 @@ export function turnQueue(): TurnQueue {
   });
 }
 
-/**
- * Runs the event loop until `condition` is true. The number of turns is limited, so that a test fails instead
- * of hanging.
- */
+/** Runs the event loop until `condition` is true, and checks it after every turn. */
 export async function until(condition: () => boolean, what = 'condition'): Promise<void> {
-  for (let turns = 0; turns < 200_000; turns++) {
-    if (condition()) return;
+  const untilMs = performance.now() + WAIT_MS_MAX;
+  while (!condition()) {
+    if (performance.now() > untilMs) throw new Error(`${what}: not reached`);
     await nextTurn();
   }
-  throw new Error(`${what}: not reached`);
 }
 
 /** Resolves when everything passed to `log` is on disk. */

@@ -50,12 +50,12 @@ export class UpgradedNode {
   }
 
   /** @param program its `bin/warren`; null: that of this checkout */
-  async start(program: string | null, settings: Readonly<Record<string, string>> = {}): Promise<void> {
+  async start(program: string | null): Promise<void> {
     this.running = await WarrenProcess.start({
       ...(program === null ? {} : { program }),
       dataDir: join(this.folder, this.place.name),
       words: ['--node-name', this.place.name, '--cookie-file', join(this.folder, 'cookie')],
-      settings: { ...this.settings, ...settings },
+      settings: this.settings,
     });
   }
 

@@ -3,21 +3,18 @@
  * checkout, installed and built in a folder of its own.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { TestContext } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 /** The first one whose data and clusters every later release takes over. */
 const COMMIT = '7f12e0a78e';
 
 /** @returns its `bin/warren`; that of the checkout in WARREN_UPGRADE_FROM, where that is set */
-export function oldRelease(context: TestContext): string {
+export function oldRelease(): string {
   const given = process.env['WARREN_UPGRADE_FROM'] ?? '';
   if (given !== '') return join(given, 'bin/warren');
-  const folder = mkdtempSync(join(tmpdir(), 'warren-old-release-'));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryFolder('old-release');
   const archive = join(folder, 'old.tar');
   try {
     run(repositoryRoot, 'git', 'archive', '--output', archive, COMMIT);

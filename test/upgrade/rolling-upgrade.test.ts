@@ -4,13 +4,16 @@
  * on all of them, and each node in turn started again as this release.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
 import { Load, POLICIES } from '../chaos/load.ts';
-import { eventually } from '../clustered/support/local-cluster.ts';
+import { publish } from '../clustered/support/local-cluster.ts';
+import { amqpClient } from '../management/objects/support.ts';
+import { ApiClient } from '../management/support/api.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+import { eventually } from '../support/wait-for.ts';
 import { placesOf, UpgradedNode } from './node.ts';
 import { oldRelease } from './old-release.ts';
 
@@ -18,17 +21,21 @@ const PER_SECOND = 50;
 /** Beside the restart itself, until clients have connected again. */
 const PAUSE_MS = 5000;
 
-test('a cluster is upgraded node by node: every queue serves, nothing is lost, all members agree', async (context) => {
-  const program = oldRelease(context);
-  const folder = mkdtempSync(join(tmpdir(), 'warren-upgrade-'));
+/** The build takes long and would disturb the measured pauses, so all tests that need it are in this file. */
+const oldProgram = oldRelease();
+
+async function startOldCluster(context: TestContext, count: number): Promise<readonly UpgradedNode[]> {
+  const folder = temporaryFolder('upgrade');
   writeFileSync(join(folder, 'cookie'), `upgrade ${Math.random()}\n`, { mode: 0o600 });
-  const places = await placesOf(3);
+  const places = await placesOf(count);
   const nodes = places.map((place) => new UpgradedNode(place, places, folder));
-  context.after(async () => {
-    await Promise.all(nodes.map((node) => node.stop()));
-    rmSync(folder, { recursive: true, force: true });
-  });
-  await Promise.all(nodes.map((node) => node.start(program)));
+  context.after(() => Promise.all(nodes.map((node) => node.stop())));
+  await Promise.all(nodes.map((node) => node.start(oldProgram)));
+  return nodes;
+}
+
+test('a cluster is upgraded node by node: every queue serves, nothing is lost, all members agree', async (context) => {
+  const nodes = await startOldCluster(context, 3);
   for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
   const load = new Load({ urls: nodes.map(({ url }) => url), perSecond: PER_SECOND, consumesLast: false });
   context.after(() => load.stop());
@@ -57,11 +64,46 @@ test('a cluster is upgraded node by node: every queue serves, nothing is lost, a
     ['export_definitions', '-'],
     ['list_queues', 'name', 'type', 'durable', 'arguments', 'policy', 'pid', 'slave_pids'],
   ]) {
-    const expected = sorted(await nodes[0]!.control(...what));
-    for (const node of nodes.slice(1)) assert.equal(sorted(await node.control(...what)), expected, node.place.name);
+    // Replicas of the last restarted node may still be catching up.
+    await eventually([], async () => {
+      const outputs = new Set(await Promise.all(nodes.map(async (node) => sorted(await node.control(...what)))));
+      return outputs.size === 1 ? [] : [...outputs];
+    });
   }
   await load.drain();
   assert.deepEqual(load.book.told, []);
+});
+
+test('objects on a member of the first release are listed without rates, and the member is named', async (context) => {
+  const [old, upgraded] = await startOldCluster(context, 2);
+  assert.ok(old !== undefined && upgraded !== undefined);
+  await upgraded.stop();
+  await upgraded.start(null);
+  const api = new ApiClient(upgraded.ready.ports.management);
+  const node = old.place.name;
+  await amqpClient(old.place.amqp, '/');
+  const { channel } = await amqpClient(old.place.amqp, '/');
+  await channel.assertQueue('q');
+  await publish(channel, 'q', ['1', '2']);
+  await channel.consume('q', () => {});
+
+  const path = '/api/queues/%2F/q?columns=state,messages,message_stats,consumer_details.channel_details.node';
+  await eventually(
+    {
+      state: 'running',
+      messages: 2,
+      consumer_details: [{ channel_details: { node } }],
+      silent_nodes: [node],
+    },
+    async () => (await api.request('GET', path)).json,
+  );
+  assert.deepEqual((await api.ok('GET', '/api/overview')).silent_nodes, [node]);
+  assert.equal((await api.ok('GET', `/api/nodes/${node}`)).running, true);
+  const [consumer] = await api.ok('GET', '/api/consumers');
+  const connection = `/api/connections/${encodeURIComponent(consumer.channel_details.connection_name)}`;
+  assert.deepEqual(await api.ok('GET', `${connection}/channels?columns=consumer_count`), [{ consumer_count: 1 }]);
+  const { status, json } = await api.request('DELETE', connection);
+  assert.deepEqual([status, json.reason.includes(node)], [503, true]);
 });
 
 /** Every client declares, each of them sees what the others have declared, and may use it. */

@@ -120,14 +120,6 @@ export async function control(node: LocalNode, ...words: readonly string[]): Pro
   return (await promisify(execFile)(process.execPath, [script, ...address, '-q', ...words])).stdout;
 }
 
-/** Asks again while a machine that is too busy has nodes lose each other for a moment. */
-export async function eventually(expected: string, ask: () => Promise<string>): Promise<void> {
-  const untilMs = Date.now() + READY_MS;
-  let said = await ask();
-  while (said !== expected && Date.now() < untilMs) said = await ask();
-  assert.equal(said, expected);
-}
-
 export const bodies = (count: number): string[] => Array.from({ length: count }, (_, i) => `message ${i}`);
 
 export async function publish(channel: ConfirmChannel, queue: string, texts: readonly string[]): Promise<void> {

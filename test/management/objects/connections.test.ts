@@ -1,8 +1,9 @@
 /** Who sees and closes connections, and what the closed client is told. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { eventually } from '../../support/wait-for.ts';
 import { startApiNode } from '../support/api.ts';
-import { amqpClient, eventually, PASSWORD, startWithUsers, valuesOf } from './support.ts';
+import { amqpClient, PASSWORD, startWithUsers, valuesOf } from './support.ts';
 
 test('users see and close their own connections; monitoring sees all; administrators close all', async (context) => {
   const { api, node } = await startWithUsers(context);
@@ -36,7 +37,7 @@ test('users see and close their own connections; monitoring sees all; administra
 
 test('health checks and the list of nodes show a memory alarm', async (context) => {
   const { api } = await startApiNode(context, { config: { 'vm_memory_high_watermark.absolute': 1 } });
-  await eventually(() => api.ok('GET', '/api/nodes?columns=mem_alarm'), [{ mem_alarm: true }]);
+  await eventually([{ mem_alarm: true }], () => api.ok('GET', '/api/nodes?columns=mem_alarm'));
   const { node } = await api.ok('GET', '/api/overview');
   for (const path of [
     'health/checks/alarms',

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConfirmChannel } from 'amqplib';
-import { amqpClient, eventually, startWithUsers } from './support.ts';
+import { eventually } from '../../support/wait-for.ts';
+import { amqpClient, startWithUsers } from './support.ts';
 
 const PUBLISHED = { publish: 13, confirm: 13, return_unroutable: 1, drop_unroutable: 2 };
 const DELIVERED = { get: 2, get_no_ack: 1, deliver: 3, deliver_no_ack: 0, deliver_get: 6, redeliver: 1, ack: 1 };
@@ -62,7 +63,7 @@ test('totals include clients that left before the first request, until the stati
   const { channel, model } = await amqpClient(node.ports.amqp, 'v');
   await work(channel);
   await model.close();
-  await eventually(() => api.ok('GET', '/api/connections'), []);
+  await eventually([], () => api.ok('GET', '/api/connections'));
   assert.equal((await api.ok('GET', '/api/overview')).message_stats.publish, 13);
   await api.ok('DELETE', '/api/reset');
   const overview = await api.ok('GET', '/api/overview');
@@ -73,7 +74,7 @@ test('a queue that grows has a rate, and a history with the newest sample first'
   const { api, node } = await startWithUsers(context);
   const { channel } = await amqpClient(node.ports.amqp, 'v');
   await channel.assertQueue('q');
-  await eventually(async () => {
+  await eventually([true, true, 1000], async () => {
     channel.sendToQueue('q', Buffer.from('body'));
     await channel.waitForConfirms();
     const queue = await api.ok('GET', '/api/queues/v/q?lengths_age=10&lengths_incr=1');
@@ -83,5 +84,5 @@ test('a queue that grows has a rate, and a history with the newest sample first'
       newest?.sample > former?.sample,
       newest?.timestamp - former?.timestamp,
     ];
-  }, [true, true, 1000]);
+  });
 });

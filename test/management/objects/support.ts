@@ -1,16 +1,13 @@
-/** Clients, users and waiting for the tests of queues, exchanges, bindings and connections. */
+/** Clients and users for the tests of queues, exchanges, bindings and connections. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
-import { isDeepStrictEqual } from 'node:util';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
 import { type ApiNode, startApiNode } from '../support/api.ts';
 
 type Context = Parameters<typeof startApiNode>[0];
 
-const PATIENCE_MS = 60_000;
 export const PASSWORD = 'secret';
 
 /**
@@ -70,17 +67,6 @@ export async function amqpClient(port: number | null, vhost: string, username = 
   model.on('error', () => {});
   const closed = new Promise<string>((resolve) => model.once('close', (error) => resolve(String(error))));
   return { model, channel: await model.createConfirmChannel(), closed };
-}
-
-/** Repeats `read` until it returns the expected value. */
-export async function eventually(read: () => Promise<unknown>, expected: unknown): Promise<void> {
-  const untilMs = Date.now() + PATIENCE_MS;
-  let actual = await read();
-  while (!isDeepStrictEqual(actual, expected) && Date.now() < untilMs) {
-    await pause(20);
-    actual = await read();
-  }
-  assert.deepEqual(actual, expected);
 }
 
 export function valuesOf(objects: readonly Record<string, unknown>[], key: string): unknown[] {

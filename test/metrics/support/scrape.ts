@@ -1,5 +1,6 @@
 /** Scrapes a node and parses the text strictly: a malformed line, a duplicate series or a split metric fails the test. */
 import assert from 'node:assert/strict';
+import { WAIT_MS_MAX } from '../../support/wait-for.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -12,7 +13,6 @@ export interface Series {
 }
 
 const LABEL = /(\w+)="((?:[^"\\]|\\["\\n])*)",?/g;
-const WAIT_MS_MAX = 60_000;
 
 export class Scrape {
   readonly types = new Map<string, string>();
