@@ -89,6 +89,13 @@ export class ChaosNode {
     return this.child !== null && this.child.exitCode === null && this.child.signalCode === null;
   }
 
+  /** @throws Error with the signal or the exit code if the node has ended */
+  checkRunning(): void {
+    if (this.isRunning) return;
+    const ending = this.child?.signalCode ?? `code ${this.child?.exitCode}`;
+    throw new Error(`${this.name} ended with ${ending}: ${this.lastWords()}`);
+  }
+
   /** Whether it serves clients, according to the last check. */
   get isReady(): boolean {
     return this.isRunning && existsSync(this.readyFile);

@@ -131,6 +131,7 @@ class Run {
       if (performance.now() > untilMs || this.failures.length > 0) return;
       await this.suffer(fault, load);
       await delay(CALM_MS);
+      for (const node of this.world.nodes) await this.expect(`after ${fault.name}`, async () => node.checkRunning());
     }
   }
 
@@ -165,7 +166,9 @@ class Run {
       await run();
       return true;
     } catch (error) {
-      this.failures.push(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+      const failure = `${what}: ${error instanceof Error ? error.message : String(error)}`;
+      this.failures.push(failure);
+      this.options.say(`FAILED: ${failure}`); // at once, because emptying the queues of a broken cluster takes long
       return false;
     }
   }
