@@ -7,11 +7,14 @@ import type { RunningStatistics, RunningStatisticsParts } from './running-statis
 
 export class OnDemandStatistics implements StatisticsOperations {
   private readonly parts: RunningStatisticsParts;
+  private readonly onFault: (error: unknown) => void;
   private running: Promise<RunningStatistics> | null = null;
   private readonly unsubscribe: () => void;
   private isStopped = false;
 
-  constructor(parts: RunningStatisticsParts) {
+  /** @param onFault called if the statistics can't be started */
+  constructor(parts: RunningStatisticsParts, onFault: (error: unknown) => void) {
+    this.onFault = onFault;
     this.parts = parts;
     this.unsubscribe = parts.plugins.subscribe(() => this.followPlugin());
     this.followPlugin();
@@ -30,7 +33,7 @@ export class OnDemandStatistics implements StatisticsOperations {
   async stop(): Promise<void> {
     this.isStopped = true;
     this.unsubscribe();
-    (await this.running)?.stop();
+    (await this.running?.catch(() => null))?.stop(); // a failed start was already reported
   }
 
   /** Answers another node, as JSON. */
@@ -65,13 +68,13 @@ export class OnDemandStatistics implements StatisticsOperations {
 
   /** Totals include closed channels only if they were sampled, so sampling can't wait for the first request. */
   private followPlugin(): void {
-    if (this.parts.plugins.isEnabled('rabbitmq_management')) void this.load();
+    if (this.parts.plugins.isEnabled('rabbitmq_management')) this.load().catch(this.onFault);
   }
 
   private restart(former: RunningStatistics): void {
     former.stop();
     this.running = null;
-    void this.load();
+    this.load().catch(this.onFault);
   }
 
   private load(): Promise<RunningStatistics> {
