@@ -5,7 +5,7 @@ import { eventually } from '../../support/wait-for.ts';
 import { startApiNode } from '../support/api.ts';
 import { amqpClient, PASSWORD, startWithUsers, valuesOf } from './support.ts';
 
-test('users see and close their own connections; monitoring sees all; administrators close all', async (context) => {
+test('[148] users see and close their own connections; monitoring sees all; administrators close all', async (context) => {
   const { api, node } = await startWithUsers(context);
   const [plain, monitor] = [api.as('plain', PASSWORD), api.as('monitor', PASSWORD)];
   const guest = await amqpClient(node.ports.amqp, 'other');
