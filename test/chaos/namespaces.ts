@@ -28,6 +28,8 @@ export class NamespaceWires implements Wires {
   readonly cutsClients = true;
   dropsNothing: string | null = null;
   private drops: readonly DropRule[] = [];
+  /** Each change replaces all rules. Changes run in order, so that an earlier one can't restore a removed rule. */
+  private firewallChange = Promise.resolve();
   /** Prefix of this run, because several runs are possible at the same time. */
   private readonly prefix: string;
   private readonly count: number;
@@ -134,7 +136,9 @@ export class NamespaceWires implements Wires {
   private async setDrops(drops: readonly DropRule[]): Promise<void> {
     this.drops = drops;
     const rules = drops.map(({ text }) => `add rule ip chaos drops ${text} drop`);
-    await this.inFirewall(['flush chain ip chaos drops', ...rules].join('; '));
+    const commands = ['flush chain ip chaos drops', ...rules].join('; ');
+    this.firewallChange = this.firewallChange.then(() => this.inFirewall(commands));
+    await this.firewallChange;
   }
 
   private async inFirewall(commands: string): Promise<void> {

@@ -4,11 +4,11 @@
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Random } from '../fuzz/core/random.ts';
+import { freePort } from '../support/broker/ports.ts';
 import type { Book } from './book.ts';
 import { type NodePorts, nodesOf } from './cluster.ts';
 import { faultsFor } from './faults.ts';
@@ -200,24 +200,7 @@ function mountDisks(disks: readonly string[]): boolean {
 }
 
 async function freePorts(count: number): Promise<readonly NodePorts[]> {
-  const servers = Array.from({ length: 3 * count }, () => createServer());
-  const ports = await Promise.all(
-    servers.map(
-      (server) =>
-        new Promise<number>((resolve, reject) => {
-          server.once('error', reject);
-          server.listen(0, '127.0.0.1', () => {
-            const address = server.address();
-            if (address === null || typeof address === 'string') reject(new Error('no port'));
-            else resolve(address.port);
-          });
-        }),
-    ),
-  );
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return Array.from({ length: count }, (_, i) => ({
-    amqp: ports[3 * i]!,
-    admin: ports[3 * i + 1]!,
-    peer: ports[3 * i + 2]!,
-  }));
+  const ports: NodePorts[] = [];
+  while (ports.length < count) ports.push({ amqp: await freePort(), admin: await freePort(), peer: await freePort() });
+  return ports;
 }
