@@ -18,6 +18,8 @@ const TTL_MS = 12 * 3_600_000;
 const BODY_BYTES = [0, 50, 1000, 20_000] as const;
 const LARGE_ONE_IN = 200;
 const LARGE_BYTES = 300_000;
+/** How long a stopping publisher waits for its confirms. A cluster without a majority never sends them. */
+const LAST_CONFIRMS_MS = 60_000;
 
 export interface QueuePlan {
   readonly name: string;
@@ -118,7 +120,9 @@ export class Publisher extends Client {
     const publisher = `${this.name}.${++this.lives}`;
     let unconfirmed = 0;
     let dueMs = performance.now();
-    while (isOpen() && !(this.isStopping && unconfirmed === 0)) {
+    let giveUpMs = Number.POSITIVE_INFINITY;
+    while (isOpen() && !(this.isStopping && unconfirmed === 0) && performance.now() < giveUpMs) {
+      if (this.isStopping) giveUpMs = Math.min(giveUpMs, performance.now() + LAST_CONFIRMS_MS);
       const mayPublish = !this.isStopping && unconfirmed < WINDOW && performance.now() >= dueMs;
       if (!mayPublish) {
         await delay(LOOK_MS);
