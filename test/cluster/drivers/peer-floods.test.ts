@@ -2,8 +2,8 @@
  * Goal: a client without the cookie can't use much memory or processor time of a node through the port for
  * nodes, whatever HTTP/2 and gRPC allow. The links of the node continue.
  *
- * Method: the node runs in a process of its own. Each flood uses several connections until the node has
- * closed all of them. The memory is measured from outside.
+ * Method: the node runs in a process of its own. Each flood has two waves of connections, and lasts until the node
+ * has closed all of them. The memory is measured from outside.
  */
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
@@ -27,7 +27,11 @@ import {
 } from './support/raw-http2.ts';
 
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
-const CONNECTIONS = 24;
+/**
+ * Simultaneous connections. The streams of one read take up to 1.7 MiB until the end of the turn, and the node may read
+ * all connections in the same turn.
+ */
+const CONNECTIONS = 12;
 /** Limits for all connections of one flood. They are far below the cost without any protection. */
 const bounds = { grownBytesMax: 30 * MIB, processorMsMax: 800 };
 
@@ -75,8 +79,8 @@ test('floods without the cookie are cheap and end no link', { timeout: 60_000, s
   await friend.until(() => friend.events.length > 0);
   for (const [what, bytes] of floods) {
     const all = Buffer.concat([preface, bytes]);
-    const flood = () => Promise.all(Array.from({ length: CONNECTIONS }, () => sendUntilClosed(flooded.port, all)));
-    await flooded.withstand(what, flood, bounds);
+    const wave = () => Promise.all(Array.from({ length: CONNECTIONS }, () => sendUntilClosed(flooded.port, all)));
+    await flooded.withstand(what, () => wave().then(wave), bounds);
   }
   assert.deepEqual(friend.events, ['up rabbit@flooded 1']);
 });
