@@ -26,18 +26,18 @@ import { MessageDoor } from '../../broker/message-door.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
-import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection-facts.ts';
-import { deadLetterTarget } from './dead-letter-facts.ts';
-import type { NodeAlarmState } from './explain-alarms.ts';
-import { explainConnection } from './explain-connection.ts';
-import { explainPolicy } from './explain-policy.ts';
-import { explainQueue } from './explain-queue.ts';
-import { type ExpectedBinding, explainRoute } from './explain-route.ts';
+import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
+import { deadLetterTarget } from './queue/dead-letter-facts.ts';
+import type { NodeAlarmState } from './cluster/explain-alarms.ts';
+import { explainConnection } from './connection/explain-connection.ts';
+import { explainPolicy } from './policy/explain-policy.ts';
+import { explainQueue } from './queue/explain-queue.ts';
+import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
 import { type ExplainOperations, type Explanation, explanationOf, type RouteQuestion } from './finding.ts';
 import { permissionOf, publisherOf } from './permission-facts.ts';
-import { policyStateOf } from './policy-facts.ts';
-import { consumerOf, consumerStateColumns, numberColumns, numbersOf, originsOf, verdictsOf } from './queue-facts.ts';
-import { walkRoute } from './route-walk.ts';
+import { policyStateOf } from './policy/policy-facts.ts';
+import { consumerOf, consumerStateColumns, numberColumns, numbersOf, originsOf, verdictsOf } from './queue/queue-facts.ts';
+import { walkRoute } from './route/route-walk.ts';
 
 /** Binding keys that are compared with a routing key that matches nothing. */
 const KNOWN_KEYS_MAX = 1000;

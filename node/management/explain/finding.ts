@@ -2,7 +2,7 @@
  * What `explain` answers: findings about one queue, connection, policy or route, the most important first.
  * Each finding is a sentence, with the evidence for it and advice.
  */
-import type { RouteWalk } from './route-walk.ts';
+import type { RouteWalk } from './route/route-walk.ts';
 
 /**
  * problem: something does not work, or messages are lost. warning: it will not work soon, or probably is not

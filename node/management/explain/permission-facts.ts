@@ -7,7 +7,7 @@ import { compilePattern } from '../../../proto/base/pattern.ts';
 import { expandVariables } from '../../access/topic-variables.ts';
 import { AdminRefusal } from '../../admin/operations.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
-import type { PermissionState } from './queue-state.ts';
+import type { PermissionState } from './queue/queue-state.ts';
 
 /** @throws AdminRefusal no-user */
 export function permissionOf(view: MetadataView, user: string, vhost: string, name: string): PermissionState {

@@ -1,7 +1,7 @@
 /** Situations of a policy, and what `explain policy` finds. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { explainPolicy, type PolicyState } from '../../../node/management/explain/explain-policy.ts';
+import { explainPolicy, type PolicyState } from '../../../node/management/explain/policy/explain-policy.ts';
 import { explanationOf } from '../../../node/management/explain/finding.ts';
 
 const none = { names: [], count: 0 };

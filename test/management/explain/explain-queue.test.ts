@@ -4,14 +4,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
-import { explainQueue } from '../../../node/management/explain/explain-queue.ts';
+import { explainQueue } from '../../../node/management/explain/queue/explain-queue.ts';
 import type { Severity } from '../../../node/management/explain/finding.ts';
 import type {
   ConsumerState,
   DeadLetterTarget,
   QueueNumbers,
   QueueState,
-} from '../../../node/management/explain/queue-state.ts';
+} from '../../../node/management/explain/queue/queue-state.ts';
 
 const MINUTE = 60_000;
 const noSettings = effectiveSettings({ arguments: [] } as never, null); // only the arguments are read

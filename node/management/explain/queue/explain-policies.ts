@@ -1,7 +1,7 @@
 /**
  * Explains which policies apply to a queue and why others do not, and what a user may do with it. Pure.
  */
-import { type Finding, note, warning } from './finding.ts';
+import { type Finding, note, warning } from '../finding.ts';
 import type { PolicyVerdict, QueueState } from './queue-state.ts';
 
 /** Policies that do not apply are listed up to this number. */

@@ -2,7 +2,7 @@
  * The state of a queue as the rules of `explain queue` need it: plain values from the metadata, from the
  * queue's leader and from the nodes of the cluster.
  */
-import type { QueueSettings } from '../../broker/queue/arguments.ts';
+import type { QueueSettings } from '../../../broker/queue/arguments.ts';
 
 export interface ConsumerState {
   readonly consumerTag: string;

@@ -1,10 +1,10 @@
 /**
  * Explains where a message goes, through which bindings, and why it does not reach a queue. Pure.
  */
-import { nearest } from '../../config/did-you-mean.ts';
-import { type Explanation, explanationOf, type Finding, note, problem, warning } from './finding.ts';
+import { nearest } from '../../../config/did-you-mean.ts';
+import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import type { RouteStep, RouteWalk } from './route-walk.ts';
-import { count, names } from './words.ts';
+import { count, names } from '../words.ts';
 
 /** A binding that leads to the queue that the user expected. */
 export interface ExpectedBinding {

@@ -2,13 +2,13 @@
  * Explains a queue: why its messages are not delivered, not stored, or gone. Each rule looks at one situation.
  * In: the state of the queue. Out: findings. Pure.
  */
-import { explainAlarms } from './explain-alarms.ts';
+import { explainAlarms } from '../cluster/explain-alarms.ts';
 import { explainConsumers } from './explain-consumers.ts';
 import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';
-import { type Explanation, explanationOf, type Finding, note, problem, warning } from './finding.ts';
+import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import type { QueueState, ReplicaState } from './queue-state.ts';
-import { count, names } from './words.ts';
+import { count, names } from '../words.ts';
 
 export function explainQueue(queue: QueueState): Explanation {
   const findings = [

@@ -1,9 +1,9 @@
 /**
  * Explains what limits, expiry and dead-lettering do to the messages of a queue. Pure.
  */
-import { type Finding, note, problem, warning } from './finding.ts';
+import { type Finding, note, problem, warning } from '../finding.ts';
 import type { QueueState } from './queue-state.ts';
-import { duration, names, share } from './words.ts';
+import { duration, names, share } from '../words.ts';
 
 /** Share of a limit from which a queue counts as full. */
 const FULL = 1;

@@ -1,9 +1,9 @@
 /**
  * Explains a connection: why its publishers wait or its consumers get nothing. Pure.
  */
-import { explainAlarms, type NodeAlarmState } from './explain-alarms.ts';
-import { type Explanation, explanationOf, type Finding, note, problem, warning } from './finding.ts';
-import { count, duration } from './words.ts';
+import { explainAlarms, type NodeAlarmState } from '../cluster/explain-alarms.ts';
+import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
+import { count, duration } from '../words.ts';
 
 /** More output than this, unread by the client, is worth a warning. */
 const UNREAD_BYTES = 64 * 1024;

@@ -2,12 +2,12 @@
  * Follows a message through exchanges and bindings as the router does, and records each step. Nothing is
  * published, and the marks that the router leaves on exchanges and queues are not touched.
  */
-import type { Message } from '../../../proto/entry/message.ts';
-import type { Binding } from '../../broker/exchange/binding.ts';
-import type { Exchange } from '../../broker/exchange/exchange.ts';
-import { Matches } from '../../broker/exchange/matches.ts';
-import { randomType } from '../../broker/exchange/random.ts';
-import type { QueueDestination, Vhost } from '../../broker/vhost.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { Binding } from '../../../broker/exchange/binding.ts';
+import type { Exchange } from '../../../broker/exchange/exchange.ts';
+import { Matches } from '../../../broker/exchange/matches.ts';
+import { randomType } from '../../../broker/exchange/random.ts';
+import type { QueueDestination, Vhost } from '../../../broker/vhost.ts';
 
 /** Bindings that are recorded for each exchange. The number of all is counted. */
 const RECORDED_MAX = 100;

@@ -2,10 +2,10 @@
  * Finds out to which objects of its vhost a policy applies. A vhost can have very many, so this is done in
  * slices.
  */
-import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
-import type { EffectivePolicy, PolicySubject } from '../../../cluster/metadata/policy-match.ts';
-import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import type { PolicyNames } from '../../admin/table-operations.ts';
+import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
+import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
+import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import type { PolicyNames } from '../../../admin/table-operations.ts';
 import type { ObjectList, OverruledObjects, PolicyState } from './explain-policy.ts';
 import { ExaminedPolicy } from './policy-verdict.ts';
 

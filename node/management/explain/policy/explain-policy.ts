@@ -1,9 +1,9 @@
 /**
  * Explains a policy: what it applies to, and why not to the other objects of its vhost. Pure.
  */
-import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
-import { type Finding, note, problem, warning } from './finding.ts';
-import { count, names } from './words.ts';
+import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
+import { type Finding, note, problem, warning } from '../finding.ts';
+import { count, names } from '../words.ts';
 
 /** Objects for which something is true: the first names, and the number of all. */
 export interface ObjectList {

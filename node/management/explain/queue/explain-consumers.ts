@@ -1,9 +1,9 @@
 /**
  * Explains why the consumers of a queue do not get its messages. Pure.
  */
-import { type Finding, note, problem, warning } from './finding.ts';
+import { type Finding, note, problem, warning } from '../finding.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
-import { count, duration, names } from './words.ts';
+import { count, duration, names } from '../words.ts';
 
 /** A consumer whose deliveries are all younger than this is assumed to be working. */
 const QUICK_MS = 5000;

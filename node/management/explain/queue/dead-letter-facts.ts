@@ -1,11 +1,11 @@
 /**
  * Finds where the dead letters of a queue go, and whether they come back to it.
  */
-import type { Exchange } from '../../broker/exchange/exchange.ts';
-import type { LiveQueue } from '../../broker/queue/live-queue.ts';
-import type { Vhost } from '../../broker/vhost.ts';
+import type { Exchange } from '../../../broker/exchange/exchange.ts';
+import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
+import type { Vhost } from '../../../broker/vhost.ts';
 import type { DeadLetterTarget } from './queue-state.ts';
-import { walkRoute } from './route-walk.ts';
+import { walkRoute } from '../route/route-walk.ts';
 
 /** Queues that are followed in search of a cycle. */
 const FOLLOWED_MAX = 100;

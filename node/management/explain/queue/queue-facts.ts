@@ -1,11 +1,11 @@
 /**
  * Collects the state of a queue for `explain queue`: from the metadata, from its leader, and from the cluster.
  */
-import type { PolicyDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import type { EffectivePolicy, PolicySubject } from '../../../cluster/metadata/policy-match.ts';
-import type { Cell } from '../../admin/operations.ts';
-import { lookup, queueArguments } from '../../broker/queue/arguments.ts';
-import { ExaminedPolicy } from './policy-verdict.ts';
+import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
+import type { Cell } from '../../../admin/operations.ts';
+import { lookup, queueArguments } from '../../../broker/queue/arguments.ts';
+import { ExaminedPolicy } from '../policy/policy-verdict.ts';
 import type { ConsumerState, PolicyVerdict, QueueNumbers } from './queue-state.ts';
 
 export const numberColumns = [
