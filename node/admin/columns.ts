@@ -19,6 +19,8 @@ import { exchangeProblem, queueProblem } from '../broker/definition-problems.ts'
 import type { ChannelStatus, ConnectionStatus } from '../broker/front-end.ts';
 import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../broker/queue/queue.ts';
 import { namedUserLimits, namedVhostLimits } from './limits.ts';
+import { conditionOf } from './objects/queue-condition.ts';
+import { sourcedSettings } from './objects/queue-settings.ts';
 import type { Cell } from './operations.ts';
 import { plainTable } from './plain-table.ts';
 import { isMirrored, type QueueReplicas, type ReplicaRow, replicaState } from './replica-rows.ts';
@@ -70,13 +72,17 @@ const members =
   (isMeant: (member: ReplicaRow) => boolean) =>
   ({ definition, replicas, nodeName, status }: QueueRow): Cell => {
     if (definition.type !== 'quorum') return null;
-    const alone = { nodeName, isLeader: true, isInSync: true, isRunning: status !== null, synced: 1 };
+    const alone = { nodeName, isLeader: true, isInSync: true, isRunning: status !== null, synced: 1, lag: 0 };
     return (replicas?.rows ?? [alone]).filter(isMeant).map((member) => member.nodeName);
   };
 
 /** @param monotonicMs 0 if the queue is active, or if the time is unknown */
 function idleSince(monotonicMs: number): string | null {
   return monotonicMs === 0 ? null : new Date(performance.timeOrigin + monotonicMs).toISOString().replace('Z', '+00:00');
+}
+
+function replicaCell({ nodeName, isLeader, isRunning, isInSync, synced, lag }: ReplicaRow): Cell {
+  return { node: nodeName, leader: isLeader, running: isRunning, in_sync: isInSync, progress: synced, lag };
 }
 
 function pidOf(nodeName: string, { id }: QueueDefinition): string {
@@ -138,6 +144,11 @@ export const queueColumns: ColumnSet<QueueRow> = {
     members: members(() => true),
     online: members(({ isRunning }) => isRunning),
     problem: ({ definition }) => queueProblem(definition),
+    condition: conditionOf,
+    oldest_ready_ms: (row) => row.status?.oldestReadyMs ?? null,
+    effective_settings: (row) => sourcedSettings(row.definition, row.policies),
+    replicas: (row) => row.replicas?.rows.map(replicaCell) ?? null,
+    sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,
     total_published: total((counters) => counters.publish),
     total_acknowledged: total((counters) => counters.ack + counters.deliverNoAck + counters.getNoAck),
     total_expired: total((counters) => counters.expired),

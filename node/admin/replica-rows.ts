@@ -20,6 +20,8 @@ export interface ReplicaRow {
   readonly isRunning: boolean;
   /** Share of the log that it has, 0 to 1; null: not known here. */
   readonly synced: number | null;
+  /** Committed entries of the log that it lacks; null: not known here. */
+  readonly lag: number | null;
 }
 
 export interface QueueReplicas {
@@ -49,13 +51,14 @@ export class ReplicaRows {
   of(queue: QueueDefinition): QueueReplicas | null {
     const status = this.source.status(queue);
     if (status === null) return null;
-    const { minInSync, isSyncStopped } = status;
-    const rows = status.replicas.map(({ nodeId, isInSync, synced }) => ({
+    const { minInSync, isSyncStopped, committed } = status;
+    const rows = status.replicas.map(({ nodeId, isInSync, synced, end }) => ({
       nodeName: this.view.get('nodes', nodeId)?.name ?? nodeId,
       isLeader: nodeId === status.leader,
       isInSync,
       isRunning: this.isRunning(nodeId),
       synced,
+      lag: committed === null || end === null ? null : Math.max(0, committed - end),
     }));
     return { rows, minInSync, isSyncStopped };
   }

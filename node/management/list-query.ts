@@ -1,9 +1,9 @@
 /**
  * Paging, filters, sorting and columns of lists: the parameters `page`, `page_size`, `name`, `use_regex`, `sort`,
- * `sort_reverse` and `columns`, with RabbitMQ's meaning.
+ * `sort_reverse` and `columns`, with RabbitMQ's meaning, and Warren's `totals`.
  *
  * A list has cheap rows, and a function that makes objects from them. Complete objects are made only for the page. To
- * sort by a value that the rows lack, that one key is read for all rows.
+ * sort by or sum values that the rows lack, only those keys are read for all rows.
  */
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { compareTexts, Slices } from '../admin/objects/slices.ts';
@@ -15,8 +15,9 @@ import { sampleCountOf } from './statistics-json.ts';
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 500;
 const COLUMNS_MAX = 100;
-/** Rows in one call of `complete`: for whole objects, and for a sort key. */
+/** Rows in one call of `complete`: for whole objects, for totals, and for a sort key. */
 const OBJECTS_AT_ONCE = 50;
+const TOTALS_AT_ONCE = 125;
 const SORT_KEYS_AT_ONCE = 250;
 /** Rows times samples per counter, in one call of `complete` and in one response (about 25 MB). */
 const SAMPLES_AT_ONCE = 250;
@@ -26,7 +27,7 @@ const SAMPLES_MAX = 50_000;
 export interface Wanted {
   /** Keys at the top level of the object; null for all. */
   readonly keys: ReadonlySet<string> | null;
-  /** False while only a sort key is read. */
+  /** False while only the keys for sorting and totals are read. */
   readonly hasHistory: boolean;
 }
 
@@ -70,7 +71,10 @@ export function objectList(
 export async function listAnswer<T>(source: ListSource<T>, query: URLSearchParams): Promise<Answer> {
   const page = pageOf(query);
   const all = await collected(source.rows);
-  const found = await sorted(source, page === null ? all : await filtered(source, all, query), query);
+  const matching = page === null ? all : await filtered(source, all, query);
+  const summed = page === null ? null : pathsOf(query, 'totals');
+  const { sortKeys, totals } = await scanned(source, matching, query.get('sort') || null, summed ?? []);
+  const found = await sorted(matching, sortKeys, flagOf(query, 'sort_reverse'));
   if (page === null) {
     const objects = completed(source, found, query);
     // The first batch is made before the headers: it may fail, or find a member that does not answer.
@@ -91,6 +95,7 @@ export async function listAnswer<T>(source: ListSource<T>, query: URLSearchParam
     page_count: pageCount,
     page_size: page.size,
     total_count: all.length,
+    ...(summed === null ? {} : { totals }),
     ...silentField(source.silentNodes?.()),
   });
   const pieces = joined([`${counts.slice(0, -1)},"items":`], items, ['}']);
@@ -226,10 +231,15 @@ function patternFilter(text: string): (name: string) => boolean {
 /** The selected members of an object; null selects the whole value. */
 type Columns = Map<string, Columns> | null;
 
+function pathsOf(query: URLSearchParams, name: string): readonly string[] | null {
+  const paths = query.get(name)?.split(',') ?? null;
+  if (paths !== null && paths.length > COLUMNS_MAX) throw badRequest(`${name}: expected at most ${COLUMNS_MAX} names`);
+  return paths;
+}
+
 function columnsOf(query: URLSearchParams): Columns {
-  const paths = query.get('columns')?.split(',');
-  if (paths === undefined) return null;
-  if (paths.length > COLUMNS_MAX) throw badRequest(`columns: expected at most ${COLUMNS_MAX} names`);
+  const paths = pathsOf(query, 'columns');
+  if (paths === null) return null;
   const root: Columns = new Map();
   for (const path of paths) {
     const names = path.split('.');
@@ -256,20 +266,44 @@ function projected(object: JsonObject, columns: Columns): JsonObject {
   return Object.fromEntries(members);
 }
 
-async function sorted<T>(source: ListSource<T>, list: readonly T[], query: URLSearchParams): Promise<readonly T[]> {
-  const isReverse = flagOf(query, 'sort_reverse');
-  const column = query.get('sort') ?? '';
-  if (column === '') return isReverse ? [...list].reverse() : list;
-  const path = column.split('.');
-  const wanted = { keys: new Set(path.slice(0, 1)), hasHistory: false };
-  const slices = new Slices();
-  const entries: { readonly row: T; readonly key: JsonValue }[] = [];
-  for await (const batch of slices.batches(list, SORT_KEYS_AT_ONCE)) {
-    let keys = batch.map((row) => source.valueOf(row, column));
-    if (keys.includes(undefined)) keys = (await source.complete(batch, wanted)).map((row) => valueBelow(row, path));
-    entries.push(...batch.map((row, i) => ({ row, key: keys[i] ?? null })));
+/** Reads the sort key of each row and sums the `summed` columns, in one pass. */
+async function scanned<T>(
+  source: ListSource<T>,
+  list: readonly T[],
+  sortColumn: string | null,
+  summed: readonly string[],
+): Promise<{ readonly sortKeys: readonly JsonValue[]; readonly totals: JsonObject }> {
+  const totals = new Map(summed.map((column) => [column, 0]));
+  const columns = [...new Set(sortColumn === null ? summed : [sortColumn, ...summed])];
+  const wanted = { keys: new Set(columns.flatMap((column) => column.split('.', 1))), hasHistory: false };
+  const sortKeys: JsonValue[] = [];
+  const batchSize = summed.length === 0 ? SORT_KEYS_AT_ONCE : TOTALS_AT_ONCE;
+  for await (const batch of new Slices().batches(columns.length === 0 ? [] : list, batchSize)) {
+    let objects: readonly JsonObject[] | null = null;
+    for (const column of columns) {
+      let values = batch.map((row) => source.valueOf(row, column));
+      if (values.includes(undefined)) {
+        const path = column.split('.');
+        objects ??= await source.complete(batch, wanted);
+        values = objects.map((object) => valueBelow(object, path));
+      }
+      if (column === sortColumn) sortKeys.push(...values.map((value) => value ?? null));
+      const total = totals.get(column);
+      if (total !== undefined) totals.set(column, values.reduce(addNumber, total));
+    }
   }
-  const ordered = (await slices.sorted(entries, (a, b) => compareValues(a.key, b.key))).map(({ row }) => row);
+  return { sortKeys, totals: Object.fromEntries(totals) };
+}
+
+function addNumber(sum: number, value: JsonValue | undefined): number {
+  return typeof value === 'number' ? sum + value : sum;
+}
+
+/** @param keys one for each row; empty for the default order */
+async function sorted<T>(list: readonly T[], keys: readonly JsonValue[], isReverse: boolean): Promise<readonly T[]> {
+  if (keys.length === 0) return isReverse ? [...list].reverse() : list;
+  const indexes = await new Slices().sorted([...keys.keys()], (a, b) => compareValues(keys[a]!, keys[b]!));
+  const ordered = indexes.map((index) => list[index]!);
   return isReverse ? ordered.reverse() : ordered;
 }
 

@@ -21,6 +21,7 @@ function rowOf({ type = 'classic', policy = {}, replicas, isSyncStopped = false 
     isInSync: !/[!?]/.test(word),
     isRunning: !word.includes('-'),
     synced: word.includes('?') ? 0.5 : word.includes('!') ? 0 : 1,
+    lag: null,
   }));
   const known: QueueReplicas = { rows, minInSync: Math.floor(rows.length / 2) + 1, isSyncStopped };
   return {
@@ -71,4 +72,27 @@ test('the state shows missing and unsynchronised replicas', () => {
   for (const [described, state] of cases)
     assert.deepEqual(shown(rowOf(described), 'state'), [state], described.replicas);
   assert.deepEqual(shown({ ...rowOf({ replicas: 'a' }), status: null }, 'state'), ['down']);
+});
+
+test('the condition names the most serious problem of consumers and replicas', () => {
+  const full = { isActive: true, isOpen: true, prefetch: 5, unsettled: 5, oldestUnsettledMs: 60_000 };
+  const busy = { ...full, oldestUnsettledMs: 10 };
+  for (const [replicas, consumers, expected] of [
+    ['a b c', [full, busy], null],
+    ['a b c', [{ ...full, unsettled: 4 }], null],
+    ['a b c', [{ ...full, prefetch: 0, isOpen: false }], 'stuck'],
+    ['a b c-', [full, { ...busy, isActive: false }], 'stuck'],
+    ['a b- c-', [full], 'minority'],
+    ['a b! c-', [busy], 'minority'],
+    ['a b c-', [busy], 'replica down'],
+    ['a b c?', [busy], 'unsynchronised'],
+  ] as const) {
+    const row = rowOf({ replicas });
+    const live = {
+      definition: { ...row.definition, arguments: [] },
+      status: { ...row.status!, consumers: consumers.length },
+      queue: { consumers: () => consumers } as unknown as QueueRow['queue'], // what the column reads
+    };
+    assert.deepEqual(shown({ ...row, ...live }, 'condition'), [expected], JSON.stringify([replicas, consumers]));
+  }
 });

@@ -19,7 +19,7 @@ export interface QueueParts {
   readonly consumerCapacity: number;
 }
 
-export function statusOf(queue: QueueParts, nowMs: number): QueueStatus {
+export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number): QueueStatus {
   const { contents, unsettled, scheduler } = queue;
   const { totals } = contents.lanes;
   const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
@@ -38,9 +38,19 @@ export function statusOf(queue: QueueParts, nowMs: number): QueueStatus {
     singleActiveConsumerTag: scheduler.activeConsumer?.request.consumerTag ?? null,
     consumerCapacity: scheduler.count === 0 ? 0 : queue.consumerCapacity,
     headTimestamp: timestampOf(contents.lanes.peek()?.message ?? null),
+    oldestReadyMs: oldestReadyMs(contents, messageTimeMs),
     state: queue.isDeleted ? 'down' : state,
     idleSinceMs: isIdle ? queue.lastActiveMs : null,
   };
+}
+
+function oldestReadyMs({ lanes }: Contents, messageTimeMs: number): number | null {
+  let oldestMs: number | null = null;
+  for (const lane of lanes.all()) {
+    const first = lane.peek();
+    if (first !== null) oldestMs = Math.max(oldestMs ?? 0, Math.round(messageTimeMs - first.arrivedAtMs));
+  }
+  return oldestMs;
 }
 
 function timestampOf(message: Message | null): number | string | null {

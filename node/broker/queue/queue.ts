@@ -178,6 +178,8 @@ export interface QueueStatus {
   readonly consumerCapacity: number;
   /** The property `timestamp` of the first ready message, in seconds; null if it has none. */
   readonly headTimestamp: number | string | null;
+  /** Time since the oldest ready message arrived; null if there is none, or it has not been read from disk. */
+  readonly oldestReadyMs: number | null;
   readonly state: 'running' | 'idle' | 'flow' | 'down';
   /** Monotonic time of the last activity; null unless the queue is idle. */
   readonly idleSinceMs: number | null;

@@ -21,6 +21,7 @@ export function unknownStatus(isDown: boolean): QueueStatus {
     singleActiveConsumerTag: null,
     consumerCapacity: 0,
     headTimestamp: null,
+    oldestReadyMs: null,
     state: isDown ? 'down' : 'running',
     idleSinceMs: null,
   };

@@ -86,6 +86,11 @@ const STATISTICS_KEYS: readonly QueueKey[] = [
   pagedOut('message_bytes_paged_out', 'message_bytes', 'message_bytes_ram'),
 ];
 
+/** Keys that RabbitMQ does not have. A response has them only if the request names them. */
+const ADDITIONAL_KEYS = ['condition', 'oldest_ready_ms', 'effective_settings', 'replicas', 'sync_stopped'].map(
+  reported,
+);
+
 export async function queueObjects(
   reader: ObjectReader,
   queues: readonly QueueDefinition[],
@@ -99,6 +104,7 @@ export async function queueObjects(
     ...(hasStatistics || hasQueueTotals ? TOTAL_KEYS : []),
     ...(hasStatistics ? [...STATISTICS_KEYS, ...constants(REDUCTIONS)] : []),
     ...(hasStatistics && form === 'detailed' ? [reported('idle_since'), ...constants(GARBAGE_COLLECTION)] : []),
+    ...(wanted.keys === null ? [] : ADDITIONAL_KEYS),
   ].filter(({ name }) => isWanted(wanted, name));
   const [rows, counters] = await Promise.all([
     survey.queues(queues, [...new Set(keys.flatMap(({ columns }) => columns))]),

@@ -17,6 +17,7 @@ export const LIST_PARAMETERS: Readonly<Record<string, string>> = {
   page_size: 'Items per page, at most 500. Default: 100.',
   name: 'With page: returns only the items whose name contains this text.',
   use_regex: 'true: name is a regular expression.',
+  totals: 'With page: the fields to sum over all items that pass the filter, separated by commas.',
 };
 
 const PATH_PARAMETER = /:(\w+)/g;

@@ -51,6 +51,19 @@ test('lists of queues', async (context) => {
     assert.deepEqual((await list(`${plain}&enable_queue_totals=true`)).items, [{ state: 'running', messages: 2 }]);
   });
 
+  await context.test('have the totals of all rows that pass the filter', async () => {
+    for (const [query, expected] of [
+      ['totals=messages,message_stats.publish', { messages: 3, 'message_stats.publish': 3 }],
+      ['totals=messages,messages&sort=messages&name=q3', { messages: 2 }],
+      ['totals=name,unknown', { name: 0, unknown: 0 }],
+      ['totals=messages&name=none', { messages: 0 }],
+    ] as const) {
+      assert.deepEqual((await list(`page=1&page_size=1&columns=name&${query}`)).totals, expected, query);
+    }
+    const { json } = await api.request('GET', `/api/queues/v?page=1&totals=${'a,'.repeat(100)}a`);
+    assert.equal(json.reason, 'totals: expected at most 100 names');
+  });
+
   await context.test('limit the work for patterns and histories', async () => {
     const history = 'page=1&lengths_age=499&lengths_incr=1&columns=name';
     assert.equal((await list(`${history}&page_size=100`)).item_count, 100);

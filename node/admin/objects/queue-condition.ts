@@ -1,0 +1,43 @@
+/**
+ * The most serious problem of a queue as one word, for lists. The leader computes it from its own state, so it is cheap
+ * enough for all queues. `explain queue` gives the reasons, and uses the same thresholds.
+ */
+import { queueProblem } from '../../broker/definition-problems.ts';
+import { effectiveSettings } from '../../broker/queue/arguments.ts';
+import type { ConsumerStatus, QueueStatus } from '../../broker/queue/queue.ts';
+import type { QueueRow } from '../columns.ts';
+import { replicaState } from '../replica-rows.ts';
+
+/** A consumer that has kept a delivery for this long is slow. */
+export const SLOW_MS = 60_000;
+/** Share of a limit from which a queue is nearly full. */
+export const NEARLY_FULL = 0.9;
+
+/** Returns null if the queue has no problem. */
+export function conditionOf(row: QueueRow): string | null {
+  const { definition, status, replicas, queue } = row;
+  if (queueProblem(definition) !== null) return 'invalid';
+  if (status === null || status.state === 'down') return 'down';
+  if (replicas !== null && replicaState(replicas, definition, 0) === 'minority') return 'minority';
+  if (status.ready > 0) {
+    const used = usedShare(row, status);
+    if (used >= 1) return 'full';
+    if (status.consumers > 0 && queue?.consumers().every(isStalled)) return 'stuck';
+    if (used >= NEARLY_FULL) return 'nearly full';
+    if (status.consumers === 0) return 'no consumers';
+  }
+  if (status.state === 'flow') return 'flow';
+  if (replicas?.rows.some(({ isRunning }) => !isRunning)) return 'replica down';
+  return replicas?.rows.some(({ isInSync }) => !isInSync) ? 'unsynchronised' : null;
+}
+
+/** Returns the share of the nearest length limit that the ready messages use. */
+function usedShare({ definition, policies }: QueueRow, { ready, readyBytes }: QueueStatus): number {
+  const { maxLength, maxBytes } = effectiveSettings(definition, policies.definition);
+  return Math.max(maxLength ? ready / maxLength : 0, maxBytes ? readyBytes / maxBytes : 0);
+}
+
+function isStalled({ isActive, isOpen, prefetch, unsettled, oldestUnsettledMs }: ConsumerStatus): boolean {
+  const isBlocked = !isOpen || (prefetch > 0 && unsettled >= prefetch);
+  return !isActive || (isBlocked && (oldestUnsettledMs ?? 0) >= SLOW_MS);
+}

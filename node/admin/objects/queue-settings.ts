@@ -1,0 +1,59 @@
+/**
+ * The settings of a queue with their sources: its arguments, its policy and its operator policy.
+ *
+ * If both an argument and a policy set a number, the lower one applies. For other values, the argument takes precedence
+ * (behaviour 151).
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
+import { queueArguments } from '../../broker/queue/arguments.ts';
+import { plainTable } from '../plain-table.ts';
+
+interface SourcedValue {
+  readonly value: unknown;
+  readonly source: 'declared' | 'policy' | 'operator_policy';
+  /** The name of the policy; null for an argument. */
+  readonly policy: string | null;
+}
+
+export interface SourcedSetting extends SourcedValue {
+  /** The policy key, or the name of an argument that has none. */
+  readonly name: string;
+  /** The values of the other sources. */
+  readonly overridden: readonly SourcedValue[];
+}
+
+export function sourcedSettings(queue: QueueDefinition, policies: EffectivePolicy): readonly SourcedSetting[] {
+  const settings = new Map(Object.keys(policies.definition).map((name) => [name, policySetting(name, policies)]));
+  for (const [argument, value] of Object.entries(plainTable(queue.arguments))) {
+    const key = queueArguments.find(({ name }) => name === argument)?.policyKey ?? null;
+    const declared = { value, source: 'declared', policy: null } as const;
+    // An unknown argument has no effect, even if it has the name of a policy key.
+    if (key === null) settings.set(`argument ${argument}`, { name: argument, ...declared, overridden: [] });
+    else settings.set(key, withArgument(key, declared, settings.get(key)));
+  }
+  return [...settings.values()];
+}
+
+function policySetting(name: string, { policy, operatorPolicy, definition }: EffectivePolicy): SourcedSetting {
+  const values: SourcedValue[] = [];
+  for (const [source, from] of [
+    ['policy', policy],
+    ['operator_policy', operatorPolicy],
+  ] as const) {
+    if (from?.definition[name] !== undefined) values.push({ value: from.definition[name], source, policy: from.name });
+  }
+  const value = definition[name];
+  // Two lists of nodes in `ha-params` are joined. The result is attributed to the operator policy.
+  const winner = values.find((candidate) => isDeepStrictEqual(candidate.value, value)) ?? values.at(-1)!;
+  return { name, ...winner, value, overridden: values.filter((candidate) => candidate !== winner) };
+}
+
+function withArgument(name: string, declared: SourcedValue, ofPolicies: SourcedSetting | undefined): SourcedSetting {
+  if (ofPolicies === undefined) return { name, ...declared, overridden: [] };
+  const { value, source, policy, overridden } = ofPolicies;
+  return typeof value === 'number' && value < Number(declared.value)
+    ? { ...ofPolicies, overridden: [declared, ...overridden] }
+    : { name, ...declared, overridden: [{ value, source, policy }, ...overridden] };
+}

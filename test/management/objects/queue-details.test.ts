@@ -1,0 +1,65 @@
+/** The keys of queues that RabbitMQ does not have, and that a request must name in `columns`. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { amqpClient, startWithUsers } from './support.ts';
+
+test('additional keys of queues', async (context) => {
+  const { api, node } = await startWithUsers(context);
+  const { channel } = await amqpClient(node.ports.amqp, 'v');
+  const read = async (queue: string, key: string) =>
+    (await api.ok('GET', `/api/queues/v/${queue}?columns=${key}`))[key];
+  const publish = (queue: string, count: number, priority = 0) => {
+    for (let i = 0; i < count; i++) channel.sendToQueue(queue, Buffer.from('body'), { priority });
+    return channel.waitForConfirms();
+  };
+
+  await context.test('oldest_ready_ms is the age of the oldest message of any priority', async () => {
+    await channel.assertQueue('aged', { maxPriority: 5 });
+    assert.equal(await read('aged', 'oldest_ready_ms'), undefined);
+    const startMs = performance.now();
+    await publish('aged', 1);
+    while ((await read('aged', 'oldest_ready_ms')) < 200) assert.ok(performance.now() - startMs < 30_000);
+    await publish('aged', 1, 5);
+    const ageMs = await read('aged', 'oldest_ready_ms');
+    assert.ok(ageMs >= 200 && ageMs < performance.now() - startMs + 1000, String(ageMs));
+    assert.ok(!('oldest_ready_ms' in (await api.ok('GET', '/api/queues/v/aged'))));
+  });
+
+  await context.test('condition names the most serious problem', async () => {
+    for (const [name, table, count, expected] of [
+      ['a', { 'x-max-length': 10 }, 0, undefined],
+      ['b', { 'x-max-length': 10 }, 8, 'no consumers'],
+      ['c', { 'x-max-length': 10 }, 9, 'nearly full'],
+      ['d', { 'x-max-length': 10 }, 11, 'full'],
+      ['e', { 'x-max-length-bytes': 8 }, 2, 'full'],
+    ] as const) {
+      await channel.assertQueue(name, { arguments: table });
+      await publish(name, count);
+      assert.equal(await read(name, 'condition'), expected, name);
+    }
+  });
+
+  await context.test('effective_settings has the value that applies, its source, and the other values', async () => {
+    await channel.assertQueue('set', { arguments: { 'x-max-length': 30, 'x-overflow': 'drop-head', expires: 1 } });
+    const definition = { 'max-length': 20, overflow: 'reject-publish', expires: 900_000 };
+    await api.ok('PUT', '/api/policies/v/p', { pattern: '^set$', definition });
+    await api.ok('PUT', '/api/operator-policies/v/o', { pattern: '^set$', definition: { 'max-length': 10 } });
+    const declared = (value: unknown) => ({ value, source: 'declared', policy: null });
+    const policy = (value: unknown) => ({ value, source: 'policy', policy: 'p' });
+    assert.deepEqual(
+      new Set(await read('set', 'effective_settings')),
+      new Set([
+        {
+          name: 'max-length',
+          value: 10,
+          source: 'operator_policy',
+          policy: 'o',
+          overridden: [declared(30), policy(20)],
+        },
+        { name: 'overflow', ...declared('drop-head'), overridden: [policy('reject-publish')] },
+        { name: 'expires', ...policy(900_000), overridden: [] },
+        { name: 'expires', ...declared(1), overridden: [] },
+      ]),
+    );
+  });
+});
