@@ -1,7 +1,8 @@
 /**
  * Applies commands about users and their permissions. Deleting a user deletes its permissions. Its queues and
- * exchanges stay, as in RabbitMQ.
+ * exchanges stay, as in RabbitMQ. Its sessions of the web UI end when it is deleted or gets another password.
  */
+import { endSessionsOf } from './apply-session.ts';
 import { vhostText } from './apply-vhost.ts';
 import type { Command, CommandReply } from './commands.ts';
 import {
@@ -19,6 +20,7 @@ export function putUser(state: MetadataState, user: UserDefinition, mode: PutUse
   const existing = state.get('users', user.name);
   if (mode === 'create' && existing !== null) return { type: 'exists', existing };
   state.put('users', user);
+  if (existing?.passwordHash !== user.passwordHash) endSessionsOf(state, user.name);
   return existing === null ? { type: 'created', index } : { type: 'ok' };
 }
 
@@ -26,6 +28,7 @@ export function changeUser(state: MetadataState, name: string, changes: UserChan
   const user = state.get('users', name);
   if (user === null) return { type: 'not-found', what: userText(name) };
   state.put('users', { ...user, ...changes, name });
+  if ((changes.passwordHash ?? user.passwordHash) !== user.passwordHash) endSessionsOf(state, name);
   return { type: 'ok' };
 }
 
@@ -34,6 +37,7 @@ export function deleteUser(state: MetadataState, name: string): CommandReply {
   if (user === null) return { type: 'not-found', what: userText(name) };
   for (const permission of state.permissionsByUser.list(name)) state.remove('permissions', permission);
   for (const permission of state.topicPermissionsByUser.list(name)) state.remove('topicPermissions', permission);
+  endSessionsOf(state, name);
   state.remove('users', user);
   return { type: 'ok' };
 }

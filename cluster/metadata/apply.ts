@@ -17,6 +17,7 @@ import { deleteParameter, deletePolicy, putParameter, putPolicy } from './apply-
 import { declareQueue, deleteQueue, endConnection } from './apply-queue.ts';
 import { type Removal, RemovalApplication, removeAtOnce } from './apply-removal.ts';
 import { changeEach, changeRecord } from './apply-replication.ts';
+import { endSessions, openSession, renewSession } from './apply-session.ts';
 import {
   changeUser,
   deletePermission,
@@ -188,6 +189,12 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
       return putParameter(state, command.parameter, index);
     case 'delete-parameter':
       return deleteParameter(state, command.component, command.vhost, command.name);
+    case 'open-session':
+      return openSession(state, command.session, command.nowMs);
+    case 'renew-session':
+      return renewSession(state, command.session);
+    case 'end-sessions':
+      return endSessions(state, command.ids);
     case 'set-cluster-name':
       return setClusterName(state, command.name);
     case 'raise-feature-level':

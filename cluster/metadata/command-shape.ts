@@ -69,6 +69,7 @@ const USER: ObjectShape = {
     maxChannels: 'int',
   },
 };
+const SESSION: Shape = { fields: { id: 'text', user: 'text', expiresAtMs: 'int', version: 'int', sealed: 'text' } };
 const PERMISSION: Shape = { fields: { user: 'text', vhost: 'text', configure: 'text', write: 'text', read: 'text' } };
 const TOPIC_PERMISSION: Shape = {
   fields: { user: 'text', vhost: 'text', exchange: 'text', write: 'text', read: 'text' },
@@ -185,6 +186,9 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
   ['delete-policy', { vhost: 'text', name: 'text', isOperator: 'flag' }],
   ['put-parameter', { parameter: PARAMETER }],
   ['delete-parameter', { component: 'text', vhost: 'text', name: 'text' }],
+  ['open-session', { session: SESSION, nowMs: 'int' }],
+  ['renew-session', { session: SESSION }],
+  ['end-sessions', { ids: 'texts' }],
   ['set-cluster-name', { name: 'text' }],
   ['raise-feature-level', { level: 'int' }],
   ['batch-part', { batchId: 'text', part: 'int', commands: 'commands' }],

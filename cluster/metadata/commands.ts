@@ -17,6 +17,7 @@ import type {
   TopicPermissionDefinition,
   UserDefinition,
   VhostDefinition,
+  WebSession,
 } from './definitions.ts';
 import type { DiskStart } from './disk-starts.ts';
 
@@ -187,6 +188,11 @@ export type Command =
   | { readonly type: 'delete-policy'; readonly vhost: string; readonly name: string; readonly isOperator: boolean }
   | { readonly type: 'put-parameter'; readonly parameter: ParameterDefinition }
   | { readonly type: 'delete-parameter'; readonly component: string; readonly vhost: string; readonly name: string }
+  /** Also removes the sessions that have expired at `nowMs`. */
+  | { readonly type: 'open-session'; readonly session: WebSession; readonly nowMs: number }
+  /** Changes a session if it exists. It keeps the later expiry, and its credentials unless the version is higher. */
+  | { readonly type: 'renew-session'; readonly session: WebSession }
+  | { readonly type: 'end-sessions'; readonly ids: readonly string[] }
   | { readonly type: 'set-cluster-name'; readonly name: string }
   /** Sent by the controller when every member supports `level`. Never lowers the level of the cluster. */
   | { readonly type: 'raise-feature-level'; readonly level: number }

@@ -162,6 +162,18 @@ export interface ParameterDefinition {
   readonly value: unknown;
 }
 
+/** A login to the web UI. */
+export interface WebSession {
+  readonly id: string;
+  readonly user: string;
+  /** Wall clock. Activity of the user moves it forward. */
+  readonly expiresAtMs: number;
+  /** Increases with each change of `sealed`. */
+  readonly version: number;
+  /** The credentials, encrypted with a key that only the browser stores. */
+  readonly sealed: string;
+}
+
 /**
  * Set by a node that is about to stop or leave. It leads no new queues, and other nodes take over those that
  * it leads.
@@ -213,6 +225,7 @@ export interface MetadataTables {
   readonly policies: PolicyDefinition;
   readonly operatorPolicies: PolicyDefinition;
   readonly parameters: ParameterDefinition;
+  readonly sessions: WebSession;
   readonly nodes: NodeDefinition;
   /** Has a single row, with the key 'cluster'. */
   readonly cluster: {

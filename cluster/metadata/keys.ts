@@ -22,6 +22,7 @@ export const TABLE_NAMES: readonly TableName[] = [
   'policies',
   'operatorPolicies',
   'parameters',
+  'sessions',
   'nodes',
   'cluster',
 ];
@@ -39,6 +40,7 @@ const keyOf: KeyOf = {
   policies: (row) => rowKey(row.vhost, row.name),
   operatorPolicies: (row) => rowKey(row.vhost, row.name),
   parameters: (row) => rowKey(row.component, row.vhost, row.name),
+  sessions: (row) => row.id,
   nodes: (row) => row.nodeId,
   cluster: () => CLUSTER_KEY,
 };

@@ -19,6 +19,7 @@ const LOSABLE: readonly string[] = [
   'policies',
   'operatorPolicies',
   'parameters',
+  'sessions',
   'nodes',
 ] satisfies TableName[];
 

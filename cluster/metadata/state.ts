@@ -38,6 +38,7 @@ export class MetadataState implements MetadataView {
   readonly policiesByVhost = new Grouping<MetadataTables['policies']>((row) => row.vhost);
   readonly operatorPoliciesByVhost = new Grouping<MetadataTables['policies']>((row) => row.vhost);
   readonly parametersByVhost = new Grouping<MetadataTables['parameters']>((row) => row.vhost);
+  readonly sessionsByUser = new Grouping<MetadataTables['sessions']>((row) => row.user);
 
   private readonly tables: Tables = {
     vhosts: new IndexedTable([]),
@@ -50,6 +51,7 @@ export class MetadataState implements MetadataView {
     policies: new IndexedTable([this.policiesByVhost]),
     operatorPolicies: new IndexedTable([this.operatorPoliciesByVhost]),
     parameters: new IndexedTable([this.parametersByVhost]),
+    sessions: new IndexedTable([this.sessionsByUser]),
     nodes: new IndexedTable([]),
     cluster: new IndexedTable([]),
   };

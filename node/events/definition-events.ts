@@ -68,6 +68,7 @@ export function eventsOfChange(change: Change): readonly BrokerEvent[] {
       return [policyEvent(change.before, change.after, 'operator.policy.cleared')];
     case 'parameters':
       return parameterEvents(change.before, change.after);
+    case 'sessions':
     case 'nodes':
     case 'cluster':
       return [];

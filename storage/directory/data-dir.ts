@@ -35,7 +35,7 @@ import { finishReset } from './reset-data-dir.ts';
 import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
-export const DATA_VERSION = 2;
+export const DATA_VERSION = 3;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**

@@ -37,6 +37,7 @@ export const TABLE_OF_GROUPING = {
   topicPermissionsByUser: 'topicPermissions',
   policiesByVhost: 'policies',
   operatorPoliciesByVhost: 'operatorPolicies',
+  sessionsByUser: 'sessions',
   parametersByVhost: 'parameters',
 } as const;
 
