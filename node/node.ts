@@ -227,6 +227,7 @@ export class WarrenNode implements RunningNode {
         options,
         operations,
         access: access.forProtocol('http'),
+        onRevoked: access.onRevoked,
         metadata,
         metrics,
         tls,

@@ -25,8 +25,9 @@ export interface OpenAccess {
   readonly attempts: LoginAttempts;
   /** Returns the access control for the listeners of a protocol. It counts logins and slows down wrong passwords. */
   forProtocol(protocol: string): Access;
-  /** Drops all cached answers of other servers. */
-  clearCache(): void;
+  /** Drops all cached answers of other servers, and calls the listeners of `onRevoked`. */
+  revoke(user: string): void;
+  onRevoked(listener: (user: string) => void): void;
   stop(): void;
 }
 
@@ -67,10 +68,15 @@ export async function openAccess(
   const timer = setInterval(() => broker.connections.closeExpired(clock.wallMs()), EXPIRY_CHECK_MS).unref();
   const attempts = new LoginAttempts(config.values.trackAuthAttemptSource);
   const limit = new LoginLimit(clock, randomBytes(16).toString('base64'), delay);
+  const revokedListeners: ((user: string) => void)[] = [];
   return {
     attempts,
     forProtocol: (protocol) => guarded(access, protocol, limit, attempts),
-    clearCache: () => answers.clear(),
+    revoke: (user) => {
+      answers.clear();
+      for (const listener of revokedListeners) listener(user);
+    },
+    onRevoked: (listener) => void revokedListeners.push(listener),
     stop: () => {
       clearInterval(timer);
       answers.stop();

@@ -2,12 +2,19 @@
  * Compares user names. LDAP servers, and many servers behind the HTTP backend, accept several spellings of one name, and
  * the client chooses the spelling. Names of internal users and names in tokens are exact.
  */
+import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Rights } from './access.ts';
 import { AskedRights } from './asked-rights.ts';
 
 /** Returns whether a login belongs to the user with this name. */
 export function isLoginOf(name: string, { user, rights }: { readonly user: string; readonly rights: Rights }): boolean {
   return user === name || (rights instanceof AskedRights && normalisedName(user) === normalisedName(name));
+}
+
+/** Returns the sessions of the web UI that were opened with any spelling of the name. */
+export function sessionIdsOf(view: MetadataView, name: string): readonly string[] {
+  const wanted = normalisedName(name);
+  return [...view.rows('sessions')].filter(({ user }) => normalisedName(user) === wanted).map(({ id }) => id);
 }
 
 /** Removes differences of case, spacing and invisible characters, similar to RFC 4518. */

@@ -8,7 +8,7 @@ import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { RefusedLogin } from '../access/access.ts';
 import type { AttemptReport } from '../access/login-attempts.ts';
 import type { OpenAccess } from '../access/open-access.ts';
-import { isLoginOf } from '../access/user-names.ts';
+import { isLoginOf, sessionIdsOf } from '../access/user-names.ts';
 import type { BrokerConnectionRegistry } from '../broker/connection-registry.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal } from './operations.ts';
@@ -33,7 +33,7 @@ export interface LoginOperations {
   resetAttempts(nodeName: string): Promise<void>;
   /** Applies to this node, until it restarts. */
   trackSources(isEnabled: boolean): void;
-  /** Removes the password of an internal user, drops cached logins, and closes the user's connections on all nodes. */
+  /** Removes the password of an internal user, drops cached logins, and ends the user's connections and sessions. */
   revoke(user: string): Promise<Revocation>;
 }
 
@@ -83,6 +83,8 @@ export class NodeLoginOperations implements LoginOperations {
   async revoke(user: string): Promise<Revocation> {
     const { metadata } = this.parts;
     const reply = await propose(metadata, { type: 'change-user', name: user, changes: { passwordHash: '' } });
+    const ids = sessionIdsOf(metadata.view, user);
+    if (ids.length > 0) await propose(metadata, { type: 'end-sessions', ids });
     const nodes = [...metadata.view.rows('nodes')];
     const answers = await Promise.all(nodes.map(({ nodeId }) => this.ask(nodeId, { action: 'revoke', user })));
     return {
@@ -105,7 +107,7 @@ export class NodeLoginOperations implements LoginOperations {
     const { metadata, access, connections } = this.parts;
     // Clients reconnect at once, so the password must be gone first. If catching up fails, they are closed anyway.
     await metadata.catchUp()?.catch(() => {});
-    access.clearCache();
+    access.revoke(user);
     const own = [...connections.all()].filter(({ identity }) => isLoginOf(user, identity));
     for (const connection of own) connection.close(`the login of user '${user}' was revoked`);
     return own.length;

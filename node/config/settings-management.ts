@@ -52,6 +52,13 @@ export const managementSettings = {
     unit: 'bytes',
     doc: 'Maximum size of a request body, such as uploaded definitions. A larger one is refused with status 413.',
   }),
+  loginSessionMinutes: scalar({
+    key: 'management.login_session_timeout',
+    type: integer(1, 2 ** 31 - 1),
+    default: 480,
+    unit: 'minutes',
+    doc: 'Time without input from the user after which a [session of the web UI](web-login.md#sessions) ends.',
+  }),
   managementCorsOrigins: family<readonly string[]>({
     key: 'management.cors.allow_origins.*',
     prefix: 'management.cors.allow_origins',

@@ -7,7 +7,7 @@ import { Secret } from './secret.ts';
 import { family, type Setting, scalar } from './setting.ts';
 import { textList, textMap } from './setting-collections.ts';
 import { tlsClientSetting } from './settings-tls-client.ts';
-import { boolean, text } from './values.ts';
+import { boolean, oneOf, secret, text } from './values.ts';
 
 function optionalText(key: string, doc: string): Setting<string | null> {
   return scalar({ key, type: text, default: null, doc });
@@ -110,12 +110,49 @@ export const oauth2Settings = {
     key: 'management.oauth_enabled',
     type: boolean,
     default: false,
-    doc: 'Whether `GET /api/auth` tells browsers to log in with OAuth 2. The API accepts tokens regardless of this setting.',
+    doc: 'Whether the web UI offers a [login with OAuth 2](web-login.md#oauth-2). The API accepts tokens regardless of this setting.',
   }),
-  oauthBrowserClientId: optionalText('management.oauth_client_id', 'Client id that `GET /api/auth` returns.'),
+  oauthBrowserClientId: optionalText('management.oauth_client_id', 'Client id of the web UI at the provider.'),
+  oauthBrowserClientSecret: scalar({
+    key: 'management.oauth_client_secret',
+    type: secret,
+    default: null,
+    doc: 'Client secret of the web UI, if the provider requires one. It is never sent to a browser.',
+  }),
   oauthBrowserProviderUrl: optionalText(
     'management.oauth_provider_url',
-    'URL of the provider that `GET /api/auth` returns. If not set, `auth_oauth2.issuer`.',
+    'URL of the provider at which users of the web UI log in. If not set, `auth_oauth2.issuer`.',
   ),
-  oauthBrowserScopes: optionalText('management.oauth_scopes', 'Scopes that `GET /api/auth` tells browsers to request.'),
+  oauthBrowserMetadataUrl: optionalText(
+    'management.oauth_metadata_url',
+    "URL of the provider's OpenID configuration. If not set, `.well-known/openid-configuration` below the provider's URL.",
+  ),
+  oauthBrowserScopes: optionalText(
+    'management.oauth_scopes',
+    'Scopes that the web UI requests. If not set, `openid profile`.',
+  ),
+  oauthBrowserLogonType: scalar({
+    key: 'management.oauth_initiated_logon_type',
+    type: oneOf('sp_initiated', 'idp_initiated'),
+    default: 'sp_initiated',
+    doc: 'Whether a login begins in the web UI (`sp_initiated`), or at a portal that sends a token to `/login`.',
+  }),
+  oauthBrowserHidesPassword: scalar({
+    key: 'management.oauth_disable_basic_auth',
+    type: boolean,
+    default: true,
+    doc: 'Whether the login page hides the password form if it offers OAuth 2.',
+  }),
+  oauthBrowserResources: textMap(
+    'management.oauth_resource_servers',
+    'Settings of the web UI for one audience: `NAME.id`, with optional `label`, `disabled`, `oauth_client_id`, `oauth_client_secret`, `oauth_scopes`, `oauth_provider_url`, `oauth_metadata_url` and `oauth_initiated_logon_type`.',
+  ),
+  oauthBrowserAuthorizationParams: textMap(
+    'management.oauth_authorization_endpoint_params',
+    "Additional parameters for the provider's login page. `audience` and `resource` default to the resource server id; `''` omits one.",
+  ),
+  oauthBrowserTokenParams: textMap(
+    'management.oauth_token_endpoint_params',
+    'Additional parameters of token requests.',
+  ),
 };

@@ -11,8 +11,9 @@ import { acceptsGzip, complete, type EncodedAnswer, streamed, withoutBody } from
 import { RequestBodies } from './http/request-bodies.ts';
 import type { HttpClient, RequestHandler } from './http-listener.ts';
 import { parseBody } from './json-input.ts';
-import { checkTag, type Login } from './login.ts';
-import { type ApiRequest, type ApiUser, NOBODY, notAuthorised, notFound, type Route } from './route.ts';
+import { checkTag, type Login, loginRequired } from './login.ts';
+import { ApiError, type ApiRequest, type ApiUser, NOBODY, notAuthorised, notFound, type Route } from './route.ts';
+import type { Sessions } from './sessions/sessions.ts';
 import { SharedAnswers, TooLargeToShare } from './shared-answers.ts';
 
 export interface HttpServerOptions {
@@ -20,6 +21,8 @@ export interface HttpServerOptions {
   readonly operations: BrokerOperations;
   /** Null if no route needs a login. */
   readonly login: Pick<Login, 'userOf'> | null;
+  /** Absent if browsers cannot log in. */
+  readonly sessions?: Pick<Sessions, 'userOf'>;
   /** '' or a path such as `/rabbitmq`. */
   readonly pathPrefix: string;
   readonly bodyBytesMax: number;
@@ -38,6 +41,10 @@ export interface HttpServerOptions {
 /** Names and values in a URL are encoded, so a name of 255 bytes has up to 765 characters. */
 const PARAMETER_CHARACTERS_MAX = 4096;
 const METHODS: readonly HTTPMethods[] = ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'];
+/** Limit for the body of a request without login. It has room for a large token. */
+const LOGIN_BODY_BYTES_MAX = 128 * 1024;
+/** Sent by the web UI. A page of another origin cannot add a header without the consent of the server. */
+const UI_HEADER = 'x-warren-ui';
 const NO_BODY = Buffer.alloc(0);
 
 export async function createRequestHandler(options: HttpServerOptions): Promise<RequestHandler> {
@@ -101,6 +108,7 @@ function noSchemas(): never {
 class Routes {
   readonly clients = new WeakMap<IncomingMessage, HttpClient>();
   private readonly bodies: RequestBodies;
+  private readonly loginBodies = new RequestBodies(LOGIN_BODY_BYTES_MAX, 'the limit for a login');
   private readonly options: HttpServerOptions;
   private readonly shared = new SharedAnswers(() => performance.now());
   /** Changes that do not change the metadata, such as a purge. */
@@ -114,8 +122,10 @@ class Routes {
   async handle(route: Route, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     const { options } = this;
     const isRead = route.method === 'GET';
-    if (!isRead) checkOrigin(options.browserPolicy, request);
-    const user = route.tag === null ? NOBODY : await this.login(request);
+    const isChange = !isRead && route.tag !== null && route.isUnaudited !== true;
+    const bodies = route.tag === null ? this.loginBodies : this.bodies;
+    if (!isRead && route.takesAnyOrigin !== true) checkOrigin(options.browserPolicy, request);
+    const user = route.tag === null ? NOBODY : await this.login(request, isRead);
     let answer: EncodedAnswer;
     try {
       if (route.tag !== null) checkTag(user, route.tag);
@@ -123,14 +133,12 @@ class Routes {
       const { vhost } = paramsOf(request);
       if (vhost !== undefined && route.takesAnyVhost !== true) this.checkVhost(user, vhost);
       const run = (body: Buffer) => this.run(route, request, user, body);
-      answer = await (isRead
-        ? run(NO_BODY)
-        : this.bodies.with(reply.raw, this.clientOf(request).options.requestMs, run));
+      answer = await (isRead ? run(NO_BODY) : bodies.with(reply.raw, this.clientOf(request).options.requestMs, run));
     } catch (error) {
-      if (!isRead) this.noteChange(request, user, answerOfError(error).status);
+      if (isChange) this.noteChange(request, user, answerOfError(error).status);
       throw error;
     }
-    if (!isRead) this.noteChange(request, user, answer.status);
+    if (isChange) this.noteChange(request, user, answer.status);
     return this.send(answer, reply);
   }
 
@@ -168,6 +176,7 @@ class Routes {
       rawBody,
       user,
       address: client.address,
+      isHttps: isHttps(route, request),
     };
     if (route.isShared === true) {
       const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url]);
@@ -188,10 +197,22 @@ class Routes {
     return this.clients.get(request.raw)!;
   }
 
-  private login(request: FastifyRequest): Promise<ApiUser> {
-    const { login } = this.options;
+  private async login(request: FastifyRequest, isRead: boolean): Promise<ApiUser> {
+    const { login, sessions } = this.options;
     if (login === null) throw new Error('a route needs a login, but this server has none');
-    return login.userOf(request.headers.authorization, this.clientOf(request).address);
+    const { headers } = request;
+    const { address } = this.clientOf(request);
+    const isFromUi = headers[UI_HEADER] !== undefined;
+    // In the UI, the session takes precedence over a password that the browser has remembered.
+    if (sessions !== undefined && headers.cookie !== undefined && (isFromUi || headers.authorization === undefined)) {
+      const user = await sessions.userOf({ headers, address });
+      if (user !== null && (isRead || isFromUi)) return user;
+      if (user !== null)
+        throw new ApiError(403, 'forbidden', 'a change with a session cookie: expected the header X-Warren-UI');
+    }
+    return login.userOf(headers.authorization, address).catch((error: unknown) => {
+      throw isFromUi && error instanceof ApiError && error.status === 401 ? loginRequired() : error;
+    });
   }
 
   private checkVhost(user: ApiUser, vhost: string): void {
@@ -205,6 +226,12 @@ class Routes {
     this.changes++;
     this.options.onChange(user.name, this.clientOf(request).address, lineOf(request), status);
   }
+}
+
+/** Trusts the headers: a client that lies only gets a cookie that it cannot use. */
+function isHttps(route: Route, { protocol, headers }: FastifyRequest): boolean {
+  if (protocol === 'https' || headers['x-forwarded-proto'] === 'https') return true;
+  return route.takesAnyOrigin !== true && headers.origin?.startsWith('https:') === true;
 }
 
 function paramsOf(request: FastifyRequest): ApiRequest['params'] {

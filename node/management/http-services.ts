@@ -18,6 +18,7 @@ import { type HttpPort, managementPorts, prometheusPorts } from './http/ports.ts
 import type { RequestHandler } from './http-listener.ts';
 import { type AccessOfUsers, Login } from './login.ts';
 import type { Route } from './route.ts';
+import type { OpenSessions } from './sessions/open-sessions.ts';
 
 interface HttpService {
   /** Name of the plugin that opens and closes it. */
@@ -25,6 +26,8 @@ interface HttpService {
   ports(values: NodeConfig): readonly HttpPort[];
   browserPolicy(values: NodeConfig): BrowserPolicy;
   pathPrefix(values: NodeConfig): string;
+  /** Whether browsers can log in with a form. */
+  hasSessions(values: NodeConfig): boolean;
   /** Loads the routes. Called for the first request. */
   routes(parts: HttpServiceParts): Promise<readonly Route[]>;
 }
@@ -34,6 +37,7 @@ const services: readonly HttpService[] = [
     plugin: 'rabbitmq_management',
     ports: managementPorts,
     browserPolicy: managementPolicy,
+    hasSessions: () => true,
     pathPrefix: (values) => values.managementPathPrefix,
     routes: async () => (await import('./routes/all.ts')).apiRoutes,
   },
@@ -41,6 +45,7 @@ const services: readonly HttpService[] = [
     plugin: 'rabbitmq_prometheus',
     ports: prometheusPorts,
     browserPolicy: () => DEFAULT_POLICY,
+    hasSessions: () => false,
     pathPrefix: () => '',
     routes: ({ metrics }) => metrics.routes(),
   },
@@ -50,6 +55,8 @@ export interface HttpServiceParts {
   readonly options: Pick<NodeOptions, 'config' | 'clock' | 'log' | 'plugins'>;
   readonly operations: BrokerOperations;
   readonly access: AccessOfUsers;
+  /** Registers a listener for `revoke_login`. */
+  readonly onRevoked: (listener: (user: string) => void) => void;
   readonly metadata: MetadataClient;
   readonly tls: NodeTls;
   readonly metrics: { routes(): Promise<readonly Route[]> };
@@ -67,6 +74,7 @@ export class HttpServices {
   private readonly unsubscribe: () => void;
   /** Ports are opened and closed one after the other. */
   private changing: Promise<void> = Promise.resolve();
+  private sessions: OpenSessions | null = null;
   private isClosed = false;
 
   private constructor(parts: HttpServiceParts) {
@@ -199,13 +207,21 @@ export class HttpServices {
     };
   }
 
+  private async loadSessions(): Promise<OpenSessions> {
+    const { openSessions } = await import('./sessions/open-sessions.ts');
+    this.sessions ??= openSessions(this.parts, this.login);
+    return this.sessions;
+  }
+
   private async load(service: HttpService): Promise<RequestHandler> {
     const { options, operations, metadata } = this.parts;
     const { values } = options.config;
     const audit = new AuditLog(options.log);
     const { createRequestHandler } = await import('./http-server.ts');
+    const browsers = service.hasSessions(values) ? await this.loadSessions() : { routes: [] };
     return createRequestHandler({
-      routes: await service.routes(this.parts),
+      ...browsers,
+      routes: [...(await service.routes(this.parts)), ...browsers.routes],
       operations,
       login: this.login,
       pathPrefix: service.pathPrefix(values),

@@ -10,7 +10,7 @@ import type { Access, Rights } from '../access/access.ts';
 import { AskedRights } from '../access/asked-rights.ts';
 import { UserRights } from '../access/internal-permissions.ts';
 import { SplitRights } from '../access/split-rights.ts';
-import { ApiError, type ApiUser, type UserTag } from './route.ts';
+import { ApiError, type ApiUser, notAuthorised, type UserTag } from './route.ts';
 
 /** Tags of which each includes the tag `management`. */
 const MANAGEMENT_TAGS: readonly UserTag[] = ['administrator', 'monitoring', 'policymaker', 'management'];
@@ -21,6 +21,12 @@ const REFUSALS: Readonly<Record<UserTag, string>> = {
   policymaker: 'User not authorised to access object',
   management: 'Not management user',
 };
+
+export interface Credentials {
+  /** Empty for a token. */
+  readonly name: string;
+  readonly password: string;
+}
 
 export type AccessOfUsers = Pick<Access, 'authenticate'>;
 
@@ -48,7 +54,12 @@ export class Login {
       throw new ApiError(401, 'not_authorised', 'HTTP access denied: basic auth disabled, expected a Bearer token');
     }
     if (authorization === undefined) throw new MissingCredentials();
-    const { name, password } = credentialsOf(authorization);
+    return this.userWith(credentialsOf(authorization), address);
+  }
+
+  /** @throws ApiError 401 or 429 */
+  async userWith({ name, password }: Credentials, address: string): Promise<ApiUser> {
+    if (this.isTokenOnly && name !== '') throw notAuthorised('passwords are disabled, expected a login with OAuth 2');
     const result = await this.access.authenticate(name, password, address);
     if (result.type === 'refused') {
       if (result.retryAfterMs !== undefined) throw new ApiError(429, 'too_many_requests', result.reason);
@@ -56,7 +67,8 @@ export class Login {
       throw new ApiError(401, 'not_authorized', result.isExpired === true ? 'the token has expired' : 'Not_Authorized');
     }
     const { rights } = result;
-    const rightsKey = rights instanceof UserRights ? '' : hash('sha256', `${address} ${authorization}`, 'base64');
+    const rightsKey =
+      rights instanceof UserRights ? '' : hash('sha256', JSON.stringify([address, name, password]), 'base64');
     const user = new LoggedIn(result.user, result.tags, rights, rightsKey);
     const permissions = rights instanceof SplitRights ? rights.permissions : rights;
     if (permissions instanceof AskedRights) {
@@ -73,6 +85,11 @@ export class MissingCredentials extends ApiError {
     super(401, 'not_authorized', 'Not_Authorized');
     this.name = 'MissingCredentials';
   }
+}
+
+/** Makes the web UI show its login page. Other answers with status 401 mean that a permission is missing. */
+export function loginRequired(): ApiError {
+  return new ApiError(401, 'login_required', 'there is no valid session: log in again');
 }
 
 /** @throws ApiError 401 if the user lacks the tag */
@@ -110,7 +127,7 @@ class LoggedIn implements ApiUser {
   }
 }
 
-function credentialsOf(authorization: string): { readonly name: string; readonly password: string } {
+function credentialsOf(authorization: string): Credentials {
   const [scheme = '', encoded = ''] = authorization.split(/ +/);
   if (scheme.toLowerCase() === 'bearer') return { name: '', password: encoded };
   const text = Buffer.from(encoded, 'base64').toString('utf8');

@@ -50,6 +50,8 @@ export interface ApiRequest {
   readonly rawBody: Buffer;
   readonly user: ApiUser;
   readonly address: string;
+  /** True if the client uses HTTPS, to this node or to a proxy in front of it. */
+  readonly isHttps: boolean;
 }
 
 export type AnswerBody =
@@ -132,6 +134,10 @@ export interface Route {
   readonly query?: Readonly<Record<string, string>>;
   /** Takes any body, which it reads from `rawBody`. */
   readonly takesAnyBody?: boolean;
+  /** Accepts the forms of other sites. Only for routes without login. */
+  readonly takesAnyOrigin?: boolean;
+  /** Changes no object although its method is not GET, so it is not written to the audit log. */
+  readonly isUnaudited?: boolean;
   /** Identical requests of a user get the same answer for 1 to 5 s, unless something was changed. */
   readonly isShared?: boolean;
   handle(request: ApiRequest, operations: BrokerOperations): Answer | Promise<Answer>;

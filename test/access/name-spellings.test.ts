@@ -42,7 +42,7 @@ test('revoking a login closes the connections of every spelling, except for user
   const logins = new NodeLoginOperations({
     nodeId: 'a',
     metadata: { catchUp: () => null } as MetadataClient,
-    access: { clearCache: () => {} } as OpenAccess,
+    access: { revoke: (_user) => {} } as OpenAccess,
     connections,
     reports: null,
   });

@@ -1,6 +1,6 @@
 /**
  * Reads the bodies of requests, with limits for the size and time of each one and for the memory of all together.
- * The server calls it after the login, so a client without one cannot make the node store a body.
+ * The server calls it after the login, so a client without one cannot make the node store a large body.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
@@ -11,10 +11,13 @@ const UNCOUNTED_BYTES = 16 * 1024;
 
 export class RequestBodies {
   private readonly bodyBytesMax: number;
+  private readonly limitName: string;
   /** Of all requests in progress; at most `bodyBytesMax`. A parsed body needs several times its size. */
   private countedBytes = 0;
 
-  constructor(bodyBytesMax: number) {
+  /** @param limitName tells a client where the limit comes from */
+  constructor(bodyBytesMax: number, limitName = 'management.http.max_body_size') {
+    this.limitName = limitName;
     this.bodyBytesMax = bodyBytesMax;
   }
 
@@ -46,7 +49,7 @@ export class RequestBodies {
   private grow(buffer: Buffer, bytesMin: number): Buffer {
     const { bodyBytesMax } = this;
     if (bytesMin > bodyBytesMax) {
-      const expected = `expected at most ${bodyBytesMax} bytes (management.http.max_body_size)`;
+      const expected = `expected at most ${bodyBytesMax} bytes (${this.limitName})`;
       throw new ApiError(413, 'bad_request', `the body is too large: ${expected}`);
     }
     const bytes = Math.min(bodyBytesMax, Math.max(bytesMin, 2 * buffer.length));

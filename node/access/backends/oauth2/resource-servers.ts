@@ -4,12 +4,11 @@
  */
 import type { KeyObject } from 'node:crypto';
 import type { JWTVerifyGetKey } from 'jose';
-import type { NodeConfig } from '../../../config/config.ts';
 import { groupsOf, type TextMap } from '../../../config/setting-collections.ts';
-import { defaultTlsClientOptions, withTlsOption } from '../../../config/settings-tls-client.ts';
 import type { BackendContext } from '../backend.ts';
 import type { ScopeRules } from './claims.ts';
 import { type Provider, ProviderKeys } from './provider-keys.ts';
+import { providerOf } from './providers.ts';
 import { readStaticKeys } from './static-keys.ts';
 
 export interface ResourceServer extends ScopeRules {
@@ -43,16 +42,6 @@ export async function resourceServersOf(context: BackendContext): Promise<readon
       keyFor: keyFinder(context, provider, providerName === null ? staticKeys : new Map()),
     };
   });
-}
-
-function providerOf(config: NodeConfig, name: string | null): Provider {
-  if (name === null) return { issuer: config.oauthIssuer, jwksUrl: config.oauthJwksUrl, tls: config.oauthTls };
-  const own = groupsOf(config.oauthProviders).get(name);
-  if (own === undefined)
-    throw new Error(`unknown provider '${name}': expected auth_oauth2.oauth_providers.${name}.issuer`);
-  let tls = defaultTlsClientOptions;
-  for (const [option, text] of groupsOf(own).get('https') ?? []) tls = withTlsOption(tls, option, text) ?? tls;
-  return { issuer: own.get('issuer') ?? null, jwksUrl: own.get('jwks_uri') ?? null, tls };
 }
 
 function keyFinder(
