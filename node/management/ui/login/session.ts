@@ -1,0 +1,67 @@
+/** Opens, resumes and ends the session. Its cookie is not visible to scripts, so the node is asked about it. */
+import { signal } from '@preact/signals';
+import { ApiError, api, baseUrl, messageOf, withQuery } from '../api/client.ts';
+import { type CurrentUser, currentUser } from '../app/user.ts';
+import { finishOauthLogin } from './oauth.ts';
+
+/** Input is reported at most this often. The shortest idle time-out is one minute. */
+const ACTIVITY_INTERVAL_MS = 15_000;
+
+/** Tells the user why the login page is shown. */
+export const loginNotice = signal<string | null>(null);
+
+/** Called once, before the first page is shown. */
+export async function resumeSession(): Promise<void> {
+  reportActivity();
+  try {
+    await finishOauthLogin();
+    await loadUser();
+  } catch (error) {
+    if (!(error instanceof ApiError && error.code === 'login_required')) loginNotice.value = explained(error);
+  }
+}
+
+/** @throws Error with a text for the user */
+export async function logIn(username: string, password: string): Promise<void> {
+  loginNotice.value = null;
+  try {
+    await api.query('login', { username, password });
+    await loadUser();
+  } catch (error) {
+    throw new Error(explained(error));
+  }
+}
+
+/** Leaves the page, so that none of its data stays in memory. */
+export async function logOut(): Promise<void> {
+  const { provider_logout_url: url } = await api.query<{ provider_logout_url: string | null }>('logout', {});
+  if (url === null) location.reload();
+  else location.assign(withQuery(url, { post_logout_redirect_uri: baseUrl }));
+}
+
+async function loadUser(): Promise<void> {
+  currentUser.value = await api.get<CurrentUser>('whoami');
+  loginNotice.value = 'Your session has ended. Log in to continue.';
+}
+
+function explained(error: unknown): string {
+  if (error instanceof ApiError && error.code === 'login_required') {
+    return 'The login was accepted, but the session was not found. Allow cookies for this site, or open one node directly.';
+  }
+  const reason = messageOf(error);
+  if (reason === 'Not management user') return 'This user needs a tag such as "management" to use the web UI.';
+  if (reason === 'Not_Authorized') return 'Login failed. The credentials are wrong, or not allowed from this address.';
+  return reason;
+}
+
+/** Only input restarts the idle time-out. The requests that update a page do not. */
+function reportActivity(): void {
+  let reportedAtMs = 0;
+  const report = (): void => {
+    if (currentUser.peek() === null || Math.abs(Date.now() - reportedAtMs) < ACTIVITY_INTERVAL_MS) return;
+    reportedAtMs = Date.now();
+    api.query('login/activity', {}).catch(() => {}); // the page itself reports a node that does not respond
+  };
+  for (const type of ['pointerdown', 'keydown', 'wheel'])
+    addEventListener(type, report, { capture: true, passive: true });
+}
