@@ -1,15 +1,18 @@
 // Builds dist/. tsc compiles every file, for the tests and the type declarations. esbuild bundles the result into
-// dist/lib, which is the code that runs and is published. Code that is loaded on demand gets its own chunks. The build
-// also writes the declarations of the embedding API, the licences of the bundled packages, and a time stamp for
-// setup.mjs.
+// dist/lib, which is the code that runs and is published. Code that is loaded on demand gets its own chunks. Vite bundles
+// the web UI into dist/lib/ui. The build also writes the declarations of the embedding API, the licences of the bundled
+// packages, and a time stamp for setup.mjs.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
+import * as vite from 'vite';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
+const uiSources = join(root, 'node/management/ui');
 const entryPoints = { index: 'node/index.js', main: 'node/main.js', warrenctl: 'node/cli/warrenctl.js' };
 
 // Modules that bundled packages import but Warren does not need:
@@ -37,7 +40,7 @@ const startedAt = new Date();
 rmSync(dist, { recursive: true, force: true });
 compile();
 copyProto();
-noteLicences(await bundle());
+noteLicences(packagesOf([...(await bundle()), ...(await bundleUi())]));
 publishDeclarations('node/index.d.ts');
 await writeConfigurationDoc();
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.
@@ -46,7 +49,11 @@ utimesSync(join(dist, 'stamp'), startedAt, startedAt);
 
 function compile() {
   try {
-    execFileSync(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', root], { stdio: 'inherit' });
+    for (const project of [root, uiSources]) {
+      execFileSync(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', project], {
+        stdio: 'inherit',
+      });
+    }
   } catch {
     console.error('build: the sources do not compile, see above');
     process.exit(1);
@@ -61,7 +68,7 @@ function copyProto() {
   }
 }
 
-// Bundles without shortening names, so that stack traces stay readable.
+// Bundles without shortening names, so that stack traces stay readable. Returns the paths of the sources.
 async function bundle() {
   const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const { metafile } = await build({
@@ -82,8 +89,37 @@ async function bundle() {
     },
     plugins: [leftOut],
   });
+  return Object.keys(metafile.inputs);
+}
+
+// Writes the files that node/management/routes/ui.ts serves. Returns the paths of the sources.
+async function bundleUi() {
+  const outDir = join(dist, 'lib/ui');
+  const { output } = await vite.build({
+    root: uiSources,
+    base: './',
+    configFile: false,
+    logLevel: 'warn',
+    build: {
+      outDir,
+      emptyOutDir: true,
+      // The first versions with the CSS function light-dark() and alternative text for `content`.
+      target: ['chrome123', 'firefox128', 'safari17.5'],
+      assetsInlineLimit: 0,
+      modulePreload: false,
+      rollupOptions: { output: { entryFileNames: 'assets/[name].js', assetFileNames: 'assets/[name][extname]' } },
+    },
+  });
+  for (const name of readdirSync(join(outDir, 'assets'))) {
+    const file = join(outDir, 'assets', name);
+    writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }));
+  }
+  return output.flatMap((file) => file.moduleIds ?? []);
+}
+
+function packagesOf(inputs) {
   const packages = new Set();
-  for (const input of Object.keys(metafile.inputs)) {
+  for (const input of inputs) {
     const name = /.*node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(input)?.[1];
     if (name !== undefined) packages.add(name);
   }

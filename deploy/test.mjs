@@ -18,8 +18,8 @@ const concurrency = 2;
 const fileTimeoutMs = 300_000;
 const slowFilesMax = 8;
 const failureLinesMax = 200;
-// They need client libraries from apt, a machine without other load, or an older release that is built first.
-const onRequestFolders = ['clients-apt', 'quiet', 'upgrade'];
+// They need client libraries from apt, a machine without other load, Chromium, or an older release that is built first.
+const onRequestFolders = ['clients-apt', 'quiet', 'ui', 'upgrade'];
 // Started first, so that no long file runs alone at the end.
 const longFiles = /^(storage\/database\/damage|crash\/|pack\/|deploy\/image|admin\/admin-server)/;
 const isWindows = process.platform === 'win32';

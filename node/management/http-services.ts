@@ -39,7 +39,7 @@ const services: readonly HttpService[] = [
     browserPolicy: managementPolicy,
     hasSessions: () => true,
     pathPrefix: (values) => values.managementPathPrefix,
-    routes: async () => (await import('./routes/all.ts')).apiRoutes,
+    routes: async () => [...(await import('./routes/all.ts')).apiRoutes, ...(await import('./routes/ui.ts')).uiRoutes],
   },
   {
     plugin: 'rabbitmq_prometheus',

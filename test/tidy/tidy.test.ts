@@ -34,7 +34,7 @@ function filesBelow(folder: string): readonly string[] {
   if (!statSync(full, { throwIfNoEntry: false })?.isDirectory()) return [];
   return readdirSync(full, { recursive: true })
     .map((name) => posix.join(folder, String(name).replaceAll('\\', '/')))
-    .filter((path) => path.endsWith('.ts') && !path.endsWith('.generated.ts'));
+    .filter((path) => /\.tsx?$/.test(path) && !path.endsWith('.generated.ts'));
 }
 
 function read(path: string): SourceFile {
@@ -126,6 +126,8 @@ test('packages are used where they belong', () => {
     [/^commander$/, /^node\/cli\/commander\.ts$/],
     [/^jose$/, /^node\/access\/backends\/oauth2\//],
     [/^ldapts$/, /^node\/access\/backends\/ldap\/connection\.ts$/],
+    [/^(preact|@preact\/signals)(\/|$)/, /^node\/management\/ui\//],
+    [/^uplot(\/|$)/, /^node\/management\/ui\/charts\//],
     [/^pino$/, /^node\/log-pino\.ts$/],
     [/^fastify$/, /^node\/management\/http-server\.ts$/],
     [/^@fastify\/busboy$/, /^node\/management\/routes\/administration\/upload\.ts$/],
@@ -181,6 +183,12 @@ test('nothing clears an immediate', () => {
   check(production, (file) => (/\bclearImmediate\b/.test(file.code) ? 'calls clearImmediate' : null));
 });
 
+test('the web UI never turns text into markup', () => {
+  const markup = /innerHTML|outerHTML|insertAdjacentHTML|document\.write/i;
+  const ui = production.filter(({ path }) => path.startsWith('node/management/ui/'));
+  check(ui, (file) => markup.exec(file.code)?.[0] ?? null);
+});
+
 test('no file is longer than 500 lines', () => {
   check(files, (file) => {
     const lines = file.text.split('\n').length;
@@ -198,13 +206,13 @@ test('every file begins by saying what it is', () => {
 
 test('files are kebab-case', () => {
   check(files, (file) =>
-    /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z]+)?(\.test)?\.ts$/.test(basename(file.path)) ? null : 'not kebab-case',
+    /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z]+)?(\.test)?\.tsx?$/.test(basename(file.path)) ? null : 'not kebab-case',
   );
 });
 
-test('imports of our own files end in .ts', () => {
+test('imports of our own files have the extension of the source', () => {
   check(files, (file) => {
-    const wrong = file.imports.find((name) => name.startsWith('.') && !/\.(ts|json)$/.test(name));
+    const wrong = file.imports.find((name) => name.startsWith('.') && !/\.(tsx?|css|json)$/.test(name));
     return wrong === undefined ? null : `imports ${wrong}`;
   });
 });

@@ -33,7 +33,8 @@ export async function complete(answer: Answer, isCompressed: boolean): Promise<C
     parts.push(Buffer.from(piece));
   }
   const body = parts.length === 1 ? parts[0]! : await new Slices().concat(parts);
-  if (!isCompressed || body.length < COMPRESSED_BYTES_MIN) return { status, headers, body };
+  if (!isCompressed || headers?.['content-encoding'] !== undefined || body.length < COMPRESSED_BYTES_MIN)
+    return { status, headers, body };
   return { status, headers: { ...headers, 'content-encoding': 'gzip' }, body: await compress(body, GZIP) };
 }
 

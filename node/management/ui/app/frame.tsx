@@ -1,0 +1,64 @@
+/** The frame around the pages: header, the page of the current address, footer and dialogs. */
+import { useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
+import { messageOf } from '../api/client.ts';
+import { ConfirmationDialog } from '../components/dialog.tsx';
+import { type Link, Tabs } from '../components/page.tsx';
+import { Toasts } from '../components/toast.tsx';
+import { currentPath } from './address.ts';
+import { Footer } from './footer.tsx';
+import { Header } from './header.tsx';
+import { matchRoute, type RouteMatch } from './route.ts';
+import { listedRoutes, routes } from './routes.ts';
+import { hasTag } from './user.ts';
+
+export function Frame() {
+  const path = currentPath.value;
+  const match = matchRoute(routes, path);
+  const section = match?.route.section ?? null;
+  const main = useRef<HTMLElement>(null);
+  const focusMain = () => main.current?.focus({ preventScroll: true });
+  useLayoutEffect(() => {
+    const name = Object.values(match?.params ?? {}).at(-1);
+    document.title = [name, match?.route.title, 'Warren'].filter(Boolean).join(' · ');
+    scrollTo(0, 0);
+    focusMain();
+    return () => {
+      document.title = 'Warren';
+    };
+  }, [path]);
+  const adminLinks = listedRoutes()
+    .filter((route) => route.section === 'Admin')
+    .map(({ title, pattern }): Link => [title, `#${pattern}`]);
+  return (
+    <>
+      <Header section={section} adminHref={adminLinks[0]?.[1] ?? '#/policies'} onSkip={focusMain} />
+      {section === 'Admin' && <Tabs label="Admin" links={adminLinks} />}
+      <main ref={main} tabIndex={-1}>
+        <Content key={path} match={match} />
+      </main>
+      <Footer />
+      <ConfirmationDialog />
+      <Toasts />
+    </>
+  );
+}
+
+function Content({ match }: { readonly match: RouteMatch | null }) {
+  const [error] = useErrorBoundary((bug) => reportError(bug));
+  if (error) return <Notice title="This page cannot be shown" text={`The web UI has a bug: ${messageOf(error)}.`} />;
+  if (match === null) return <Notice title="Page not found" text="No page has this address." />;
+  const { tag = 'management', render } = match.route;
+  if (!hasTag(tag)) return <Notice title="Not authorised" text={`This page needs a user with the tag "${tag}".`} />;
+  return <>{render(match.params)}</>;
+}
+
+function Notice({ title, text }: { readonly title: string; readonly text: string }) {
+  return (
+    <div class="empty">
+      <h1>{title}</h1>
+      <p>
+        {text} <a href="#/">Go to the Overview</a>
+      </p>
+    </div>
+  );
+}

@@ -1,0 +1,14 @@
+/** All pages. Vite collects the route tables that the file `routes` of each area exports. */
+import type { PageRoute } from './route.ts';
+import { hasTag } from './user.ts';
+
+const areas = import.meta.glob<Record<string, readonly PageRoute[]>>('../pages/*/routes.{ts,tsx}', { eager: true });
+
+export const routes = Object.values(areas).flatMap((tables) => Object.values(tables).flat());
+
+/** Returns the pages that menus offer to the current user. */
+export function listedRoutes(): readonly PageRoute[] {
+  return routes.filter(
+    ({ pattern, isUnlisted, tag = 'management' }) => !isUnlisted && !pattern.includes(':') && hasTag(tag),
+  );
+}

@@ -1,0 +1,80 @@
+/** Small components that show one value: names, figures, badges, meters, and lists of properties. */
+import { type ComponentChildren, Fragment } from 'preact';
+import { type Figure, formatCount, formatRate } from '../format.ts';
+
+/** Red or amber for problems; null is grey. */
+export type Tone = 'bad' | 'warn' | null;
+
+/** Text from a user. It cannot change the direction of the text around it, and is shortened if it is too long. */
+export function Name({ text, href }: { readonly text: string; readonly href?: string | null | undefined }) {
+  const name = (
+    <bdi class="name" title={text}>
+      {text}
+    </bdi>
+  );
+  return href ? <a href={href}>{name}</a> : name;
+}
+
+export function Count({ value }: { readonly value: Figure }) {
+  return <span class={value ? '' : 'dim'}>{formatCount(value)}</span>;
+}
+
+export function Rate({ value }: { readonly value: Figure }) {
+  return <span class={value ? '' : 'dim'}>{formatRate(value)}</span>;
+}
+
+export function Badge(props: { readonly tone?: Tone; readonly title?: string; readonly children: ComponentChildren }) {
+  return (
+    <span class={`badge ${props.tone ?? ''}`} title={props.title}>
+      {props.children}
+    </span>
+  );
+}
+
+interface MeterProps {
+  readonly value: number;
+  readonly max: number;
+  readonly tone?: Tone;
+  /** The same information as text. */
+  readonly children: ComponentChildren;
+}
+
+export function Meter({ value, max, tone, children }: MeterProps) {
+  const percent = max > 0 ? Math.min(100, (100 * value) / max) : 0;
+  return (
+    <>
+      <span class={`meter ${tone ?? ''}`} style={{ '--part': `${percent}%` }} />
+      {children}
+    </>
+  );
+}
+
+export type Fact = readonly [label: string, value: ComponentChildren];
+
+/** Labels with their values. Leaves out the items whose value is null, undefined, false or ''. */
+export function Facts({ items }: { readonly items: readonly Fact[] }) {
+  const known = items.filter(([, value]) => value || value === 0);
+  return (
+    <dl>
+      {known.map(([label, value]) => (
+        <Fragment key={label}>
+          <dt>{label}</dt>
+          <dd>{value}</dd>
+        </Fragment>
+      ))}
+    </dl>
+  );
+}
+
+/** Arguments, headers or a policy definition, with one line for each name. */
+export function Pairs({ of }: { readonly of: object | null | undefined }) {
+  return (
+    <>
+      {Object.entries(of ?? {}).map(([name, value]) => (
+        <div class="pair" key={name}>
+          <bdi class="dim">{name}</bdi>: <bdi>{typeof value === 'string' && value ? value : JSON.stringify(value)}</bdi>
+        </div>
+      ))}
+    </>
+  );
+}
