@@ -143,7 +143,7 @@ export function plainLine(line: string, isColored: boolean): string {
 }
 
 /** Names come from clients. Further lines are indented and control characters escaped, so that no name can forge an entry. */
-function printable(text: string): string {
+export function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, (control) =>
     control === '\n' ? '\n    ' : `\\x${control.charCodeAt(0).toString(16).padStart(2, '0')}`,
   );

@@ -5,6 +5,7 @@
 import type { Clock } from '../proto/base/clock.ts';
 import type { KeyValueDatabase } from '../storage/database/key-value.ts';
 import type { AdminDoor } from './admin/admin-door.ts';
+import type { RecentLog } from './admin/inspection/recent-log.ts';
 import type { BrokerOperations } from './admin/operations.ts';
 import type { AlarmSetter } from './alarms/alarm-setter.ts';
 import type { QueueFactory } from './broker/queue/registry.ts';
@@ -31,6 +32,8 @@ export interface NodeOptions {
   readonly config: ResolvedConfig;
   readonly clock: Clock;
   readonly log: Log;
+  /** Has the latest lines of `log`. */
+  readonly recentLog: RecentLog;
   /** This machine's name, short: the default node name is rabbit@ and this. */
   readonly hostName: string;
   /** By which operators reach this node and its process; null leaves the admin service (and grpc-js) out. */

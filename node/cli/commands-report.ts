@@ -1,9 +1,11 @@
-/** warrenctl commands whose output can be attached to a bug report: `environment` and `report`. They print no secrets. */
+/** warrenctl commands for bug reports: `environment`, `log_tail` and `report`. They print no secrets. */
+import { textsOf } from '../admin/admin-codec.ts';
 import { hideCredentials } from '../config/secret.ts';
 import { NodeRefusal } from './admin-link.ts';
 import { type CliCommand, type CommandContext, command } from './command.ts';
 import { printList, printWhole } from './commands-list.ts';
 import { createTableSink } from './formatters.ts';
+import { UsageMistake } from './options.ts';
 
 const group = 'Monitoring, observability and health checks';
 
@@ -42,6 +44,22 @@ export function reportCommands(find: CommandFinder): readonly CliCommand[] {
       args: 0,
       banner: (_args, _options, nodeName) => `Application environment of node ${nodeName} ...`,
       run: (context) => printWhole(context, 'ListSettings', {}),
+    }),
+    command({
+      name: 'log_tail',
+      group,
+      usage: '[--number <count>]',
+      summary: 'Prints the latest lines of the log of the node, 50 by default',
+      args: 0,
+      ownOptions: ['number'],
+      check: (_args, { own: { number = '0' } }) => {
+        if (!/^\d{1,9}$/.test(String(number))) throw new UsageMistake(`${number}: expected a number of lines`);
+      },
+      banner: (_args, _options, nodeName) => `Last log lines on node ${nodeName} ...`,
+      run: async ({ link, options, print, isJson }) => {
+        const lines = textsOf(await link.call('TailLog', { count: Number(options.own['number'] ?? 50) }), 'lines');
+        print(isJson ? JSON.stringify(lines) : lines.join('\n'));
+      },
     }),
     command({
       name: 'report',

@@ -77,6 +77,7 @@ const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--routing-key <key>', 'routingKey'],
   ['--body <text>', 'body'],
   ['--count <count>', 'count'],
+  ['-N, --number <count>', 'number'],
   ['--offset <count>', 'offset'],
   ['--truncate <bytes>', 'truncate'],
   ['--rate <count>', 'rate'],

@@ -10,11 +10,12 @@
  */
 import { AdminDoor } from '../admin/admin-door.ts';
 import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
+import { RecentLog } from '../admin/inspection/recent-log.ts';
 import { AdminRefusal, type AppState, type ProcessOperations } from '../admin/operations.ts';
 import { WarrenNode } from '../node.ts';
 import type { NodeOptions, RunningNode } from '../node-options.ts';
 
-export interface HostOptions extends Omit<NodeOptions, 'door' | 'giveUp'> {
+export interface HostOptions extends Omit<NodeOptions, 'door' | 'giveUp' | 'recentLog'> {
   /** False leaves the admin service (and grpc-js) out. */
   readonly isAdminOn: boolean;
   /** Called when the admin service starts to listen on `port` of 127.0.0.1. */
@@ -33,7 +34,7 @@ interface Start {
 }
 
 export class NodeHost implements ProcessOperations {
-  private readonly options: HostOptions;
+  private readonly options: HostOptions & Pick<NodeOptions, 'recentLog'>;
   private readonly door: AdminDoor | null;
   private node: WarrenNode | null = null;
   private starting: Start | null = null;
@@ -41,8 +42,9 @@ export class NodeHost implements ProcessOperations {
   private isCommandRunning = false;
 
   constructor(options: HostOptions) {
-    this.options = options;
-    this.door = options.isAdminOn ? new AdminDoor(options, this, options) : null;
+    const recentLog = new RecentLog(options.log, options.config.values.logLevel, options.clock);
+    this.options = { ...options, log: recentLog, recentLog };
+    this.door = options.isAdminOn ? new AdminDoor(this.options, this, options) : null;
   }
 
   get name(): string {

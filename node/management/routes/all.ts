@@ -7,6 +7,7 @@ import { cliRoutes } from './cli.ts';
 import { configRoutes } from './config.ts';
 import { explainRoutes } from './explain.ts';
 import { healthRoutes } from './health.ts';
+import { inspectionRoutes } from './inspection.ts';
 import { messageRoutes } from './messages/all.ts';
 import { nodeRoutes } from './nodes.ts';
 import { objectRoutes } from './objects/all.ts';
@@ -26,6 +27,7 @@ export const apiRoutes: readonly Route[] = [
   ...messageRoutes,
   ...explainRoutes,
   ...nodeRoutes,
+  ...inspectionRoutes,
   ...healthRoutes,
   ...warningRoutes,
   ...objectRoutes,

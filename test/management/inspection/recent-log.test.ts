@@ -1,0 +1,42 @@
+/** The lines of the log that a node keeps in memory. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LINE_LENGTH_MAX, LINES_MAX, type LogFilter, RecentLog } from '../../../node/admin/inspection/recent-log.ts';
+import { silentLog } from '../../../node/log.ts';
+
+const newLog = (): RecentLog => new RecentLog(silentLog, 'info', { wallMs: () => 0 });
+
+function textsOf(log: RecentLog, filter: Partial<LogFilter> = {}): readonly string[] {
+  return log.read({ level: 'debug', text: '', count: LINES_MAX, ...filter }).map(({ text }) => text);
+}
+
+test('lines at the configured level are read in order, by level, text and count', () => {
+  const log = newLog();
+  log.debug('detail');
+  log.error('Disk full');
+  log.info('disk free');
+  log.warn('slow');
+  for (const [filter, texts] of [
+    [{}, ['Disk full', 'disk free', 'slow']],
+    [{ level: 'warning' }, ['Disk full', 'slow']],
+    [{ text: 'DISK' }, ['Disk full', 'disk free']],
+    [{ text: 'disk', count: 1 }, ['disk free']],
+  ] as const) {
+    assert.deepEqual(textsOf(log, filter), texts);
+  }
+});
+
+test('many lines evict the oldest ones, but no warning', () => {
+  const log = newLog();
+  log.warn('early warning');
+  log.info('early note');
+  for (let i = 0; i < LINES_MAX; i++) log.info('connected');
+  assert.deepEqual(textsOf(log, { text: 'early' }), ['early warning']);
+});
+
+test('a line has no secrets and a limited length', () => {
+  const log = newLog();
+  log.info('amqp://ann:pw@host', { password: 'pw' });
+  log.info('x'.repeat(10 * LINE_LENGTH_MAX));
+  assert.deepEqual(textsOf(log), ['amqp://***@host  password=[hidden]', `${'x'.repeat(LINE_LENGTH_MAX - 1)}…`]);
+});
