@@ -1,0 +1,63 @@
+/** The consumers of a queue or of a client. Those that have held a message longest come first. */
+import { useState } from 'preact/hooks';
+import { href } from '../../app/address.ts';
+import { currentUser, hasTag } from '../../app/user.ts';
+import { Button } from '../../components/buttons.tsx';
+import { type Column, Table } from '../../components/table.tsx';
+import { Count, Name, Pairs } from '../../components/text.tsx';
+import { formatCount, formatDuration, plural } from '../../format.ts';
+import { ChannelLink, ConnectionLink, shortName } from './links.tsx';
+import type { Consumer } from './types.ts';
+
+interface ConsumersTableProps {
+  readonly consumers: readonly Consumer[] | undefined;
+  /** The object that the page shows. The table links to the other side. */
+  readonly of: 'queue' | 'client';
+}
+
+const FIRST_ROWS = 50;
+
+const SIDES: Readonly<Record<ConsumersTableProps['of'], Column<Consumer>>> = {
+  queue: { title: 'Channel', cell: clientLink },
+  client: { title: 'Queue', cell: ({ queue }) => <Name text={queue.name} href={href`queues/${queue.vhost}/${queue.name}`} /> },
+};
+
+const COLUMNS: readonly Column<Consumer>[] = [
+  { title: 'Consumer tag', priority: 2, cell: (row) => <Name text={row.consumer_tag} /> },
+  { title: 'Unacked', isNumber: true, cell: (row) => <Count value={row.messages_unacknowledged} /> },
+  { title: 'Prefetch', isNumber: true, priority: 2, cell: (row) => formatPrefetch(row.prefetch_count) },
+  { title: 'Oldest unacked', isNumber: true, cell: (row) => formatDuration(row.oldest_unacknowledged_ms) },
+  { title: 'Timeout', isNumber: true, priority: 3, cell: (row) => formatDuration(row.consumer_timeout || null) },
+  { title: 'Ack mode', priority: 3, cell: (row) => (row.ack_required ? 'manual' : 'automatic') },
+  { title: 'State', priority: 2, cell: (row) => `${row.active ? 'active' : 'waiting'}${row.exclusive ? ', exclusive' : ''}` },
+  { title: 'Arguments', priority: 3, isWrapped: true, cell: (row) => <Pairs of={row.arguments} /> },
+];
+
+export function ConsumersTable({ consumers = [], of }: ConsumersTableProps) {
+  const [isComplete, setComplete] = useState(false);
+  const sorted = consumers.toSorted((a, b) => heldMinutes(b) - heldMinutes(a));
+  const rows = isComplete ? sorted : sorted.slice(0, FIRST_ROWS);
+  return (
+    <>
+      <Table label="Consumers" columns={[SIDES[of], ...COLUMNS]} rows={rows} keyOf={(row) => `${row.channel_details.name} ${row.consumer_tag}`} view={isComplete} empty="No consumers" />
+      {rows.length < sorted.length && (
+        <Button kind="quiet" onClick={() => setComplete(true)}>Show all {plural(sorted.length, 'consumer')}</Button>
+      )}
+    </>
+  );
+}
+
+export function formatPrefetch(count: number | undefined): string {
+  return count === 0 ? 'no limit' : formatCount(count);
+}
+
+/** Whole minutes, so that healthy consumers keep their order. */
+function heldMinutes({ oldest_unacknowledged_ms: ms = 0 }: Consumer): number {
+  return Math.floor(ms / 60_000);
+}
+
+/** Channels are numbered from 1. Other consumers belong directly to their connection. */
+function clientLink({ channel_details: { name, connection_name, number, user } }: Consumer) {
+  if (!hasTag('monitoring') && user !== currentUser.value?.name) return shortName(name);
+  return number > 0 ? <ChannelLink name={name} /> : <ConnectionLink name={connection_name} />;
+}

@@ -1,0 +1,67 @@
+/** The members of the cluster with their state and resources. Needs the tag `monitoring`. */
+import { useApi } from '../../api/use-api.ts';
+import { href } from '../../app/address.ts';
+import { hasTag } from '../../app/user.ts';
+import { Loaded } from '../../components/page.tsx';
+import { type Column, Table } from '../../components/table.tsx';
+import { Badge, Count, Meter, Name } from '../../components/text.tsx';
+import { formatBytes, formatDuration, plural } from '../../format.ts';
+import type { ClusterNode, Replication } from './types.ts';
+
+interface Member {
+  readonly node: ClusterNode;
+  readonly replication: Replication | undefined;
+}
+
+const COLUMNS: readonly Column<Member>[] = [
+  { title: 'Node', cell: ({ node }) => <NodeLink name={node.name} /> },
+  { title: 'State', cell: (member) => <NodeState {...member} /> },
+  { title: 'Memory', priority: 2, cell: ({ node }) => <MemoryMeter node={node} /> },
+  { title: 'Disk free', isNumber: true, priority: 2, cell: ({ node }) => formatBytes(node.disk_free) },
+  { title: 'Sockets', isNumber: true, priority: 3, cell: ({ node }) => <Count value={node.sockets_used} /> },
+  { title: 'Leaders', isNumber: true, cell: ({ replication }) => <Count value={replication?.leaders} /> },
+  { title: 'Followers', isNumber: true, priority: 3, cell: ({ replication }) => <Count value={replication?.followers} /> },
+  { title: 'Uptime', isNumber: true, priority: 2, cell: ({ node }) => formatDuration(node.uptime) },
+  { title: 'Type', priority: 3, cell: ({ node }) => node.type },
+  { title: 'Version', priority: 3, cell: ({ node }) => node.applications?.[0]?.version },
+];
+
+export function NodesTable() {
+  const nodes = useApi<readonly ClusterNode[]>('nodes?sort=name');
+  const replicationOf = useReplication();
+  return (
+    <Loaded from={nodes}>
+      {(all) => <Table label="Nodes" columns={COLUMNS} rows={all.map((node) => ({ node, replication: replicationOf(node.name) }))} keyOf={({ node }) => node.name} />}
+    </Loaded>
+  );
+}
+
+export function useReplication(): (name: string) => Replication | undefined {
+  const { data } = useApi<readonly Replication[]>('replication');
+  return (name) => data?.find(({ node }) => node === name);
+}
+
+/** Plain text for users who may not open the page of a node. */
+export function NodeLink({ name }: { readonly name: string }) {
+  return <Name text={name} href={hasTag('monitoring') ? href`nodes/${name}` : null} />;
+}
+
+/** Shows the most serious state. */
+export function NodeState({ node, replication }: Member) {
+  if (!node.running) return <Badge tone="bad">Down</Badge>;
+  if (node.uptime === undefined) return <Badge tone="warn">No statistics</Badge>;
+  if (node.mem_alarm) return <Badge tone="bad">Memory alarm</Badge>;
+  if (node.disk_free_alarm) return <Badge tone="bad">Disk alarm</Badge>;
+  if (node.being_drained) return <Badge tone="warn">In maintenance</Badge>;
+  if (replication?.out_of_sync) return <Badge tone="warn">{plural(replication.out_of_sync, 'replica')} behind</Badge>;
+  return <span class="dim">Running</span>;
+}
+
+export function MemoryMeter({ node: { mem_used, mem_limit = 0, mem_alarm } }: Pick<Member, 'node'>) {
+  if (mem_used === undefined) return <>{formatBytes(null)}</>;
+  return (
+    <Meter value={mem_used} max={mem_limit} tone={mem_alarm ? 'bad' : null}>
+      {formatBytes(mem_used)} <span class="dim">of {formatBytes(mem_limit)}</span>
+    </Meter>
+  );
+}
