@@ -35,6 +35,7 @@ const KINDS: Readonly<Record<TableName, string>> = {
   policies: 'policy',
   operatorPolicies: 'operator_policy',
   parameters: 'parameter',
+  sessions: 'session',
   nodes: 'node',
   cluster: 'cluster',
 };
