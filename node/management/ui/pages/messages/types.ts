@@ -1,0 +1,47 @@
+/** Responses of the routes that read and transfer messages. */
+
+export type Values = Readonly<Record<string, unknown>>;
+
+/** A message from a get or a peek. */
+export interface Message {
+  readonly exchange: string;
+  readonly routing_key: string;
+  readonly redelivered: boolean;
+  readonly properties: Values & { readonly headers?: Values };
+  /** The size of the whole body. `payload` may be shorter. */
+  readonly payload_bytes: number;
+  readonly payload: string;
+  readonly payload_encoding: 'string' | 'base64';
+}
+
+export interface PeekedMessage extends Message {
+  readonly id: string;
+  readonly arrived_at: number;
+  readonly delivery_count: number;
+}
+
+export interface PeekPage {
+  readonly items: readonly PeekedMessage[];
+  /** The cursor of the next page; null at the end of the queue. */
+  readonly next: string | null;
+}
+
+export interface Transfer {
+  readonly id: string;
+  readonly node: string;
+  readonly vhost: string;
+  readonly queue: string;
+  readonly action: 'copy' | 'move' | 'delete';
+  readonly dry_run: boolean;
+  readonly state: 'running' | 'blocked' | 'finished' | 'cancelled' | 'failed';
+  readonly reason: string;
+  readonly matched: number;
+  readonly unroutable: number;
+  readonly published: number;
+  readonly removed: number;
+}
+
+export interface QueueProps {
+  readonly vhost: string;
+  readonly queue: string;
+}
