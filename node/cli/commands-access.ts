@@ -4,12 +4,13 @@
  */
 import { type CliCommand, command } from './command.ts';
 import { printWhole } from './commands-list.ts';
+import { previewableCommand } from './dry-run.ts';
 import { createTableSink } from './formatters.ts';
 
 const group = 'Access Control';
 
 export const accessCommands: readonly CliCommand[] = [
-  command({
+  previewableCommand({
     name: 'set_permissions',
     group,
     usage: '[--vhost <vhost>] <username> <conf> <write> <read>',
@@ -17,12 +18,10 @@ export const accessCommands: readonly CliCommand[] = [
     args: 4,
     hasVhost: true,
     banner: ([user], { vhost }) => `Setting permissions for user "${user}" in vhost "${vhost}" ...`,
-    run: async ({ link, args, options }) => {
-      const [user, configure, write, read] = args;
-      await link.call('SetPermissions', { vhost: options.vhost, user, configure, write, read });
-    },
+    method: 'SetPermissions',
+    request: ([user, configure, write, read], { vhost }) => ({ vhost, user, configure, write, read }),
   }),
-  command({
+  previewableCommand({
     name: 'clear_permissions',
     group,
     usage: '[--vhost <vhost>] <username>',
@@ -30,8 +29,8 @@ export const accessCommands: readonly CliCommand[] = [
     args: 1,
     hasVhost: true,
     banner: ([user], { vhost }) => `Clearing permissions for user "${user}" in vhost "${vhost}" ...`,
-    run: async ({ link, args, options }) =>
-      void (await link.call('ClearPermissions', { vhost: options.vhost, user: args[0] })),
+    method: 'ClearPermissions',
+    request: ([user], { vhost }) => ({ vhost, user }),
   }),
   command({
     name: 'list_user_permissions',

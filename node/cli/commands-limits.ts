@@ -4,10 +4,11 @@
 import { cellFromMessage, messagesOf } from '../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from './command.ts';
 import { printWhole } from './commands-list.ts';
+import { previewableCommand } from './dry-run.ts';
 import { type CliOptions, UsageMistake } from './options.ts';
 
 export const limitCommands: readonly CliCommand[] = [
-  command({
+  previewableCommand({
     name: 'set_vhost_limits',
     group: 'Virtual hosts',
     usage: '[--vhost <vhost>] <definition>',
@@ -15,10 +16,10 @@ export const limitCommands: readonly CliCommand[] = [
     args: 1,
     hasVhost: true,
     banner: ([limits], { vhost }) => `Setting vhost limits to "${limits}" for vhost "${vhost}" ...`,
-    run: async ({ link, args, options }) =>
-      void (await link.call('SetVhostLimits', { name: options.vhost, limits: args[0] })),
+    method: 'SetVhostLimits',
+    request: ([limits], { vhost }) => ({ name: vhost, limits }),
   }),
-  command({
+  previewableCommand({
     name: 'clear_vhost_limits',
     group: 'Virtual hosts',
     usage: '[--vhost <vhost>]',
@@ -26,7 +27,8 @@ export const limitCommands: readonly CliCommand[] = [
     args: 0,
     hasVhost: true,
     banner: (_args, { vhost }) => `Clearing vhost "${vhost}" limits ...`,
-    run: async ({ link, options }) => void (await link.call('ClearVhostLimits', { name: options.vhost })),
+    method: 'ClearVhostLimits',
+    request: (_args, { vhost }) => ({ name: vhost }),
   }),
   command({
     name: 'list_vhost_limits',
@@ -43,23 +45,25 @@ export const limitCommands: readonly CliCommand[] = [
         ? printWhole(context, 'ListVhostLimits', {})
         : printLimits(context, 'ListVhostLimits', { vhost: context.options.vhost }, context.isJson ? '{}' : ''),
   }),
-  command({
+  previewableCommand({
     name: 'set_user_limits',
     group: 'Users',
     usage: '<username> <definition>',
     summary: 'Sets user limits; those that are not named stay',
     args: 2,
     banner: ([user, limits]) => `Setting user limits to "${limits}" for user "${user}" ...`,
-    run: async ({ link, args }) => void (await link.call('SetUserLimits', { name: args[0], limits: args[1] })),
+    method: 'SetUserLimits',
+    request: ([name, limits]) => ({ name, limits }),
   }),
-  command({
+  previewableCommand({
     name: 'clear_user_limits',
     group: 'Users',
     usage: '<username> <limit_type> | all',
     summary: 'Clears user connection/channel limits',
     args: 2,
     banner: ([user, limit]) => `Clearing ${limit === 'all' ? 'all limits' : `"${limit}" limit`} for user "${user}" ...`,
-    run: async ({ link, args }) => void (await link.call('ClearUserLimits', { name: args[0], limit: args[1] })),
+    method: 'ClearUserLimits',
+    request: ([name, limit]) => ({ name, limit }),
   }),
   command({
     name: 'list_user_limits',

@@ -1,0 +1,82 @@
+/** The parts from which all previews are built, and their order and limit in the result. */
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { count } from '../../management/explain/words.ts';
+import type { ClusterSurvey } from '../objects/cluster-survey.ts';
+import { compareTexts, type Slices } from '../objects/slices.ts';
+import type { Effect, Preview, PreviewedObject, SettingChange } from './preview.ts';
+
+const OBJECTS_MAX = 100;
+const WEIGHTS: Readonly<Record<Effect['severity'], number>> = { problem: 2, warning: 1, note: 0 };
+
+export interface Comparison {
+  readonly before: MetadataView;
+  /** A copy with the change. It has no queues and exchanges. */
+  readonly after: MetadataView;
+  readonly survey: ClusterSurvey;
+  readonly slices: Slices;
+}
+
+export type Outcome = Pick<Preview, 'summary' | 'effects' | 'objects'>;
+export type Settings = Readonly<Record<string, unknown>>;
+
+export const NO_CHANGE: Outcome = { summary: 'Changes nothing.', effects: [], objects: [] };
+
+export function effect(severity: Effect['severity'], code: string, sentence: string): Effect {
+  return { severity, code, sentence };
+}
+
+export function differences(before: Settings, after: Settings): SettingChange[] {
+  return Object.keys({ ...before, ...after })
+    .map((setting) => ({ setting, from: displayed(before[setting]), to: displayed(after[setting]) }))
+    .filter(({ from, to }) => from !== to);
+}
+
+export function withEffect(objects: readonly PreviewedObject[], code: string): readonly PreviewedObject[] {
+  return objects.filter(({ effects }) => effects.some((one) => one.code === code));
+}
+
+/** Returns `2 queues and 1 exchange`. */
+export function countedByKind(objects: readonly PreviewedObject[]): string {
+  const counts = ['queue', 'exchange'].flatMap((kind) => {
+    const { length } = objects.filter((object) => object.kind === kind);
+    return length === 0 ? [] : [count(length, kind)];
+  });
+  return counts.join(' and ');
+}
+
+export function droppedFrom(objects: readonly PreviewedObject[]): number {
+  return objects.reduce((sum, object) => sum + object.dropped_messages, 0);
+}
+
+export async function previewOf({ summary, effects, objects }: Outcome, comparison: Comparison): Promise<Preview> {
+  const sorted = await comparison.slices.sorted(objects, mostAffectedFirst);
+  const silent = [...comparison.survey.silentNodes];
+  const gaps = silent.map((node) => effect('note', 'silent-node', `Node ${node} did not answer and is not counted.`));
+  return {
+    summary,
+    effects: [...effects, ...gaps].sort((a, b) => WEIGHTS[b.severity] - WEIGHTS[a.severity]),
+    objects: sorted.slice(0, OBJECTS_MAX),
+    object_count: objects.length,
+    dropped_messages: droppedFrom(objects),
+    silent_nodes: silent,
+  };
+}
+
+function mostAffectedFirst(a: PreviewedObject, b: PreviewedObject): number {
+  return (
+    weightOf(b) - weightOf(a) ||
+    b.dropped_messages - a.dropped_messages ||
+    b.changes.length - a.changes.length ||
+    compareTexts(b.kind, a.kind) || // queues before exchanges
+    compareTexts(a.name, b.name)
+  );
+}
+
+function weightOf({ effects }: PreviewedObject): number {
+  return effects.reduce((max, { severity }) => Math.max(max, WEIGHTS[severity]), 0);
+}
+
+function displayed(value: unknown): string | null {
+  if (value === undefined || value === null) return null;
+  return typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
+}

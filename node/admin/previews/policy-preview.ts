@@ -1,0 +1,134 @@
+/**
+ * Compares the queues and exchanges of a virtual host before and after a policy is set or deleted. It lists the objects
+ * to which the policy applies before or after, and those that match it while another policy wins.
+ */
+import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { alternateExchangeOf } from '../../broker/policies.ts';
+import { ExaminedPolicy } from '../../management/explain/policy/policy-verdict.ts';
+import { count } from '../../management/explain/words.ts';
+import {
+  type Comparison,
+  countedByKind,
+  differences,
+  droppedFrom,
+  effect,
+  type Outcome,
+  type Settings,
+  withEffect,
+} from './outcome.ts';
+import type { Effect, PreviewedObject } from './preview.ts';
+import { CONTENT_COLUMNS, type ObjectOutcome, queueOutcome } from './queue-effects.ts';
+
+interface PolicyKey {
+  readonly vhost: string;
+  readonly name: string;
+  readonly isOperator: boolean;
+}
+
+/** The effective definitions of an object, and which policy wins. */
+interface Match extends Omit<PreviewedObject, 'dropped_messages'> {
+  readonly before: Settings;
+  readonly after: Settings;
+}
+
+/** Sentences about all objects that have the effect with this code. */
+const TOTALS: readonly (readonly [Effect['severity'], code: string, (objects: number) => string])[] = [
+  ['problem', 'unknown', (n) => `The messages of ${count(n, 'unavailable queue')} cannot be counted, and may be lost.`],
+  ['problem', 'expires', (n) => `${count(n, 'queue')} without consumers will expire, possibly immediately.`],
+  ['warning', 'refuses', (n) => `${count(n, 'queue')} will be full and refuse new messages.`],
+  ['warning', 'unmirrored', (n) => `${count(n, 'queue')} will not be mirrored any more.`],
+  ['warning', 'too-complex', (n) => `The pattern takes too many steps for ${count(n, 'name')}.`],
+  ['note', 'overruled', (n) => `Another policy wins for ${count(n, 'matching object')}.`],
+  ['note', 'ttl', () => 'The lower TTL drops no waiting messages. It applies to messages that arrive later.'],
+];
+
+export async function comparePolicies(key: PolicyKey, comparison: Comparison): Promise<Outcome> {
+  const { before, survey, slices } = comparison;
+  const matchOf = matcher(key, comparison);
+  const objects: PreviewedObject[] = [];
+  for await (const batch of slices.batches([...before.queuesOf(key.vhost)])) {
+    const matched = [];
+    for (const queue of batch) {
+      const match = matchOf({ kind: 'queue', type: queue.type, name: queue.name });
+      if (match !== null) matched.push({ queue, match });
+      await slices.pause();
+    }
+    const contents = await survey.queues(
+      matched.map(({ queue }) => queue),
+      CONTENT_COLUMNS,
+    );
+    for (const [index, { queue, match }] of matched.entries()) {
+      objects.push(combined(match, queueOutcome(queue, match, contents[index]!)));
+      await slices.pause();
+    }
+  }
+  for (const exchange of key.isOperator ? [] : [...before.exchangesOf(key.vhost)]) {
+    await slices.pause();
+    const match = matchOf({ kind: 'exchange', name: exchange.name });
+    if (match === null) continue;
+    const settings = (policy: Settings): Settings => ({ 'alternate-exchange': alternateExchangeOf(exchange, policy) });
+    const changes = differences(settings(match.before), settings(match.after));
+    objects.push(combined(match, { changes, effects: [], dropped_messages: 0 }));
+  }
+  const effects = dropTotals(objects);
+  for (const [severity, code, sentence] of TOTALS) {
+    await slices.pause();
+    const { length } = withEffect(objects, code);
+    if (length > 0) effects.push(effect(severity, code, sentence(length)));
+  }
+  return { summary: summaryOf(objects), effects, objects };
+}
+
+/** The returned function gives null for an object that the change does not concern. */
+function matcher({ vhost, name, isOperator }: PolicyKey, views: Comparison): (subject: PolicySubject) => Match | null {
+  const [current, next] = [policiesOf(views.before, vhost), policiesOf(views.after, vhost)];
+  const policy = views.after.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(vhost, name));
+  const examined = policy === null ? null : new ExaminedPolicy(policy);
+  const field = isOperator ? 'operatorPolicy' : 'policy';
+  const setting = isOperator ? 'operator policy' : 'policy';
+  return (subject) => {
+    const [before, after] = [current.effectivePolicy(subject), next.effectivePolicy(subject)];
+    const winner = after[field];
+    const miss = examined?.missOf(subject, winner);
+    const effects: Effect[] = [];
+    if (examined !== null && (miss === 'priority' || miss === 'too-complex')) {
+      const sentence = `The policy does not apply: ${examined.describe(miss, winner)}.`;
+      effects.push(effect('note', miss === 'priority' ? 'overruled' : miss, sentence));
+    } else if (before[field]?.name !== name && winner?.name !== name) return null;
+    const changes = differences({ [setting]: before[field]?.name }, { [setting]: winner?.name });
+    return { ...subject, changes, effects, before: before.definition, after: after.definition };
+  };
+}
+
+function policiesOf(view: MetadataView, vhost: string): PolicyMatcher {
+  const rows = (table: 'policies' | 'operatorPolicies') => [...view.rows(table)].filter((row) => row.vhost === vhost);
+  return new PolicyMatcher(rows('policies'), rows('operatorPolicies'));
+}
+
+function combined({ kind, name, changes, effects }: Match, outcome: ObjectOutcome): PreviewedObject {
+  return {
+    kind,
+    name,
+    ...outcome,
+    changes: [...changes, ...outcome.changes],
+    effects: [...outcome.effects, ...effects],
+  };
+}
+
+function dropTotals(objects: readonly PreviewedObject[]): Effect[] {
+  const queues = objects.filter((object) => object.dropped_messages > 0);
+  if (queues.length === 0) return [];
+  const about = withEffect(queues, 'drops-estimated').length > 0 ? 'About ' : '';
+  const messages = `${about}${count(droppedFrom(queues), 'message')}`;
+  return [
+    effect('problem', 'drops', `${messages} will be dropped from ${count(queues.length, 'queue')}, the oldest first.`),
+  ];
+}
+
+function summaryOf(objects: readonly PreviewedObject[]): string {
+  if (objects.length === 0) return 'Applies to no existing queue or exchange.';
+  const changed = objects.filter(({ changes }) => changes.length > 0);
+  return `Changes ${countedByKind(changed) || 'no existing queue or exchange'}.`;
+}

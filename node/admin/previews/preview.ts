@@ -1,0 +1,35 @@
+/**
+ * The result of a preview: what a change of a policy, a limit or a permission would do.
+ * The HTTP API returns it in this form. The web UI imports this file, so it has no imports.
+ */
+
+/** `problem`: messages are lost. `warning`: clients are refused, or the result is probably not intended. */
+export type Effect = {
+  readonly severity: 'problem' | 'warning' | 'note';
+  /** Stable name of the situation, for programs. */
+  readonly code: string;
+  readonly sentence: string;
+};
+
+/** Values are formatted for display. Null means not set. */
+export type SettingChange = { readonly setting: string; readonly from: string | null; readonly to: string | null };
+
+export type PreviewedObject = {
+  readonly kind: 'queue' | 'exchange' | 'vhost' | 'user';
+  readonly name: string;
+  readonly changes: readonly SettingChange[];
+  readonly effects: readonly Effect[];
+  /** Ready messages that a length limit would remove immediately. */
+  readonly dropped_messages: number;
+};
+
+export type Preview = {
+  readonly summary: string;
+  /** Effects of the change as a whole, the most serious first. */
+  readonly effects: readonly Effect[];
+  /** The first 100 of `object_count` objects, the most affected first. */
+  readonly objects: readonly PreviewedObject[];
+  readonly object_count: number;
+  readonly dropped_messages: number;
+  readonly silent_nodes: readonly string[];
+};

@@ -1,0 +1,23 @@
+/** Previews on three real processes of which one is killed. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { eventually } from '../support/wait-for.ts';
+import { bodies, clientOf, control, LocalCluster, publish } from './support/local-cluster.ts';
+
+test('a preview counts the messages and clients of other nodes, and says what it cannot count', async (t) => {
+  const [first, second, third] = await new LocalCluster(t).start();
+  assert.ok(first && second && third);
+  for (const [name, node] of Object.entries({ up: second, down: third })) {
+    const { channel } = await clientOf(t, node);
+    await channel.assertQueue(name);
+    await publish(channel, name, bodies(5));
+  }
+  const limits = await control(first, 'set_vhost_limits', '{"max-connections":2}', '--dry-run');
+  assert.equal(limits.match(/on node \S+: 1 connection\. There is room for 1 more/g)?.length, 2);
+  const preview = () => control(first, 'set_policy', 'p', '^(up|down)$', '{"max-length":1}', '--dry-run');
+  assert.match(await preview(), /8 messages will be dropped from 2 queues/);
+
+  process.kill(third.pid, 'SIGKILL');
+  await eventually('true', async () => String((await preview()).includes(`${third.nodeName} did not answer`)));
+  assert.match(await preview(), /4 messages will be dropped from 1 queue.*\n.*1 unavailable queue cannot be counted/);
+});
