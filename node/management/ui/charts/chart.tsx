@@ -23,7 +23,8 @@ export function Chart({ spec, period, marks }: ChartProps) {
   const canvas = usePlot({ ...spec, lines }, period);
   const times = timesOf(lines).filter((timeMs) => timeMs >= period[0]);
   const { selectedMs, attributes } = useCursor(times, period);
-  const valueText = (line: Line): string => spec.format(selectedMs === null ? line.current : line.points.get(selectedMs));
+  const valueText = (line: Line): string =>
+    spec.format(selectedMs === null ? line.current : line.points.get(selectedMs));
   const when = selectedMs === null ? '' : formatTime(selectedMs);
   const at = (timeMs: number) => ({ left: `${(100 * (timeMs - period[0])) / (period[1] - period[0])}%` });
   return (
@@ -69,7 +70,11 @@ export function Chart({ spec, period, marks }: ChartProps) {
 }
 
 export function MarkNumber({ mark, index }: { readonly mark: Mark; readonly index: number }) {
-  return <span class={`mark-number ${mark.isProblem ? 'bad' : ''}`} title={mark.text}>{index + 1}</span>;
+  return (
+    <span class={`mark-number ${mark.isProblem ? 'bad' : ''}`} title={mark.text}>
+      {index + 1}
+    </span>
+  );
 }
 
 /** Draws the chart into the element that gets the returned reference. */
@@ -91,7 +96,8 @@ function useCursor(times: readonly number[], [startMs, endMs]: Period) {
   const [share, setShare] = useState<number | null>(null);
   const distance = (timeMs: number): number => Math.abs(timeMs - startMs - (share ?? 1) * (endMs - startMs));
   const selectedMs = share === null ? null : (times.toSorted((a, b) => distance(a) - distance(b))[0] ?? null);
-  const point = (event: PointerEvent & { currentTarget: Element }) => setShare(event.offsetX / event.currentTarget.clientWidth);
+  const point = (event: PointerEvent & { currentTarget: Element }) =>
+    setShare(event.offsetX / event.currentTarget.clientWidth);
   const onKeyDown = (event: KeyboardEvent): void => {
     const index = selectedMs === null ? times.length : times.indexOf(selectedMs);
     const next = { ArrowLeft: Math.max(0, index - 1), ArrowRight: index + 1, Home: 0, End: times.length }[event.key];
@@ -100,7 +106,10 @@ function useCursor(times: readonly number[], [startMs, endMs]: Period) {
     setShare(next < times.length ? (times[next]! - startMs) / (endMs - startMs) : null);
   };
   const leave = () => setShare(null);
-  return { selectedMs, attributes: { onKeyDown, onPointerDown: point, onPointerMove: point, onMouseLeave: leave, onBlur: leave } };
+  return {
+    selectedMs,
+    attributes: { onKeyDown, onPointerDown: point, onPointerMove: point, onMouseLeave: leave, onBlur: leave },
+  };
 }
 
 function summaryOf({ label, points }: Line, { format }: ChartSpec): string {

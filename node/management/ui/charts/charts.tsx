@@ -29,22 +29,33 @@ export function Charts({ charts, queue, node }: ChartsProps) {
   const endMs = Math.max(times.at(-1) ?? Date.now(), events.at(-1)?.timestamp ?? 0);
   const startMs = endMs - ageSeconds * 1000;
   const period: Period = [startMs, endMs];
-  const marks = marksOf(events.filter(({ timestamp }) => timestamp >= startMs), endMs - startMs);
+  const marks = marksOf(
+    events.filter(({ timestamp }) => timestamp >= startMs),
+    endMs - startMs,
+  );
   const isPartial = (times[0] ?? 0) > startMs + incrementSeconds * 1000;
   return (
     <section aria-label="Charts">
       <div class="bar">
-        <Choice label="Time range" options={RANGES.map((each) => [each.ageSeconds, each.label] as const)} value={ageSeconds} onChange={(seconds) => (rangeSeconds.value = seconds)} />
+        <Choice
+          label="Time range"
+          options={RANGES.map((each) => [each.ageSeconds, each.label] as const)}
+          value={ageSeconds}
+          onChange={(seconds) => (rangeSeconds.value = seconds)}
+        />
         {isPartial && <span class="dim">No samples before {formatTime(times[0])}</span>}
       </div>
       <div class="charts">
-        {charts.map((spec) => <Chart key={spec.title} spec={spec} period={period} marks={marks} />)}
+        {charts.map((spec) => (
+          <Chart key={spec.title} spec={spec} period={period} marks={marks} />
+        ))}
       </div>
       {marks.length > 0 && (
         <ol class="chart-events" aria-label="Events">
           {marks.map((mark, i) => (
             <li key={mark.timeMs}>
-              <MarkNumber mark={mark} index={i} /> <time class="dim">{formatTime(mark.timeMs)}</time> <span>{mark.text}</span>
+              <MarkNumber mark={mark} index={i} /> <time class="dim">{formatTime(mark.timeMs)}</time>{' '}
+              <span>{mark.text}</span>
             </li>
           ))}
         </ol>

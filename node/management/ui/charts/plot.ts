@@ -21,7 +21,14 @@ export class Plot {
     const size = () => ({ width: element.clientWidth, height: element.clientHeight });
     const font = `11px ${getComputedStyle(element).fontFamily}`;
     const axis = { font, stroke: colorOf(element, 'dim'), ticks: { show: false } };
-    const timeAxis: uPlot.Axis = { ...axis, size: MARGINS.bottom, gap: 10, space: 80, grid: { show: false }, values: timeLabels };
+    const timeAxis: uPlot.Axis = {
+      ...axis,
+      size: MARGINS.bottom,
+      gap: 10,
+      space: 80,
+      grid: { show: false },
+      values: timeLabels,
+    };
     const valueAxis: uPlot.Axis = {
       ...axis,
       side: 1,

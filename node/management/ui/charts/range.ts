@@ -29,5 +29,10 @@ export function sparklineQuery(...names: readonly HistoryName[]): Query {
 
 /** Asks for one more sample, because the first rate needs two. */
 function queryOf(names: readonly HistoryName[], { ageSeconds, incrementSeconds }: (typeof RANGES)[number]): Query {
-  return Object.fromEntries(names.flatMap((name) => [[`${name}_age`, ageSeconds + incrementSeconds], [`${name}_incr`, incrementSeconds]]));
+  return Object.fromEntries(
+    names.flatMap((name) => [
+      [`${name}_age`, ageSeconds + incrementSeconds],
+      [`${name}_incr`, incrementSeconds],
+    ]),
+  );
 }

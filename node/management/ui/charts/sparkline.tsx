@@ -11,13 +11,23 @@ export function Sparkline({ chart }: { readonly chart: ChartSpec }) {
   const peak = peakOf(lines);
   const startMs = (timesOf(lines).at(-1) ?? 0) - SPAN_MS;
   const coordinates = ({ points }: Line): string =>
-    [...points].map(([timeMs, value]) => [(WIDTH * (timeMs - startMs)) / SPAN_MS, HEIGHT * (1 - value / peak)]).join(' ');
+    [...points]
+      .map(([timeMs, value]) => [(WIDTH * (timeMs - startMs)) / SPAN_MS, HEIGHT * (1 - value / peak)])
+      .join(' ');
   return (
-    <svg class="sparkline" viewBox={`0 -1 ${WIDTH} ${HEIGHT + 2}`} role="img" aria-label={`Peak: ${chart.format(peak)}`}>
+    <svg
+      class="sparkline"
+      viewBox={`0 -1 ${WIDTH} ${HEIGHT + 2}`}
+      role="img"
+      aria-label={`Peak: ${chart.format(peak)}`}
+    >
       <path d={`M0 ${HEIGHT}h${WIDTH}`} />
-      {lines.filter((line) => peakOf([line]) > 0).reverse().map((line) => (
-        <polyline key={line.label} points={coordinates(line)} style={{ stroke: `var(--${line.color})` }} />
-      ))}
+      {lines
+        .filter((line) => peakOf([line]) > 0)
+        .reverse()
+        .map((line) => (
+          <polyline key={line.label} points={coordinates(line)} style={{ stroke: `var(--${line.color})` }} />
+        ))}
     </svg>
   );
 }

@@ -12,7 +12,12 @@ export function messageRates(stats: Counted): ChartSpec {
     rateLine(stats, 'redeliver', { label: 'Redelivered', color: 'out', stroke: 'dotted', isMinor: true }),
     rateLine(stats, 'get_empty', { label: 'Empty gets', color: 'unacked', stroke: 'dotted', isMinor: true }),
     rateLine(stats, 'drop_unroutable', { label: 'Unroutable, dropped', color: 'warn', isMinor: true }),
-    rateLine(stats, 'return_unroutable', { label: 'Unroutable, returned', color: 'warn', stroke: 'dashed', isMinor: true }),
+    rateLine(stats, 'return_unroutable', {
+      label: 'Unroutable, returned',
+      color: 'warn',
+      stroke: 'dashed',
+      isMinor: true,
+    }),
   ];
   return { title: 'Message rates', format: formatRate, lines };
 }
@@ -42,9 +47,15 @@ export function dataRates(source: Counted): ChartSpec {
 export function churn(rates: Counted): readonly ChartSpec[] {
   const declared = rateLine(rates, 'queue_declared', { label: 'Declared', color: 'in', stroke: 'dashed' });
   return [
-    { title: 'Connection churn', lines: inAndOut(rates, ['connection_created', 'Opened'], ['connection_closed', 'Closed']) },
+    {
+      title: 'Connection churn',
+      lines: inAndOut(rates, ['connection_created', 'Opened'], ['connection_closed', 'Closed']),
+    },
     { title: 'Channel churn', lines: inAndOut(rates, ['channel_created', 'Opened'], ['channel_closed', 'Closed']) },
-    { title: 'Queue churn', lines: [...inAndOut(rates, ['queue_created', 'Created'], ['queue_deleted', 'Deleted']), declared] },
+    {
+      title: 'Queue churn',
+      lines: [...inAndOut(rates, ['queue_created', 'Created'], ['queue_deleted', 'Deleted']), declared],
+    },
   ].map((chart) => ({ ...chart, format: formatRate }));
 }
 
@@ -56,5 +67,8 @@ export function formatByteRate(perSecond: Figure): string {
 type Counter = readonly [key: string, label: string];
 
 function inAndOut(source: Counted, [inKey, inLabel]: Counter, [outKey, outLabel]: Counter): ChartSpec['lines'] {
-  return [rateLine(source, inKey, { label: inLabel, color: 'in' }), rateLine(source, outKey, { label: outLabel, color: 'out' })];
+  return [
+    rateLine(source, inKey, { label: inLabel, color: 'in' }),
+    rateLine(source, outKey, { label: outLabel, color: 'out' }),
+  ];
 }

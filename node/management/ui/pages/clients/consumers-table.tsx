@@ -19,7 +19,10 @@ const FIRST_ROWS = 50;
 
 const SIDES: Readonly<Record<ConsumersTableProps['of'], Column<Consumer>>> = {
   queue: { title: 'Channel', cell: clientLink },
-  client: { title: 'Queue', cell: ({ queue }) => <Name text={queue.name} href={href`queues/${queue.vhost}/${queue.name}`} /> },
+  client: {
+    title: 'Queue',
+    cell: ({ queue }) => <Name text={queue.name} href={href`queues/${queue.vhost}/${queue.name}`} />,
+  },
 };
 
 const COLUMNS: readonly Column<Consumer>[] = [
@@ -29,7 +32,11 @@ const COLUMNS: readonly Column<Consumer>[] = [
   { title: 'Oldest unacked', isNumber: true, cell: (row) => formatDuration(row.oldest_unacknowledged_ms) },
   { title: 'Timeout', isNumber: true, priority: 3, cell: (row) => formatDuration(row.consumer_timeout || null) },
   { title: 'Ack mode', priority: 3, cell: (row) => (row.ack_required ? 'manual' : 'automatic') },
-  { title: 'State', priority: 2, cell: (row) => `${row.active ? 'active' : 'waiting'}${row.exclusive ? ', exclusive' : ''}` },
+  {
+    title: 'State',
+    priority: 2,
+    cell: (row) => `${row.active ? 'active' : 'waiting'}${row.exclusive ? ', exclusive' : ''}`,
+  },
   { title: 'Arguments', priority: 3, isWrapped: true, cell: (row) => <Pairs of={row.arguments} /> },
 ];
 
@@ -39,9 +46,18 @@ export function ConsumersTable({ consumers = [], of }: ConsumersTableProps) {
   const rows = isComplete ? sorted : sorted.slice(0, FIRST_ROWS);
   return (
     <>
-      <Table label="Consumers" columns={[SIDES[of], ...COLUMNS]} rows={rows} keyOf={(row) => `${row.channel_details.name} ${row.consumer_tag}`} view={isComplete} empty="No consumers" />
+      <Table
+        label="Consumers"
+        columns={[SIDES[of], ...COLUMNS]}
+        rows={rows}
+        keyOf={(row) => `${row.channel_details.name} ${row.consumer_tag}`}
+        view={isComplete}
+        empty="No consumers"
+      />
       {rows.length < sorted.length && (
-        <Button kind="quiet" onClick={() => setComplete(true)}>Show all {plural(sorted.length, 'consumer')}</Button>
+        <Button kind="quiet" onClick={() => setComplete(true)}>
+          Show all {plural(sorted.length, 'consumer')}
+        </Button>
       )}
     </>
   );

@@ -41,7 +41,14 @@ export interface Connection extends Client {
   readonly send_oct_details?: Details;
 }
 
-export type ChannelCount = 'consumer_count' | 'prefetch_count' | 'global_prefetch_count' | 'messages_unacknowledged' | 'messages_unconfirmed' | 'messages_uncommitted' | 'acks_uncommitted';
+export type ChannelCount =
+  | 'consumer_count'
+  | 'prefetch_count'
+  | 'global_prefetch_count'
+  | 'messages_unacknowledged'
+  | 'messages_unconfirmed'
+  | 'messages_uncommitted'
+  | 'acks_uncommitted';
 
 export interface Channel extends Client, Readonly<Partial<Record<ChannelCount, number>>> {
   readonly confirm?: boolean;
@@ -54,7 +61,12 @@ export interface Channel extends Client, Readonly<Partial<Record<ChannelCount, n
 export interface Consumer {
   readonly consumer_tag: string;
   readonly queue: { readonly vhost: string; readonly name: string };
-  readonly channel_details: { readonly name: string; readonly connection_name: string; readonly number: number; readonly user?: string };
+  readonly channel_details: {
+    readonly name: string;
+    readonly connection_name: string;
+    readonly number: number;
+    readonly user?: string;
+  };
   readonly ack_required: boolean;
   readonly exclusive: boolean;
   readonly active: boolean;

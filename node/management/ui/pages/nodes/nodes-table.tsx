@@ -20,7 +20,12 @@ const COLUMNS: readonly Column<Member>[] = [
   { title: 'Disk free', isNumber: true, priority: 2, cell: ({ node }) => formatBytes(node.disk_free) },
   { title: 'Sockets', isNumber: true, priority: 3, cell: ({ node }) => <Count value={node.sockets_used} /> },
   { title: 'Leaders', isNumber: true, cell: ({ replication }) => <Count value={replication?.leaders} /> },
-  { title: 'Followers', isNumber: true, priority: 3, cell: ({ replication }) => <Count value={replication?.followers} /> },
+  {
+    title: 'Followers',
+    isNumber: true,
+    priority: 3,
+    cell: ({ replication }) => <Count value={replication?.followers} />,
+  },
   { title: 'Uptime', isNumber: true, priority: 2, cell: ({ node }) => formatDuration(node.uptime) },
   { title: 'Type', priority: 3, cell: ({ node }) => node.type },
   { title: 'Version', priority: 3, cell: ({ node }) => node.applications?.[0]?.version },
@@ -31,7 +36,14 @@ export function NodesTable() {
   const replicationOf = useReplication();
   return (
     <Loaded from={nodes}>
-      {(all) => <Table label="Nodes" columns={COLUMNS} rows={all.map((node) => ({ node, replication: replicationOf(node.name) }))} keyOf={({ node }) => node.name} />}
+      {(all) => (
+        <Table
+          label="Nodes"
+          columns={COLUMNS}
+          rows={all.map((node) => ({ node, replication: replicationOf(node.name) }))}
+          keyOf={({ node }) => node.name}
+        />
+      )}
     </Loaded>
   );
 }
