@@ -17,6 +17,7 @@ import type { Exchange } from './exchange/exchange.ts';
 import type { Matches } from './exchange/matches.ts';
 import type { Router } from './exchange/router.ts';
 import { unknownTypeRefusal } from './exchange/unknown-type.ts';
+import { UnroutableKeys } from './exchange/unroutable-keys.ts';
 import { Feeder, type FeederContext } from './feeder.ts';
 import type { Firehose } from './firehose.ts';
 import type { BrokerMeters } from './meters/broker-meters.ts';
@@ -126,7 +127,7 @@ export class BrokerPublisher implements Publisher {
     if (lanes.length > 1) message.lentParts = NO_PARTS;
     counters.publishOut += lanes.length;
     this.context.meters.onPublish(this.identity.vhost, message, lanes.length);
-    return lanes.length === 0 ? PublishResult.unroutable : this.feeder.feed(lanes, message, token);
+    return lanes.length === 0 ? this.unroutable(route) : this.feeder.feed(lanes, message, token);
   }
 
   wouldRoute(route: Route, message: Message): boolean {
@@ -163,7 +164,13 @@ export class BrokerPublisher implements Publisher {
     for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
     if (route.vhost.isTraced) this.trace(route.vhost, message, lanes);
     if (lanes.length > 0) return this.feeder.feed(lanes, message, token);
-    return replies > 0 ? PublishResult.accepted : PublishResult.unroutable;
+    return replies > 0 ? PublishResult.accepted : this.unroutable(route);
+  }
+
+  private unroutable({ exchange, address }: PublisherRoute): PublishResult {
+    exchange.unroutable ??= new UnroutableKeys();
+    exchange.unroutable.record(address.routingKey, this.context.clock.monotonicMs());
+    return PublishResult.unroutable;
   }
 
   private trace(vhost: Vhost, message: Message, lanes: readonly PublishLane[]): void {

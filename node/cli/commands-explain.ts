@@ -14,7 +14,18 @@ interface Subject {
   request(args: readonly string[], options: CliOptions): Fields;
 }
 
-const subjects: ReadonlyMap<string, Subject> = new Map([
+const subjects: ReadonlyMap<string, Subject> = new Map<string, Subject>([
+  ['cluster', { args: [], ownOptions: [], method: 'ExplainCluster', request: () => ({}) }],
+  ['node', { args: ['node'], ownOptions: [], method: 'ExplainNode', request: ([name]) => ({ name }) }],
+  [
+    'exchange',
+    {
+      args: ['exchange'],
+      ownOptions: [],
+      method: 'ExplainExchange',
+      request: ([name], { vhost }) => ({ vhost, name }),
+    },
+  ],
   [
     'queue',
     {
@@ -48,25 +59,27 @@ const subjects: ReadonlyMap<string, Subject> = new Map([
       }),
     },
   ],
-] satisfies readonly (readonly [string, Subject])[]);
+]);
 
 export const explainCommands = [
   command({
     name: 'explain',
     group: 'Monitoring, observability and health checks',
     usage:
-      'queue <queue> [--user <user>] | connection <name or pid> | policy <policy> | route <exchange> <routing key> [--header <name=value> ...] [--queue <queue>] [--user <user>] [--vhost <vhost>]',
-    summary: 'Says what is wrong with a queue, connection, policy or route, why, and what to do',
-    args: [2, 3],
+      'cluster | node <node> | exchange <exchange> | queue <queue> [--user <user>] | connection <name or pid> | policy <policy> | route <exchange> <routing key> [--header <name=value> ...] [--queue <queue>] [--user <user>] [--vhost <vhost>]',
+    summary: 'Says what is wrong with the cluster, one of its objects or a route, why, and what to do',
+    args: [1, 3],
     ownOptions: ['user', 'queue', 'header'],
     hasVhost: true,
     check: ([kind, ...args], options) => {
       const subject = subjects.get(kind!);
       if (subject === undefined) {
-        throw new UsageMistake(`explain ${kind}: expected queue, connection, policy or route`);
+        throw new UsageMistake(`explain ${kind}: expected cluster, node, exchange, queue, connection, policy or route`);
       }
       if (args.length !== subject.args.length) {
-        throw new UsageMistake(`explain ${kind}: expected ${subject.args.map((name) => `<${name}>`).join(' ')}`);
+        throw new UsageMistake(
+          `explain ${kind}: expected ${subject.args.map((name) => `<${name}>`).join(' ') || 'no further argument'}`,
+        );
       }
       const foreign = Object.keys(options.own).find((name) => !subject.ownOptions.includes(name));
       if (foreign !== undefined) throw new UsageMistake(`explain ${kind} has no option --${foreign}`);
@@ -81,23 +94,36 @@ async function explain({ link, args, options, print, isJson }: CommandContext): 
   const { method, request } = subjects.get(kind!)!; // `check` has seen it
   const reply = await link.call(method, request(words, options));
   const findings = messagesOf(reply, 'findings');
+  const summary = textOf(reply, 'summary');
   if (isJson) {
-    print(`${JSON.stringify({ subject: reply['subject'], findings }, null, 2)}\n`);
+    print(
+      `${JSON.stringify({ subject: reply['subject'], ...(summary === '' ? {} : { summary }), findings }, null, 2)}\n`,
+    );
     return;
   }
-  print(`${tableCell(capital(textOf(reply, 'subject')))}:\n`);
+  print(summary === '' ? `${tableCell(capital(textOf(reply, 'subject')))}:\n` : `${summary}\n`);
   for (const finding of findings) print(`\n${linesOf(finding).join('\n')}\n`);
 }
 
 function linesOf(finding: Fields): readonly string[] {
   const advice = textOf(finding, 'advice');
   const lines = [
-    `${textOf(finding, 'severity').toUpperCase().padEnd(9)}${textOf(finding, 'sentence')}`,
+    `${textOf(finding, 'severity').toUpperCase().padEnd(9)}${objectPrefix(finding)}${textOf(finding, 'sentence')}`,
     ...textsOf(finding, 'evidence').map((fact) => `         - ${fact}`),
     ...(advice === '' ? [] : [`         What to do: ${advice}`]),
+    ...messagesOf(finding, 'fixes')
+      .filter((fix) => textOf(fix, 'command') !== '')
+      .map((fix) => `         ${textOf(fix, 'label')}: ${textOf(fix, 'command')}`),
   ];
   // Names come from clients and can contain control characters.
   return lines.map((line) => tableCell(line));
+}
+
+/** Names the object of a finding of the cluster. */
+function objectPrefix({ object }: Fields): string {
+  if (typeof object !== 'object' || object === null) return '';
+  const { kind, vhost, name }: Fields = { ...object };
+  return `${capital(String(kind))} '${name}'${vhost === '' ? '' : ` in vhost '${vhost}'`}: `;
 }
 
 function capital(text: string): string {

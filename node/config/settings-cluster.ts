@@ -131,6 +131,12 @@ export const clusterSettings = {
     defaultText: 'all interfaces',
     doc: 'Address on which `cluster.port` is opened. Use an internal network: every program that can connect and knows the cookie can join the cluster.',
   }),
+  clusterStartCommand: scalar({
+    key: 'cluster.start_command',
+    type: filledText,
+    default: 'ssh {host} sudo systemctl start warren',
+    doc: 'The command that the web UI and `warrenctl explain` suggest for starting a node that is down. `{node}` stands for the name of the node, and `{host}` for its host. Warren never runs the command.',
+  }),
   clusterTlsCaFile: scalar({
     key: 'cluster.tls.cacertfile',
     type: filledText,

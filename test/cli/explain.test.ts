@@ -19,6 +19,8 @@ test('explain asks the node about each kind of object', async () => {
   const cases = [
     [['queue', 'q', '-p', 'v', '--user', 'al'], 'explainQueue v q al'],
     [['connection', '<a.1.2>'], 'explainConnection <a.1.2>'],
+    [['node', 'a@b'], 'explainNode a@b'],
+    [['exchange', 'x'], 'explainExchange / x'],
     [['policy', 'p'], 'explainPolicy / p'],
     [
       ['route', 'x', 'k', '--header', 'a=1', '--header', 'b="1"', '--header', 'c=d=e', '--queue', 'q'],
@@ -39,7 +41,8 @@ test('explain prints JSON for programs', async () => {
 
 test('explain refuses other kinds, missing arguments and options of another kind', async () => {
   const cases = [
-    [['table', 'q'], /expected queue, connection, policy or route/],
+    [['table', 'q'], /expected cluster, node, exchange, queue, connection, policy or route/],
+    [['cluster', 'x'], /expected no further argument/],
     [['route', 'x'], /expected <exchange> <routing key>/],
     [['policy', 'p', '--queue', 'q'], /has no option --queue/],
     [['route', 'x', 'k', '--header', 'a'], /expected NAME=VALUE/],

@@ -12,31 +12,42 @@ import {
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
+import type { Clock } from '../../../proto/base/clock.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal, type Cell, type ClusterOperations, noVhost } from '../../admin/operations.ts';
-import type { PeerReports } from '../../admin/peers/peer-reports.ts';
+import type { PeerReports, Report } from '../../admin/peers/peer-reports.ts';
 import { oneConnection } from '../../admin/peers/report-answers.ts';
 import { fieldTable, plainTable } from '../../admin/plain-table.ts';
 import type { ReplicaRows } from '../../admin/replica-rows.ts';
 import type { LocalRows, PolicyNames } from '../../admin/table-operations.ts';
-import { policyProblem, queueProblem } from '../../broker/definition-problems.ts';
+import { policyProblem } from '../../broker/definition-problems.ts';
+import type { Exchange } from '../../broker/exchange/exchange.ts';
 import type { ConnectionRegistry } from '../../broker/front-end.ts';
 import { MessageDoor } from '../../broker/message-door.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
-import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
-import { deadLetterTarget } from './queue/dead-letter-facts.ts';
 import type { NodeAlarmState } from './cluster/explain-alarms.ts';
+import { ClusterExplainer } from './cluster/explain-cluster.ts';
+import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
 import { explainConnection } from './connection/explain-connection.ts';
-import { explainPolicy } from './policy/explain-policy.ts';
-import { explainQueue } from './queue/explain-queue.ts';
-import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
-import { type ExplainOperations, type Explanation, explanationOf, type RouteQuestion } from './finding.ts';
+import {
+  type ClusterExplanation,
+  type ExplainOperations,
+  type Explanation,
+  explanationOf,
+  type RouteQuestion,
+  type Viewer,
+} from './finding.ts';
 import { permissionOf, publisherOf } from './permission-facts.ts';
+import { explainPolicy } from './policy/explain-policy.ts';
 import { policyStateOf } from './policy/policy-facts.ts';
-import { consumerOf, consumerStateColumns, numberColumns, numbersOf, originsOf, verdictsOf } from './queue/queue-facts.ts';
+import { DeadLetterStores } from './queue/dead-letter-stores.ts';
+import { explainQueue } from './queue/explain-queue.ts';
+import { consumerStateColumns, numberColumns, queueStateOf, verdictsOf } from './queue/queue-facts.ts';
+import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
+import { nearBinding } from './route/near-binding.ts';
 import { walkRoute } from './route/route-walk.ts';
 
 /** Binding keys that are compared with a routing key that matches nothing. */
@@ -54,19 +65,40 @@ export interface ExplainParts {
   readonly replicas: ReplicaRows | null;
   readonly peers: PeerReports | null;
   readonly cluster: Pick<ClusterOperations, 'status'>;
-  /** Wall clock milliseconds. */
-  nowMs(): number;
+  readonly clock: Clock;
+  /** The setting `cluster.start_command`. */
+  readonly startCommand: string;
 }
 
 export class NodeExplainOperations implements ExplainOperations {
   private readonly parts: ExplainParts;
+  private readonly explainer: ClusterExplainer;
 
   constructor(parts: ExplainParts) {
     this.parts = parts;
+    this.explainer = new ClusterExplainer(parts);
+  }
+
+  cluster(viewer: Viewer | null): Promise<ClusterExplanation> {
+    return this.explainer.cluster(viewer);
+  }
+
+  node(name: string): Promise<Explanation> {
+    return this.explainer.node(name);
+  }
+
+  async exchange(vhostName: string, name: string, viewer: Viewer | null): Promise<Explanation> {
+    const vhost = this.vhost(vhostName);
+    return this.explainer.exchange(vhost, exchangeOf(vhost, name), viewer);
+  }
+
+  /** Answers a question of another node with JSON. */
+  async answer(question: Report): Promise<string> {
+    return JSON.stringify(await this.explainer.answer(question));
   }
 
   async queue(vhostName: string, name: string, user: string | null): Promise<Explanation> {
-    const { view, policies, replicas } = this.parts;
+    const { view, policies } = this.parts;
     const vhost = this.vhost(vhostName);
     const definition = view.get('queues', rowKey(vhostName, name));
     const live = vhost.queues.get(name)?.queue;
@@ -80,22 +112,11 @@ export class NodeExplainOperations implements ExplainOperations {
       this.alarms(),
     ]);
     const effective = policies.namesOfQueue(definition);
-    const copies = replicas?.of(definition) ?? null;
+    const rows = { numbers: numbers?.[0] ?? null, consumers: consumers ?? [] };
     const subject = { kind: 'queue', type: definition.type, name } as const;
     const inVhost = (policy: PolicyDefinition): boolean => policy.vhost === vhostName;
     return explainQueue({
-      vhost: vhostName,
-      name,
-      type: definition.type,
-      definitionProblem: queueProblem(definition),
-      leader: definition.leader === '' ? null : this.nameOf(definition.leader),
-      numbers: numbers?.[0] === undefined ? null : numbersOf(numbers[0]),
-      consumers: (consumers ?? []).map(consumerOf),
-      settings: live.settings,
-      origins: originsOf(definition, effective),
-      deadLetter: deadLetterTarget(vhost, live),
-      replicas: copies?.rows ?? [],
-      isSyncStopped: copies?.isSyncStopped ?? false,
+      ...queueStateOf(this.parts, vhost, live, rows, new DeadLetterStores(vhost)),
       policies: verdictsOf(
         subject,
         effective,
@@ -133,7 +154,7 @@ export class NodeExplainOperations implements ExplainOperations {
       const rest = silent.length === 0 ? '' : `. No answer from ${silent.join(', ')}`;
       throw new AdminRefusal('no-connection', `connection '${name}' does not exist${rest}`);
     }
-    const state = connectionStateOf(found.nodeName, found.cells, found.channels, this.parts.nowMs());
+    const state = connectionStateOf(found.nodeName, found.cells, found.channels, this.parts.clock.wallMs());
     const alarms = await this.alarms();
     return explainConnection({
       ...state,
@@ -166,10 +187,7 @@ export class NodeExplainOperations implements ExplainOperations {
     const { view } = this.parts;
     const { vhost: vhostName, exchange: name, routingKey, headers, queue, user } = question;
     const vhost = this.vhost(vhostName);
-    const exchange = vhost.exchanges.get(name);
-    if (exchange === undefined) {
-      throw new AdminRefusal('no-exchange', `exchange '${name}' in vhost '${vhostName}' does not exist`);
-    }
+    const exchange = exchangeOf(vhost, name);
     const { definition, type } = exchange;
     const message = messageWith(name, routingKey, headers);
     return explainRoute({
@@ -180,6 +198,7 @@ export class NodeExplainOperations implements ExplainOperations {
       headers,
       walk: walkRoute(vhost, exchange, routingKey, message),
       knownKeys: name === '' ? firstOf(vhost.queues.keys()) : this.keysOf(definition),
+      near: nearBinding(exchange, routingKey),
       expected:
         queue === null ? null : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue) },
       publisher: user === null ? null : publisherOf(view, user, question, type.hasTopicPermissions),
@@ -231,10 +250,12 @@ export class NodeExplainOperations implements ExplainOperations {
     if (vhost === undefined) throw noVhost(name);
     return vhost;
   }
+}
 
-  private nameOf(nodeId: string): string {
-    return this.parts.view.get('nodes', nodeId)?.name ?? nodeId;
-  }
+function exchangeOf(vhost: Vhost, name: string): Exchange {
+  const exchange = vhost.exchanges.get(name);
+  if (exchange !== undefined) return exchange;
+  throw new AdminRefusal('no-exchange', `exchange '${name}' in vhost '${vhost.name}' does not exist`);
 }
 
 function firstOf(names: Iterable<string>): readonly string[] {

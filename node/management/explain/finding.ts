@@ -1,24 +1,13 @@
 /**
- * What `explain` answers: findings about one queue, connection, policy or route, the most important first.
+ * What `explain` answers: findings about the cluster, one object or a route, the most important first.
  * Each finding is a sentence, with the evidence for it and advice.
  */
+import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { Finding, Fix, Severity } from './finding-types.ts';
+import { labelOf } from './labels.ts';
 import type { RouteWalk } from './route/route-walk.ts';
 
-/**
- * problem: something does not work, or messages are lost. warning: it will not work soon, or probably is not
- * intended. note: a fact that explains the behaviour.
- */
-export type Severity = 'problem' | 'warning' | 'note';
-
-export interface Finding {
-  readonly severity: Severity;
-  /** Stable name of the situation, for programs. */
-  readonly code: string;
-  readonly sentence: string;
-  readonly evidence: readonly string[];
-  /** '' if there is nothing to do. */
-  readonly advice: string;
-}
+export type { Finding, Severity };
 
 export interface Explanation {
   /** For example `queue 'orders' in vhost '/'`. */
@@ -28,8 +17,34 @@ export interface Explanation {
   readonly walk?: RouteWalk;
 }
 
+export interface ClusterExplanation extends Explanation {
+  /** One sentence with the facts below. */
+  readonly summary: string;
+  /** There are no problems and no warnings. */
+  readonly isHealthy: boolean;
+  /** Null if the viewer may not see nodes. */
+  readonly nodeCount: number | null;
+  readonly queueCount: number;
+  /** Age of the oldest message that waits for a consumer; 0 if there is none. */
+  readonly longestWaitMs: number;
+}
+
+/** What the asking user may see. Operations take null for an operator who sees everything. */
+export interface Viewer {
+  readonly vhosts: readonly string[];
+  readonly seesNodes: boolean;
+  /** Routing keys are part of messages, so they are shown only to users who could consume these. */
+  mayRead(exchange: ExchangeDefinition, routingKey: string): Promise<boolean>;
+}
+
 /** Operations of the group `explain`. They work on every node, for objects of the whole cluster. */
 export interface ExplainOperations {
+  /** Returns the most serious findings of all nodes, queues and exchanges. */
+  cluster(viewer: Viewer | null): Promise<ClusterExplanation>;
+  /** @throws AdminRefusal no-node */
+  node(name: string): Promise<Explanation>;
+  /** @throws AdminRefusal no-exchange, no-vhost */
+  exchange(vhost: string, name: string, viewer: Viewer | null): Promise<Explanation>;
   /** @param user explains also what this user may do with the queue; null: no user. @throws AdminRefusal no-queue, no-vhost, no-user */
   queue(vhost: string, name: string, user: string | null): Promise<Explanation>;
   /** @param connection its name or pid, as in the list of connections. @throws AdminRefusal no-connection */
@@ -59,14 +74,16 @@ export function explanationOf(subject: string, findings: readonly (Finding | nul
   return { subject, findings: found.sort((a, b) => ORDER[a.severity] - ORDER[b.severity]) };
 }
 
-export function problem(code: string, sentence: string, evidence: readonly string[], advice: string): Finding {
-  return { severity: 'problem', code, sentence, evidence, advice };
+function findingOf(severity: Severity) {
+  return (
+    code: string,
+    sentence: string,
+    evidence: readonly string[] = [],
+    advice = '',
+    fixes: readonly Fix[] = [],
+  ): Finding => ({ severity, code, label: labelOf(severity, code), sentence, evidence, advice, fixes });
 }
 
-export function warning(code: string, sentence: string, evidence: readonly string[], advice: string): Finding {
-  return { severity: 'warning', code, sentence, evidence, advice };
-}
-
-export function note(code: string, sentence: string, evidence: readonly string[] = [], advice = ''): Finding {
-  return { severity: 'note', code, sentence, evidence, advice };
-}
+export const problem = findingOf('problem');
+export const warning = findingOf('warning');
+export const note = findingOf('note');

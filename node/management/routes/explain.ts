@@ -1,17 +1,54 @@
 /**
- * Routes that explain a queue, connection, policy or route in sentences. A user who may see an object may have it
- * explained. Only administrators may ask about the permissions of another user.
+ * Routes that explain the cluster, an object or a route in sentences, and the removal of a node that a finding offers.
+ * A user who may see an object may have it explained. Only administrators may ask about the permissions of another user.
  */
-import type { Explanation } from '../explain/finding.ts';
+import { whenDecided } from '../../access/access.ts';
+import type { BrokerOperations } from '../../admin/operations.ts';
+import { removeWithoutLoss } from '../../admin/peers/node-removal.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
+import type { Explanation, Viewer } from '../explain/finding.ts';
 import { isObject, parseJson } from '../json-input.ts';
 import { ObjectReader } from '../objects/object-reader.ts';
-import { exchangeName } from '../objects/requests.ts';
-import { type Answer, type ApiRequest, badRequest, json, notAuthorised, type Route } from '../route.ts';
+import { exchangeName, listedVhosts } from '../objects/requests.ts';
+import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, notAuthorised, type Route } from '../route.ts';
 import { ownClient } from './objects/clients.ts';
 
 const USER = 'An internal user whose permissions are explained, too.';
 
 export const explainRoutes: readonly Route[] = [
+  clusterRoute('/api/explain/cluster', 'Returns the most serious findings of all nodes, queues and exchanges.'),
+  clusterRoute(
+    '/api/explain/cluster/:vhost',
+    'Returns the most serious findings of the nodes and of one virtual host.',
+  ),
+  {
+    method: 'GET',
+    path: '/api/explain/node/:node',
+    tag: 'monitoring',
+    summary: 'Says what is wrong with a node, and what its failure means for the queues.',
+    handle: async (request, { explain }) => answerOf(await explain.node(request.params['node'] ?? '')),
+  },
+  {
+    method: 'DELETE',
+    path: '/api/nodes/:node',
+    tag: 'administrator',
+    summary: 'Removes a stopped node from the cluster permanently. Refused if messages could be lost.',
+    handle: async ({ params: { node = '' } }, { objects, cluster }) => {
+      await removeWithoutLoss(objects.declared, cluster, node);
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/explain/exchange/:vhost/:exchange',
+    tag: 'management',
+    summary: 'Says which recent routing keys reached no queue, and which binding nearly matches them.',
+    handle: async (request, operations) => {
+      const { vhost = '', exchange } = request.params;
+      const viewer = await viewerOf(request, operations);
+      return answerOf(await operations.explain.exchange(vhost, exchangeName(exchange), viewer));
+    },
+  },
   {
     method: 'GET',
     path: '/api/explain/queue/:vhost/:queue',
@@ -68,6 +105,43 @@ export const explainRoutes: readonly Route[] = [
   },
 ];
 
+function clusterRoute(path: string, summary: string): Route {
+  return {
+    method: 'GET',
+    path,
+    tag: 'management',
+    summary,
+    isShared: true,
+    handle: async (request, operations) => {
+      const found = await operations.explain.cluster(await viewerOf(request, operations));
+      return json({
+        subject: found.subject,
+        summary: found.summary,
+        healthy: found.isHealthy,
+        nodes: found.nodeCount,
+        queues: found.queueCount,
+        longest_wait_ms: found.longestWaitMs,
+        findings: found.findings,
+      });
+    },
+  };
+}
+
+async function viewerOf(request: ApiRequest, operations: BrokerOperations): Promise<Viewer> {
+  const { user } = request;
+  return {
+    vhosts: await listedVhosts(request, operations),
+    seesNodes: user.has('monitoring'),
+    mayRead: ({ vhost, name, type }, routingKey) =>
+      whenDecided(
+        () =>
+          user.has('administrator') ||
+          (user.rights.isAllowed(vhost, 'read', 'exchange', name || DEFAULT_EXCHANGE_ALIAS) &&
+            (type !== 'topic' || user.rights.isTopicAllowed(vhost, name, 'read', routingKey, null))),
+      ),
+  };
+}
+
 function askedUser({ query, user }: ApiRequest): string | null {
   const name = query.get('user');
   if (name === null || name === user.name || user.has('administrator')) return name;
@@ -75,7 +149,7 @@ function askedUser({ query, user }: ApiRequest): string | null {
 }
 
 function answerOf({ subject, findings, walk }: Explanation): Answer {
-  const answer = { subject, findings: findings.map((finding) => ({ ...finding })) };
+  const answer = { subject, findings };
   if (walk === undefined) return json(answer);
   const steps = walk.steps.map(({ exchange, type, bindings, matchCount, alternate }) => ({
     exchange,

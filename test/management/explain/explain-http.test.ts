@@ -18,7 +18,7 @@ test('explain route names the queues that a published message reaches, and why i
   await api.ok('PUT', '/api/topic-permissions/%2F/al', { exchange: 'amq.topic', write: '^orders$', read: '' });
   for (const [exchange, key, headers, rest, codes, text] of [
     ['amq.topic', 'orders', {}, 'queue=a&user=al', 'may-publish,reaches-queue,routed', /"destination":"a"/],
-    ['amq.topic', 'order', {}, 'queue=a', 'misses-queue,unroutable', /Did you mean 'orders'/],
+    ['amq.topic', 'order', {}, 'queue=a', 'misses-queue,unroutable,wrong-binding', /Did you mean 'orders'/],
     ['amq.topic', 'x', { BCC: ['orders'] }, 'user=al', 'no-write-permission,routed', /topic permission/],
     ['amq.default', 'a', { CC: ['b'] }, 'user=al', 'no-write-permission,routed', /write permission/],
     ['amq.default', 'a', {}, 'queue=b', 'misses-queue,routed', /Publish with routing key 'b'/],
@@ -55,6 +55,11 @@ test('explain shows users only what they may see, and refuses invalid questions'
     ['queue/%2F/q?user=management', '200,401,401,200'],
     ['queue/other/q', '401,401,401,404'],
     [`connection/${encodeURIComponent(name)}`, '401,200,401,200'],
+    ['cluster', '200,200,200,200'],
+    ['cluster/other', '401,401,401,200'],
+    ['node/none', '401,404,401,404'],
+    ['exchange/%2F/amq.default', '200,200,200,200'],
+    ['exchange/other/none', '401,401,401,404'],
     ['policy/%2F/p', '401,401,200,200'],
     ['route/%2F/amq.topic?user=guest', '401,401,401,200'],
     ['route/%2F/amq.topic?headers=[]', '400,400,400,400'],

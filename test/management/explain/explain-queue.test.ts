@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
-import { explainQueue } from '../../../node/management/explain/queue/explain-queue.ts';
 import type { Severity } from '../../../node/management/explain/finding.ts';
+import { explainQueue } from '../../../node/management/explain/queue/explain-queue.ts';
 import type {
   ConsumerState,
   DeadLetterTarget,
@@ -56,7 +56,9 @@ const healthy: QueueState = {
   consumers: [consumer()],
   settings: noSettings,
   origins: {},
+  limitPolicies: [],
   deadLetter: null,
+  isDeadLetterStore: false,
   replicas: [],
   isSyncStopped: false,
   policies: [],
@@ -261,7 +263,7 @@ const situations: readonly (readonly [
     { replicas: [replica('rabbit@a', true, true), replica('rabbit@b', false, false)] },
     'warning',
     'replicas-missing',
-    "1 of 2 replicas of the queue are on nodes that do not run: 'rabbit@b'.",
+    "1 of 2 replicas of the queue is on a node that does not run: 'rabbit@b'.",
   ],
   [
     'a replica is filled',

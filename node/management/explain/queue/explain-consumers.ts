@@ -1,14 +1,14 @@
 /**
  * Explains why the consumers of a queue do not get its messages. Pure.
  */
+import { SLOW_MS } from '../../../admin/objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
-import type { ConsumerState, QueueState } from './queue-state.ts';
+import { closeConnection } from '../fixes.ts';
 import { count, duration, names } from '../words.ts';
+import type { ConsumerState, QueueState } from './queue-state.ts';
 
 /** A consumer whose deliveries are all younger than this is assumed to be working. */
 const QUICK_MS = 5000;
-/** A consumer that has kept a delivery for this long is slow. */
-const SLOW_MS = 60_000;
 /** Share of the consumer timeout from which a warning is given. */
 const NEAR_TIMEOUT = 0.75;
 /** More unacknowledged messages than this without a prefetch limit are worth a warning. */
@@ -24,11 +24,18 @@ export function explainConsumers(queue: QueueState): (Finding | null)[] {
 
 const rules: readonly Rule[] = [noConsumers, blocked, unread, nearTimeout, slow, unlimited, singleActive, delivering];
 
-function noConsumers({ numbers, consumers }: QueueState): Finding | null {
+function noConsumers({ numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
   if (consumers.length > 0) return null;
   const ready = numbers?.ready ?? 0;
   if (ready === 0) return note('no-consumers', 'The queue has no consumers and no messages to deliver.');
+  if (isDeadLetterStore) {
+    const advice = 'Look at them, and return them to their queues when the cause is fixed.';
+    return note('dead-letters-waiting', `The queue holds ${count(ready, 'dead letter')}.`, [], advice);
+  }
   const text = `${count(ready, 'message')} ${ready === 1 ? 'waits' : 'wait'}, and the queue has no consumers.`;
+  if (settings.messageTtlMs !== null && settings.deadLetterExchange !== null && numbers?.totals?.acknowledged === 0) {
+    return note('delayed', text, [], 'This is normal for a queue that delays messages. Otherwise, start a consumer.');
+  }
   const advice = 'Start the application that consumes from this queue, and check its log for errors.';
   return problem('no-consumers', text, [], advice);
 }
@@ -60,7 +67,7 @@ function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Fin
   const advice =
     'Check why the application does not acknowledge. If it only needs more time, add consumers or raise the prefetch. Closing its connection returns the messages to the queue.';
   const finding = areYoungerThan(SLOW_MS) ? warning : problem;
-  return finding('prefetch', text, evidence, advice);
+  return finding('prefetch', text, evidence, advice, [closeConnection(oldestOf(full) ?? first, active)]);
 }
 
 function oldestText(consumers: readonly ConsumerState[]): string {
@@ -92,7 +99,9 @@ function unread({ numbers }: QueueState, active: readonly ConsumerState[]): Find
   const text = `${who} ${rest}: the client does not read from its socket, or the channel has reached its global prefetch.`;
   const advice = `Check the application and its network. explain connection shows how much it has not read.`;
   const finding = closed.length === active.length ? problem : warning;
-  return finding('consumer-paused', text, closed.slice(0, 5).map(describe), advice);
+  return finding('consumer-paused', text, closed.slice(0, 5).map(describe), advice, [
+    closeConnection(closed[0]!, active),
+  ]);
 }
 
 function nearTimeout(_queue: QueueState, active: readonly ConsumerState[]): Finding | null {
@@ -115,7 +124,9 @@ function slow({ numbers }: QueueState, active: readonly ConsumerState[]): Findin
   if (oldest === null) return null;
   const text = `${count(late.length, 'consumer')} ${late.length === 1 ? 'has' : 'have'} kept a message without acknowledging it${oldestText(late)}.`;
   const advice = 'This is normal for long tasks. Otherwise, check whether the application forgets to acknowledge.';
-  return warning('slow-acknowledgement', text, late.slice(0, 5).map(describe), advice);
+  return warning('slow-acknowledgement', text, late.slice(0, 5).map(describe), advice, [
+    closeConnection(oldest, active),
+  ]);
 }
 
 function unlimited(_queue: QueueState, active: readonly ConsumerState[]): Finding | null {

@@ -1,14 +1,14 @@
 /**
  * Explains what limits, expiry and dead-lettering do to the messages of a queue. Pure.
  */
+import { NEARLY_FULL } from '../../../admin/objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
-import type { QueueState } from './queue-state.ts';
+import { raiseLimit } from '../fixes.ts';
 import { duration, names, share } from '../words.ts';
+import type { QueueState } from './queue-state.ts';
 
 /** Share of a limit from which a queue counts as full. */
 const FULL = 1;
-/** From here on, it is nearly full. */
-const NEARLY_FULL = 0.9;
 
 export function explainLimits(queue: QueueState): (Finding | null)[] {
   return [length(queue), messageTtl(queue), expiry(queue), ...deadLettering(queue)];
@@ -28,7 +28,8 @@ function length(queue: QueueState): Finding | null {
     const origin = originOf(queue, name);
     const text = `The queue is ${isFull ? 'full' : 'nearly full'}: ${share(used, max)} ${unit}. ${fate(queue, isFull)}`;
     const advice = `Add consumers, or raise the limit (${origin}).`;
-    return (isFull ? problem : warning)('full', text, [`limit set by ${origin}`], advice);
+    const fixes = queue.limitPolicies.filter(({ key }) => `x-${key}` === name).map((limit) => raiseLimit(limit, unit));
+    return (isFull ? problem : warning)('full', text, [`limit set by ${origin}`], advice, fixes);
   }
   return null;
 }

@@ -3,12 +3,13 @@
  * In: the state of the queue. Out: findings. Pure.
  */
 import { explainAlarms } from '../cluster/explain-alarms.ts';
+import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
+import { synchronise } from '../fixes.ts';
+import { count, names } from '../words.ts';
 import { explainConsumers } from './explain-consumers.ts';
 import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';
-import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import type { QueueState, ReplicaState } from './queue-state.ts';
-import { count, names } from '../words.ts';
 
 export function explainQueue(queue: QueueState): Explanation {
   const findings = [
@@ -33,7 +34,11 @@ function definition({ definitionProblem }: QueueState): Finding | null {
   return problem('invalid-definition', text, [definitionProblem], advice);
 }
 
-function availability({ leader, numbers, replicas }: QueueState): Finding | null {
+export function availability({
+  leader,
+  numbers,
+  replicas,
+}: Pick<QueueState, 'leader' | 'numbers' | 'replicas'>): Finding | null {
   if (numbers !== null) return null;
   const holders = replicas.length === 0 ? [] : [`replicas on ${names(replicas.map(({ nodeName }) => nodeName))}`];
   if (leader === null) {
@@ -53,7 +58,7 @@ function availability({ leader, numbers, replicas }: QueueState): Finding | null
   return problem('leader-down', text, holders, advice);
 }
 
-function replicas({ replicas: all, numbers, isSyncStopped }: QueueState): (Finding | null)[] {
+function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueState): (Finding | null)[] {
   const evidence = all.map(describeReplica);
   const missing = all.filter(({ isRunning }) => !isRunning).map(({ nodeName }) => nodeName);
   const filling = all.filter(({ isInSync, isRunning }) => !isInSync && isRunning).map(({ nodeName }) => nodeName);
@@ -70,7 +75,7 @@ function replicas({ replicas: all, numbers, isSyncStopped }: QueueState): (Findi
       ? null
       : warning(
           'replicas-missing',
-          `${missing.length} of ${count(all.length, 'replica')} of the queue are on nodes that do not run: ${names(missing)}.`,
+          `${missing.length} of ${count(all.length, 'replica')} of the queue ${missing.length === 1 ? 'is on a node that does' : 'are on nodes that do'} not run: ${names(missing)}.`,
           evidence,
           'Start these nodes, or remove them with forget_cluster_node if they are lost.',
         ),
@@ -85,6 +90,7 @@ function replicas({ replicas: all, numbers, isSyncStopped }: QueueState): (Findi
           isSyncStopped
             ? 'Run sync_queue.'
             : 'Do not stop the leader until they are synchronised. Check with list_queues name state.',
+          isSyncStopped || numbers?.state === 'unsynchronised' ? [synchronise(vhost, name)] : [],
         ),
   ];
 }

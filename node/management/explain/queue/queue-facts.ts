@@ -3,10 +3,17 @@
  */
 import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
+import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import type { Cell } from '../../../admin/operations.ts';
+import { queueProblem } from '../../../broker/definition-problems.ts';
 import { lookup, queueArguments } from '../../../broker/queue/arguments.ts';
+import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
+import type { Vhost } from '../../../broker/vhost.ts';
+import type { ExplainParts } from '../explain-operations.ts';
 import { ExaminedPolicy } from '../policy/policy-verdict.ts';
-import type { ConsumerState, PolicyVerdict, QueueNumbers } from './queue-state.ts';
+import { deadLetterTarget } from './dead-letter-facts.ts';
+import type { DeadLetterStores } from './dead-letter-stores.ts';
+import type { ConsumerState, LimitPolicy, PolicyVerdict, QueueNumbers, QueueState } from './queue-state.ts';
 
 export const numberColumns = [
   'messages_ready',
@@ -34,8 +41,63 @@ export const consumerStateColumns = [
   'accepts_messages',
 ] as const;
 
+/** The answers of a queue's leader. `numbers` is null if there was none. */
+interface LeaderRows {
+  readonly numbers: readonly Cell[] | null;
+  readonly consumers: readonly (readonly Cell[])[];
+}
+
+/** Returns the state of a queue without policy verdicts, alarms and permissions. */
+export function queueStateOf(
+  { view, policies, replicas }: Pick<ExplainParts, 'view' | 'policies' | 'replicas'>,
+  vhost: Vhost,
+  queue: LiveQueue,
+  { numbers, consumers }: LeaderRows,
+  stores: DeadLetterStores,
+): QueueState {
+  const { definition } = queue;
+  const effective = policies.namesOfQueue(definition);
+  const copies = replicas?.of(definition) ?? null;
+  return {
+    vhost: vhost.name,
+    name: definition.name,
+    type: definition.type,
+    definitionProblem: queueProblem(definition),
+    leader: leaderNameOf(view, definition),
+    numbers: numbers === null ? null : numbersOf(numbers),
+    consumers: consumers.map(consumerOf),
+    settings: queue.settings,
+    origins: originsOf(definition, effective),
+    limitPolicies: ['max-length', 'max-length-bytes'].flatMap((key) => limitPolicyOf(definition, effective, key) ?? []),
+    deadLetter: deadLetterTarget(vhost, queue),
+    isDeadLetterStore: stores.has(queue),
+    replicas: copies?.rows ?? [],
+    isSyncStopped: copies?.isSyncStopped ?? false,
+    policies: [],
+    alarms: [],
+    permission: null,
+  };
+}
+
+export function leaderNameOf(view: MetadataView, { leader }: QueueDefinition): string | null {
+  return leader === '' ? null : (view.get('nodes', leader)?.name ?? leader);
+}
+
+/** Proposes to double a limit. The lowest of argument, policy and operator policy applies, so the others cap it. */
+function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: string): LimitPolicy | null {
+  const argument = lookup(queue.arguments, `x-${key}`);
+  const declared = argument !== null && 'v' in argument ? Number(argument.v) : Infinity;
+  const users = Number(policies.policy?.definition[key] ?? Infinity);
+  const operators = Number(policies.operatorPolicy?.definition[key] ?? Infinity);
+  const isOperator = operators < users;
+  const policy = isOperator ? policies.operatorPolicy : policies.policy;
+  const current = Math.min(users, operators);
+  const raised = Math.min(2 * current, Math.max(users, operators), declared);
+  return policy !== null && raised > current ? { policy, isOperator, key, raised } : null;
+}
+
 /** @param cells in the order of `numberColumns`. Columns that an older release does not know are null. */
-export function numbersOf(cells: readonly Cell[]): QueueNumbers {
+function numbersOf(cells: readonly Cell[]): QueueNumbers {
   const [ready, unsettled, readyBytes, state, published, ...rest] = cells;
   const [acknowledged, expired, dropped, deadLettered, deadLettersLost] = rest.map(numberOf);
   const totals = {
@@ -56,7 +118,7 @@ export function numbersOf(cells: readonly Cell[]): QueueNumbers {
 }
 
 /** @param cells in the order of `consumerStateColumns` */
-export function consumerOf(cells: readonly Cell[]): ConsumerState {
+function consumerOf(cells: readonly Cell[]): ConsumerState {
   const [consumerTag, connection, user, isAckRequired, isActive, prefetch, unsettled, oldestMs, timeoutMs, isOpen] =
     cells;
   return {

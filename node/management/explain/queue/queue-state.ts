@@ -2,6 +2,7 @@
  * The state of a queue as the rules of `explain queue` need it: plain values from the metadata, from the
  * queue's leader and from the nodes of the cluster.
  */
+import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { QueueSettings } from '../../../broker/queue/arguments.ts';
 
 export interface ConsumerState {
@@ -65,6 +66,15 @@ export interface PolicyVerdict {
   readonly whyNot: string | null;
 }
 
+/** The policy whose change would raise a length limit of the queue. */
+export interface LimitPolicy {
+  readonly policy: PolicyDefinition;
+  readonly isOperator: boolean;
+  readonly key: string;
+  /** The proposed limit. */
+  readonly raised: number;
+}
+
 export interface PermissionState {
   readonly user: string;
   /** Null: the user has no permissions in the vhost. */
@@ -88,7 +98,10 @@ export interface QueueState {
   readonly settings: QueueSettings;
   /** Where each setting comes from, by the name of its queue argument: `argument x-max-length`, `policy 'p'`. */
   readonly origins: Readonly<Record<string, string>>;
+  readonly limitPolicies: readonly LimitPolicy[];
   readonly deadLetter: DeadLetterTarget | null;
+  /** The queue only collects the dead letters of other queues. */
+  readonly isDeadLetterStore: boolean;
   /** Empty: it has one copy, on its leader. */
   readonly replicas: readonly ReplicaState[];
   readonly isSyncStopped: boolean;

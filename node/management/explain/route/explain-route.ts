@@ -3,8 +3,11 @@
  */
 import { nearest } from '../../../config/did-you-mean.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
-import type { RouteStep, RouteWalk } from './route-walk.ts';
+import { bindingFixes } from '../fixes.ts';
 import { count, names } from '../words.ts';
+import { alternateMissing } from './explain-exchange.ts';
+import { describeNear, type NearBinding } from './near-binding.ts';
+import type { RouteStep, RouteWalk } from './route-walk.ts';
 
 /** A binding that leads to the queue that the user expected. */
 export interface ExpectedBinding {
@@ -24,6 +27,8 @@ export interface RouteState {
   readonly walk: RouteWalk;
   /** Binding keys of the exchange, for suggestions. */
   readonly knownKeys: readonly string[];
+  /** A binding of the exchange that nearly matches the routing key. */
+  readonly near: NearBinding | null;
   readonly expected: {
     readonly queue: string;
     readonly exists: boolean;
@@ -45,6 +50,7 @@ export function explainRoute(route: RouteState): Explanation {
     internal(route),
     expected(route),
     result(route),
+    nearlyBound(route),
     ...route.walk.steps.map(alternate),
   ]);
   return { ...explanation, walk: route.walk };
@@ -87,6 +93,13 @@ function result(route: RouteState): Finding {
   return problem('unroutable', text, evidence, adviceForUnroutable(route));
 }
 
+function nearlyBound({ near, walk }: RouteState): Finding | null {
+  if (near === null || walk.steps[0]?.matchCount !== 0) return null;
+  const text = `A binding nearly matches: ${describeNear(near)}.`;
+  const fixes = bindingFixes(near.binding, near.correctedKey);
+  return warning('wrong-binding', text, [], 'Correct the routing key or the binding.', fixes);
+}
+
 function adviceForUnroutable({ walk, exchange, routingKey, knownKeys }: RouteState): string {
   const similar = nearest(routingKey, knownKeys);
   const hint = similar === null ? '' : ` Did you mean '${similar}'?`;
@@ -118,9 +131,7 @@ function describeStep({ exchange, type, bindings, matchCount, boundCount, altern
 }
 
 function alternate({ exchange, alternate: name, isAlternateMissing }: RouteStep): Finding | null {
-  if (!isAlternateMissing) return null;
-  const text = `The alternate exchange '${name}' of exchange '${exchange}' does not exist: messages that no binding matches are lost.`;
-  return warning('alternate-exchange-missing', text, [], `Declare exchange '${name}'.`);
+  return isAlternateMissing && name !== null ? alternateMissing(exchange, name) : null;
 }
 
 /** Why the message does not reach the queue that the user expected. */

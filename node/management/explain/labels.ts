@@ -1,0 +1,47 @@
+/** The short labels of findings, for badges and lists. */
+import type { Severity } from './finding-types.ts';
+
+const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
+  problem: {
+    alarm: 'Alarm',
+    blocked: 'Blocked',
+    'consumer-paused': 'Stuck',
+    'dead-letter-exchange-missing': 'Losing messages',
+    'dead-letters-unroutable': 'Losing messages',
+    full: 'Full',
+    'global-prefetch': 'Stuck',
+    'invalid-definition': 'Invalid',
+    'invalid-policy': 'Invalid',
+    'leader-down': 'Unavailable',
+    minority: 'Minority',
+    'no-consumers': 'No consumers',
+    'no-leader': 'Unavailable',
+    'no-majority': 'No majority',
+    'node-down': 'Down',
+    prefetch: 'Stuck',
+    unroutable: 'Unroutable',
+    'wrong-binding': 'Wrong binding',
+  },
+  warning: {
+    alarm: 'Alarm',
+    'consumer-timeout': 'Near timeout',
+    full: 'Nearly full',
+    held: 'Throttled',
+    'node-silent': 'No answer',
+    'not-examined': 'Incomplete',
+    prefetch: 'Slow',
+    'publishers-paused': 'Throttled',
+    'replicas-filling': 'Not in sync',
+    'replicas-missing': 'Replica down',
+    'slow-acknowledgement': 'Slow',
+    unroutable: 'Unroutable',
+    'wrong-binding': 'Wrong binding',
+  },
+  note: { 'dead-letters-waiting': 'Dead letters' },
+};
+
+const DEFAULTS: Readonly<Record<Severity, string>> = { problem: 'Problem', warning: 'Warning', note: 'Note' };
+
+export function labelOf(severity: Severity, code: string): string {
+  return LABELS[severity][code] ?? DEFAULTS[severity];
+}
