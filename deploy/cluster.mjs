@@ -1,17 +1,22 @@
 // Starts a cluster on this machine, for trying Warren out:
 //
-//   npm run cluster -- [--nodes 3] [--data-dir ./cluster-data] [--ready-file FILE] [--program FILE]
+//   npm run cluster -- [--demo] [--nodes 3] [--data-dir ./cluster-data] [--ready-file FILE] [--program FILE]
 //
 // Each node is a process with its own folder and free ports. When all nodes are ready, the script prints example
 // commands. Ctrl-C stops the nodes, and SIGUSR2 restarts those that have exited. Running the script again with the same
 // folder restores the cluster on the same peer ports.
 //
+// --demo adds the traffic of a shop (`demo/`) and four problems. It starts with new data, by default in a temporary
+// folder that is deleted at the end.
+//
 // The ready file is written after each start and contains {nodes: [{nodeName, pid, cookieFile, ports}]}. Tests use
 // --program to replace bin/warren.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
+import { once } from 'node:events';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -25,23 +30,41 @@ const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
 
 const { values } = parseArgs({
   options: {
+    demo: { type: 'boolean', default: false },
     nodes: { type: 'string', default: '3' },
-    'data-dir': { type: 'string', default: './cluster-data' },
+    'data-dir': { type: 'string' },
     'ready-file': { type: 'string' },
     program: { type: 'string', default: fileURLToPath(new URL('../bin/warren', import.meta.url)) },
   },
 });
 const count = Number(values.nodes);
-if (!Number.isInteger(count) || count < 1 || count > nodesMax) {
-  console.error(`cluster: --nodes ${values.nodes}: expected a number from 1 to ${nodesMax}`);
-  process.exit(64);
+const nodesMin = values.demo ? 3 : 1;
+if (!Number.isInteger(count) || count < nodesMin || count > nodesMax) {
+  refuse(`--nodes ${values.nodes}: expected a number from ${nodesMin} to ${nodesMax}`);
 }
-const root = resolve(values['data-dir']);
+const root = resolve(values['data-dir'] ?? (values.demo ? temporaryFolder() : './cluster-data'));
+if (values.demo && existsSync(join(root, 'cluster.json'))) refuse(`--demo: ${root} contains a cluster; expected a new folder`);
+const shop = values.demo ? await import('./demo/shop.mjs') : null;
+let currentNodes = [];
 const children = new Map();
 let isStopping = false;
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stop(0));
-await main();
+await main().catch((error) => {
+  console.error(`cluster: ${error.message}`);
+  return stop(1);
+});
+
+function refuse(reason) {
+  console.error(`cluster: ${reason}`);
+  process.exit(64);
+}
+
+function temporaryFolder() {
+  const folder = mkdtempSync(join(tmpdir(), 'warren-demo-'));
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
 
 async function main() {
   mkdirSync(root, { recursive: true });
@@ -51,18 +74,56 @@ async function main() {
   for (const node of plan) start(node, plan, cookieFile);
   const nodes = await Promise.all(plan.map(ready));
   publish(nodes);
-  explain(nodes);
   process.on('SIGUSR2', () => void startAgain(plan, cookieFile));
+  if (values.demo) await startDemo(nodes);
+  else explain(nodes);
+}
+
+async function startDemo(nodes) {
+  const login = await shop.declareShop(nodes[0]);
+  const last = children.get(nodes.at(-1).nodeName);
+  last.kill('SIGKILL');
+  await once(last, 'exit');
+  shop.runShop(login, runningNodes);
+  console.log(`A shop runs on a cluster of ${nodes.length}. Log in as guest with the password guest:
+
+  http://127.0.0.1:${nodes[0].ports.management}/
+
+The Overview leads to four problems and their fixes: a stuck consumer, a full queue, a wrong binding, and a node that
+is down. The queue orders.dead has dead letters to browse and return.
+
+  kill -USR2 ${process.pid}    starts the node again
+
+Ctrl-C stops the demo.`);
+}
+
+function runningNodes() {
+  return currentNodes.filter(({ nodeName }) => children.has(nodeName));
+}
+
+/** A node that was removed from the demo's cluster can join again only without its data. */
+async function clearRemovedNodes(plan) {
+  const members = await (await shop.callApi(runningNodes()[0], 'GET', 'nodes?columns=name')).json();
+  for (const { name } of plan) {
+    if (children.has(name) || members.some((member) => member.name === name)) continue;
+    rmSync(folderOf(name), { recursive: true, force: true });
+  }
+}
+
+function folderOf(nodeName) {
+  return join(root, nodeName.split('@')[0]);
 }
 
 async function startAgain(plan, cookieFile) {
   // Wait briefly: the exit of a process may be reported after a signal that was sent later.
   await new Promise((resume) => setTimeout(resume, pollMs));
+  if (values.demo) await clearRemovedNodes(plan).catch((error) => console.error(`cluster: ${error.message}`));
   for (const node of plan) if (!children.has(node.name)) start(node, plan, cookieFile);
   publish(await Promise.all(plan.map(ready)));
 }
 
 function publish(nodes) {
+  currentNodes = nodes;
   if (values['ready-file'] !== undefined) writeWhole(values['ready-file'], JSON.stringify({ nodes }));
 }
 
@@ -87,7 +148,7 @@ function isFree(port) {
 }
 
 function start(node, plan, cookieFile) {
-  const folder = join(root, node.name.split('@')[0]);
+  const folder = folderOf(node.name);
   mkdirSync(folder, { recursive: true });
   rmSync(join(folder, 'ready.json'), { force: true });
   const settings = [
@@ -96,6 +157,7 @@ function start(node, plan, cookieFile) {
     'cluster.interface=127.0.0.1',
     ...['management', 'prometheus'].flatMap((service) => [`${service}.tcp.ip=127.0.0.1`, `${service}.tcp.port=0`]),
     'log.console.level=warning',
+    `cluster.start_command=kill -USR2 ${process.pid}`,
   ];
   const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', '127.0.0.1:0'];
   const words = [...flags, '--ready-file', join(folder, 'ready.json'), ...settings.flatMap((set) => ['--set', set])];
@@ -110,7 +172,7 @@ function start(node, plan, cookieFile) {
 }
 
 async function ready({ name }) {
-  const file = join(root, name.split('@')[0], 'ready.json');
+  const file = join(folderOf(name), 'ready.json');
   const until = Date.now() + readyWithinMs;
   while (!existsSync(file)) {
     if (!children.has(name) || Date.now() > until) {
@@ -135,7 +197,7 @@ function explain(nodes) {
       `  ${nodeName}: amqp://localhost:${ports.amqp}, http://127.0.0.1:${ports.management}, process ${pid}`,
   );
   console.log(`A cluster of ${nodes.length}, in ${root}:\n${lines.join('\n')}\n`);
-  const control = `bin/warrenctl --cookie-file ${first.cookieFile} --data-dir ${join(root, first.nodeName.split('@')[0])}`;
+  const control = `bin/warrenctl --cookie-file ${first.cookieFile} --data-dir ${folderOf(first.nodeName)}`;
   console.log(`Its queues are there on every node, whichever you connect to. Things to try:
 
   ${control} cluster_status

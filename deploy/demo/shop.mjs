@@ -1,0 +1,171 @@
+// The applications of the demo shop. They connect again when their connection ends, as real applications do.
+import { randomInt, randomUUID } from 'node:crypto';
+import { EventEmitter, on, once } from 'node:events';
+import { setTimeout as pause } from 'node:timers/promises';
+import { connect } from 'amqplib';
+import { invoiceLimit, shopDefinitions } from './definitions.mjs';
+
+const reconnectMs = 1000;
+const products = ['teapot', 'desk-lamp', 'notebook', 'backpack', 'headphones'];
+const customers = ['Ana Souza', 'Jonas Weber', '김민준', 'Olivia Brown', 'ليلى حداد'];
+
+/** Declares the shop through the HTTP API of a node. Returns the login of its applications. */
+export async function declareShop(node) {
+  const login = { username: 'shop', password: randomUUID() };
+  await callApi(node, 'POST', 'definitions', shopDefinitions(login.username, login.password));
+  return login;
+}
+
+export async function callApi({ ports }, method, path, body) {
+  const headers = { authorization: `Basic ${btoa('guest:guest')}`, 'content-type': 'application/json' };
+  const url = `http://127.0.0.1:${ports.management}/api/${path}`;
+  const response = await fetch(url, { method, headers, body: JSON.stringify(body) });
+  if (!response.ok) throw new Error(`${method} ${url}: ${response.status} ${await response.text()}`);
+  return response;
+}
+
+/** Runs the applications until the process ends. `currentNodes` returns the nodes with their current ports. */
+export function runShop(login, currentNodes) {
+  const applications = {
+    storefront,
+    'payment-gateway': paymentGateway,
+    'fulfilment-eu': stuckOnce('orders.eu'),
+    'fulfilment-us': worker('orders.us', addressCheck()),
+    analytics: worker('analytics'),
+    mailer: worker('emails'),
+    accounting: worker('accounting'),
+    'refund-service': worker('refunds'),
+    ...invoicing(),
+  };
+  for (const [index, [name, run]] of Object.entries(applications).entries()) {
+    void keepRunning(run, (attempt) => {
+      const nodes = currentNodes();
+      const port = nodes[(index + attempt) % nodes.length].ports.amqp;
+      const options = { noDelay: true, clientProperties: { connection_name: name } };
+      return connect({ ...login, hostname: '127.0.0.1', port, heartbeat: 30 }, options);
+    });
+  }
+}
+
+async function keepRunning(run, open) {
+  for (let attempt = 0; ; attempt++) {
+    const ended = new AbortController();
+    const end = () => ended.abort();
+    let connection = null;
+    try {
+      connection = (await open(attempt)).on('error', end);
+      const channel = await connection.createConfirmChannel();
+      await run(channel.on('error', end).on('close', end), ended.signal);
+    } catch {
+      // expected: the node is down, or the user has closed the connection or deleted a queue
+    }
+    connection?.close().catch(end); // it may be closed already
+    await pause(reconnectMs);
+  }
+}
+
+/** Resolves with false if the broker rejects the message. */
+function publish(channel, exchange, routingKey, value, headers = {}) {
+  const timestamp = Math.floor(Date.now() / 1000);
+  const properties = { persistent: true, contentType: 'application/json', messageId: randomUUID(), timestamp, headers };
+  return new Promise((done) => {
+    channel.publish(exchange, routingKey, Buffer.from(JSON.stringify(value)), properties, (error) => done(!error));
+  });
+}
+
+async function* deliveries(channel, queue, prefetch, signal) {
+  const events = new EventEmitter();
+  const received = on(events, 'message', { signal });
+  await channel.prefetch(prefetch);
+  await channel.consume(queue, (message) => events.emit('message', message));
+  for await (const [message] of received) {
+    if (message === null) return; // the queue was deleted
+    yield message;
+  }
+}
+
+/** Begins with a burst, so that there are a backlog and dead letters at once. Then the rate rises and falls. */
+async function storefront(channel) {
+  for (let sent = 0; ; sent++) {
+    const region = sent % 3 === 0 ? 'eu' : 'us';
+    const items = [{ product: pick(products), quantity: randomInt(1, 4), cents: randomInt(500, 9000) }];
+    const order = { id: 100_000 + sent, customer: pick(customers), region, items };
+    const headers = { region, source: pick(['web', 'app']), address_verified: sent % (sent < 120 ? 5 : 200) !== 1 };
+    await publish(channel, 'orders', `order.${region}.created`, order, headers);
+    if (sent >= 120) await pause(randomInt(60, 140) + 40 * Math.sin(Date.now() / 15_000));
+  }
+}
+
+async function paymentGateway(channel) {
+  for (let sent = 0; ; sent++) {
+    const routingKey = `payment.${sent % 6 === 0 ? 'refunded' : 'captured'}.${pick(['card', 'transfer'])}`;
+    await publish(channel, 'payments', routingKey, { order: 100_000 + sent, cents: randomInt(500, 20_000) });
+    await pause(randomInt(100, 300));
+  }
+}
+
+function worker(queue, accepts = () => true) {
+  return async (channel, signal) => {
+    for await (const message of deliveries(channel, queue, 20, signal)) {
+      await pause(randomInt(1, 10));
+      if (accepts(message)) channel.ack(message);
+      else channel.reject(message, false);
+    }
+  };
+}
+
+/** Rejects each order with an unverified address once, so that a returned dead letter succeeds. */
+function addressCheck() {
+  const rejected = new Set();
+  return ({ properties: { headers, messageId } }) => {
+    if (headers?.address_verified !== false || rejected.delete(messageId)) return true;
+    rejected.add(messageId);
+    return false;
+  };
+}
+
+/** The stuck consumer: it acknowledges nothing until its first connection is closed. */
+function stuckOnce(queue) {
+  let wasStuck = false;
+  return async (channel, signal) => {
+    if (wasStuck) return worker(queue)(channel, signal);
+    await channel.prefetch(20);
+    await channel.consume(queue, () => {});
+    wasStuck = true;
+    await once(signal, 'abort');
+  };
+}
+
+/**
+ * The full queue: a billing run has more open invoices than the queue takes, and repeats the rejected ones. The run
+ * lasts until the queue has taken all of them. After that, invoices are rendered faster than they are written.
+ */
+function invoicing() {
+  const progress = new EventEmitter();
+  let unsent = invoiceLimit * 1.4;
+  let number = 1;
+  const billing = async (channel, signal) => {
+    for (;;) {
+      if (unsent === 0) await pause(2000);
+      if (await publish(channel, 'documents', 'invoice', { number, customer: pick(customers) })) {
+        number++;
+        unsent = Math.max(0, unsent - 1);
+      } else {
+        await once(progress, 'taken', { signal });
+      }
+    }
+  };
+  const renderer = async (channel, signal) => {
+    for await (const message of deliveries(channel, 'invoices.pdf', 1, signal)) {
+      if (unsent > 0) unsent++;
+      progress.emit('taken');
+      await pause(500);
+      channel.ack(message);
+    }
+  };
+  return { billing, 'pdf-renderer': renderer };
+}
+
+function pick(values) {
+  return values[randomInt(values.length)];
+}
