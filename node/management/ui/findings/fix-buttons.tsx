@@ -1,0 +1,49 @@
+/** Buttons for the fixes that the user may apply. Each one shows its consequences before it sends its requests. */
+import type { Fix } from '../../explain/finding-types.ts';
+import { refresh, request } from '../api/client.ts';
+import { navigate } from '../app/address.ts';
+import { currentUser, hasTag } from '../app/user.ts';
+import { Button } from '../components/buttons.tsx';
+import { confirmAction } from '../components/dialog.tsx';
+import { Sentence } from './finding-text.tsx';
+
+const DESTRUCTIVE: readonly Fix['action'][] = ['close-connection', 'correct-binding', 'remove-node'];
+
+/** @param isFirst the recommended fix gets the primary button of the page */
+export function FixButtons({ fixes, isFirst }: { readonly fixes: readonly Fix[]; readonly isFirst: boolean }) {
+  const allowed = fixes.filter(
+    ({ requests, tag, owner }) => requests.length > 0 && (hasTag(tag) || owner === currentUser.value?.name),
+  );
+  if (allowed.length === 0) return null;
+  return (
+    <div class="bar">
+      {allowed.map((fix) => (
+        <Button key={fix.action} kind={isFirst && fix === fixes[0] ? 'primary' : 'plain'} onClick={() => confirmFix(fix)}>
+          {fix.label}…
+        </Button>
+      ))}
+    </div>
+  );
+}
+
+function confirmFix(fix: Fix): void {
+  confirmAction({
+    title: `${fix.label}?`,
+    text: fix.consequences.map((text) => (
+      <p class="consequence" key={text}>
+        <Sentence text={text} />
+      </p>
+    )),
+    button: fix.label,
+    kind: DESTRUCTIVE.includes(fix.action) ? 'danger' : 'primary',
+    run: () => apply(fix).finally(refresh),
+    done: 'Fix applied',
+  });
+}
+
+async function apply({ action, requests }: Fix): Promise<void> {
+  for (const { method, path, body } of requests) {
+    await request(method, path.slice('/api/'.length), body === '' ? {} : { body: JSON.parse(body) });
+  }
+  if (action === 'remove-node') navigate('#/'); // a removed node has no page
+}
