@@ -30,7 +30,9 @@ export function Findings({ findings }: { readonly findings: readonly Finding[] }
           <summary>{plural(notes.length, 'note')}</summary>
           {notes.map(({ code, sentence, evidence, advice }) => (
             <div class="note" key={code}>
-              <p><Sentence text={sentence} /></p>
+              <p>
+                <Sentence text={sentence} />
+              </p>
               <Lines texts={advice === '' ? evidence : [...evidence, advice]} />
             </div>
           ))}
@@ -50,7 +52,9 @@ function MainFinding({ finding, isFirst }: { readonly finding: Finding; readonly
   return (
     <div class="finding">
       {severity !== 'note' && <FindingBadge finding={finding} />}
-      <p class="sentence"><Sentence text={sentence} /></p>
+      <p class="sentence">
+        <Sentence text={sentence} />
+      </p>
       <Facts items={facts} />
       <FixButtons fixes={fixes} isFirst={isFirst} />
     </div>
@@ -61,7 +65,9 @@ function Lines({ texts }: { readonly texts: readonly string[] }) {
   return (
     <ul class="evidence">
       {texts.map((text) => (
-        <li key={text}><Sentence text={text} /></li>
+        <li key={text}>
+          <Sentence text={text} />
+        </li>
       ))}
     </ul>
   );

@@ -18,7 +18,11 @@ export function FixButtons({ fixes, isFirst }: { readonly fixes: readonly Fix[];
   return (
     <div class="bar">
       {allowed.map((fix) => (
-        <Button key={fix.action} kind={isFirst && fix === fixes[0] ? 'primary' : 'plain'} onClick={() => confirmFix(fix)}>
+        <Button
+          key={fix.action}
+          kind={isFirst && fix === fixes[0] ? 'primary' : 'plain'}
+          onClick={() => confirmFix(fix)}
+        >
           {fix.label}…
         </Button>
       ))}
