@@ -13,9 +13,9 @@
 // --program to replace bin/warren.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { once } from 'node:events';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -43,7 +43,8 @@ if (!Number.isInteger(count) || count < nodesMin || count > nodesMax) {
   refuse(`--nodes ${values.nodes}: expected a number from ${nodesMin} to ${nodesMax}`);
 }
 const root = resolve(values['data-dir'] ?? (values.demo ? temporaryFolder() : './cluster-data'));
-if (values.demo && existsSync(join(root, 'cluster.json'))) refuse(`--demo: ${root} contains a cluster; expected a new folder`);
+if (values.demo && existsSync(join(root, 'cluster.json')))
+  refuse(`--demo: ${root} contains a cluster; expected a new folder`);
 const shop = values.demo ? await import('./demo/shop.mjs') : null;
 let currentNodes = [];
 const children = new Map();
@@ -157,7 +158,7 @@ function start(node, plan, cookieFile) {
     'cluster.interface=127.0.0.1',
     ...['management', 'prometheus'].flatMap((service) => [`${service}.tcp.ip=127.0.0.1`, `${service}.tcp.port=0`]),
     'log.console.level=warning',
-    `cluster.start_command=kill -USR2 ${process.pid}`,
+    ...(values.demo ? [`cluster.start_command=kill -USR2 ${process.pid}`] : []),
   ];
   const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', '127.0.0.1:0'];
   const words = [...flags, '--ready-file', join(folder, 'ready.json'), ...settings.flatMap((set) => ['--set', set])];

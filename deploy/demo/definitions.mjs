@@ -27,9 +27,23 @@ export function shopDefinitions(user, password) {
   return {
     users: [{ name: user, password, tags: [] }],
     permissions: [{ user, vhost, configure: '', write: '.*', read: '.*' }],
-    policies: policies.map(([name, pattern, subject, priority, definition]) => ({ vhost, name, pattern, 'apply-to': subject, priority, definition })),
+    policies: policies.map(([name, pattern, subject, priority, definition]) => ({
+      vhost,
+      name,
+      pattern,
+      'apply-to': subject,
+      priority,
+      definition,
+    })),
     exchanges: Object.entries(exchanges).map(([name, type]) => ({ ...durable, name, type })),
     queues: queues.map(([name, type]) => ({ ...durable, name, arguments: { 'x-queue-type': type } })),
-    bindings: queues.map(([destination, , source, key]) => ({ vhost, source, destination, destination_type: 'queue', routing_key: key, arguments: {} })),
+    bindings: queues.map(([destination, , source, key]) => ({
+      vhost,
+      source,
+      destination,
+      destination_type: 'queue',
+      routing_key: key,
+      arguments: {},
+    })),
   };
 }

@@ -44,13 +44,14 @@ export class LocalCluster {
     });
   }
 
-  async start(): Promise<readonly LocalNode[]> {
+  /** @param flags further options of the script */
+  async start(...flags: readonly string[]): Promise<readonly LocalNode[]> {
     const readyFile = join(this.folder, 'ready.json');
     rmSync(readyFile, { force: true });
     const script = join(repositoryRoot, 'deploy/cluster.mjs');
     const child = spawn(
       process.execPath,
-      [script, '--data-dir', join(this.folder, 'data'), '--ready-file', readyFile, ...this.options],
+      [script, '--data-dir', join(this.folder, 'data'), '--ready-file', readyFile, ...this.options, ...flags],
       {
         stdio: ['ignore', 'pipe', 'pipe'],
       },
