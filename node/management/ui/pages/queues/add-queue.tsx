@@ -1,0 +1,95 @@
+/** The form that declares a queue, and then opens its page. */
+import { useSignal } from '@preact/signals';
+import { api, path } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { href, navigate } from '../../app/address.ts';
+import { ArgumentsField, type Preset, useArguments } from '../../components/arguments.tsx';
+import { CheckField, Form, SelectField, TextField, VhostField } from '../../components/form.tsx';
+import { useRunningNodes } from './replicas.tsx';
+import type { Queue } from './types.ts';
+
+const COMMON_PRESETS: readonly Preset[] = [
+  { name: 'x-message-ttl', type: 'number', label: 'Message TTL', hint: 'milliseconds' },
+  { name: 'x-expires', type: 'number', label: 'Auto expire', hint: 'milliseconds without use' },
+  { name: 'x-max-length', type: 'number', label: 'Max length', hint: 'messages' },
+  { name: 'x-max-length-bytes', type: 'number', label: 'Max length bytes', hint: 'bytes' },
+  { name: 'x-overflow', type: 'string', label: 'Overflow behaviour', hint: 'drop-head or reject-publish' },
+  { name: 'x-dead-letter-exchange', type: 'string', label: 'Dead letter exchange', hint: 'name of an exchange' },
+  { name: 'x-dead-letter-routing-key', type: 'string', label: 'Dead letter routing key' },
+  { name: 'x-single-active-consumer', type: 'boolean', label: 'Single active consumer' },
+  { name: 'x-consumer-timeout', type: 'number', label: 'Consumer timeout', hint: 'milliseconds' },
+];
+
+const PRESETS: Readonly<Record<Queue['type'], readonly Preset[]>> = {
+  classic: [
+    ...COMMON_PRESETS,
+    { name: 'x-max-priority', type: 'number', label: 'Maximum priority', hint: '1 to 255' },
+    { name: 'x-queue-master-locator', type: 'string', label: 'Leader locator', hint: 'client-local or min-masters' },
+  ],
+  quorum: [
+    ...COMMON_PRESETS,
+    { name: 'x-delivery-limit', type: 'number', label: 'Delivery limit', hint: 'redeliveries' },
+    { name: 'x-quorum-initial-group-size', type: 'number', label: 'Initial cluster size', hint: 'replicas' },
+    {
+      name: 'x-dead-letter-strategy',
+      type: 'string',
+      label: 'Dead letter strategy',
+      hint: 'at-most-once or at-least-once',
+    },
+    { name: 'x-queue-leader-locator', type: 'string', label: 'Leader locator', hint: 'client-local or balanced' },
+  ],
+};
+
+export function AddQueue() {
+  const vhost = useSignal('');
+  const name = useSignal('');
+  const type = useSignal<Queue['type'] | ''>('');
+  const node = useSignal('');
+  const isDurable = useSignal(true);
+  const isAutoDelete = useSignal(false);
+  const table = useArguments();
+  const nodes = useRunningNodes();
+  const defaultType = useDefaultType(vhost.value);
+  const effectiveType = type.value || defaultType;
+  const isClassic = effectiveType === 'classic';
+  const declare = async (): Promise<void> => {
+    await api.put(path`queues/${vhost.value}/${name.value}`, {
+      durable: !isClassic || isDurable.value,
+      auto_delete: isClassic && isAutoDelete.value,
+      arguments: { ...table.read(), ...(type.value && { 'x-queue-type': type.value }) },
+      node: node.value,
+    });
+    navigate(href`queues/${vhost.value}/${name.value}`);
+  };
+  return (
+    <Form submit="Add queue" onSubmit={declare} done="Queue added">
+      <TextField label="Name" value={name} isRequired />
+      <div class="fields">
+        <VhostField value={vhost} />
+        <SelectField
+          label="Type"
+          value={type}
+          options={[
+            ['', `Default (${defaultType})`],
+            ['classic', 'Classic'],
+            ['quorum', 'Quorum'],
+          ]}
+        />
+        {nodes.length > 1 && <SelectField label="Node" value={node} options={[['', 'Automatic'], ...nodes]} />}
+      </div>
+      {isClassic && (
+        <div class="fields">
+          <CheckField label="Durable" value={isDurable} hint="Survives a restart." />
+          <CheckField label="Auto-delete" value={isAutoDelete} hint="Deleted after its last consumer." />
+        </div>
+      )}
+      <ArgumentsField label="Arguments" value={table} presets={PRESETS[effectiveType]} />
+    </Form>
+  );
+}
+
+function useDefaultType(vhost: string): Queue['type'] {
+  const call = 'vhosts?columns=name,default_queue_type';
+  const { data } = useApi<readonly { name: string; default_queue_type?: string }[]>(call, { isPolled: false });
+  return data?.find(({ name }) => name === vhost)?.default_queue_type === 'quorum' ? 'quorum' : 'classic';
+}

@@ -1,0 +1,45 @@
+/** Words and links that describe a queue, in the list and on its page. */
+import { href } from '../../app/address.ts';
+import { hasTag } from '../../app/user.ts';
+import { Badge, Name } from '../../components/text.tsx';
+import type { Queue, RateName } from './types.ts';
+
+const SERIOUS = ['invalid', 'down', 'minority', 'full', 'stuck'];
+
+/** A leader of an older release reports no condition. */
+export function stateOf({ condition, state }: Queue): { word: string; tone: 'bad' | 'warn' | undefined } {
+  const word = condition ?? state;
+  if (word === 'running') return { word, tone: undefined };
+  return { word, tone: SERIOUS.includes(word) ? 'bad' : 'warn' };
+}
+
+export function QueueState({ queue }: { readonly queue: Queue }) {
+  const { word, tone } = stateOf(queue);
+  return tone === undefined ? <span class="dim">{word}</span> : <Badge tone={tone}>{word}</Badge>;
+}
+
+export function flagsOf({ durable, auto_delete, exclusive }: Queue): string[] {
+  return [
+    durable ? 'durable' : 'transient',
+    ...(auto_delete ? ['auto-delete'] : []),
+    ...(exclusive ? ['exclusive'] : []),
+  ];
+}
+
+/** The API omits counters that are 0, so a rate is unknown only if the other statistics are missing too. */
+export function rateOf({ message_stats, consumers }: Queue, name: RateName): number | undefined {
+  return message_stats?.[`${name}_details`]?.rate ?? (consumers === undefined ? undefined : 0);
+}
+
+export function formatShare(share: number | undefined): string {
+  return share === undefined ? '–' : `${Math.floor(share * 100)}%`;
+}
+
+export function nodeHref(node: string): string | undefined {
+  return hasTag('monitoring') ? href`nodes/${node}` : undefined;
+}
+
+export function PolicyLink(props: { readonly vhost: string; readonly name: string; readonly isOperator?: boolean }) {
+  const kind = props.isOperator ? 'operator-policies' : 'policies';
+  return <Name text={props.name} href={href`${kind}/${props.vhost}/${props.name}`} />;
+}

@@ -1,0 +1,104 @@
+/** The details of a queue: first what is wrong, then its figures, its surroundings and its settings. */
+import { path } from '../../api/client.ts';
+import { href } from '../../app/address.ts';
+import { Charts } from '../../charts/charts.tsx';
+import { historyQuery } from '../../charts/range.ts';
+import { backlog, messageRates } from '../../charts/specs.ts';
+import { Section } from '../../components/page.tsx';
+import { type Column, Table } from '../../components/table.tsx';
+import { Count, Facts, Name } from '../../components/text.tsx';
+import { Explain } from '../../findings/explain.tsx';
+import { formatBytes, formatDuration, formatTime, shellWord } from '../../format.ts';
+import { ConsumersTable } from '../clients/consumers-table.tsx';
+import { Bindings } from '../exchanges/bindings.tsx';
+import { formatShare, QueueState } from './labels.tsx';
+import { MessageFlow } from './message-flow.tsx';
+import { QueueFrame } from './queue-frame.tsx';
+import { Replicas } from './replicas.tsx';
+import { Settings } from './settings.tsx';
+import type { QueueDetails, QueueName } from './types.ts';
+
+/** The groups of messages, with the suffix of their keys. */
+const PARTS = [
+  ['Ready', '_ready'],
+  ['Unacknowledged', '_unacknowledged'],
+  ['Total', ''],
+  ['Persistent', '_persistent'],
+  ['In memory', '_ram'],
+  ['Only on disk', '_paged_out'],
+] as const;
+
+const FIELDS = [
+  ...PARTS.map(([, suffix]) => `messages${suffix},message_bytes${suffix}`),
+  'message_stats,messages_details,messages_ready_details,messages_unacknowledged_details',
+  'condition,oldest_ready_ms,idle_since,consumer_capacity,consumer_details,owner_pid_details',
+  'arguments,effective_policy_definition,effective_settings',
+  'node,replicas,sync_stopped,members,online,slave_nodes,synchronised_slave_nodes',
+];
+
+export function QueuePage({ vhost, name }: QueueName) {
+  return (
+    <QueueFrame
+      vhost={vhost}
+      name={name}
+      api={path`queues/${vhost}/${name}`}
+      command={`explain queue -p ${shellWord(vhost)} ${shellWord(name)}`}
+      fields={FIELDS}
+      query={historyQuery('lengths', 'msg_rates')}
+    >
+      {(queue) => (
+        <>
+          <Explain path={path`explain/queue/${vhost}/${name}`} />
+          <Figures queue={queue} />
+          {queue.consumers !== undefined && (
+            <Charts queue={{ vhost, name }} charts={[messageRates(queue.message_stats), backlog(queue)]} />
+          )}
+          <MessageFlow queue={queue} />
+          {queue.consumers !== undefined && (
+            <Section title="Consumers">
+              <ConsumersTable consumers={queue.consumer_details ?? []} of="queue" />
+            </Section>
+          )}
+          <div class="two">
+            <Replicas queue={queue} />
+            <Section title="Bindings">
+              <Bindings vhost={vhost} kind="queue" name={name} />
+            </Section>
+            <Settings queue={queue} />
+            <Contents queue={queue} />
+          </div>
+        </>
+      )}
+    </QueueFrame>
+  );
+}
+
+function Figures({ queue }: { readonly queue: QueueDetails }) {
+  const owner = queue.owner_pid_details?.name;
+  const figures = [
+    ['State', <QueueState queue={queue} />],
+    ['Ready', <Count value={queue.messages_ready} />],
+    ['Unacknowledged', <Count value={queue.messages_unacknowledged} />],
+    ['Oldest ready message', formatDuration(queue.oldest_ready_ms)],
+    ['Consumers', <Count value={queue.consumers} />],
+    ['Consumer capacity', queue.consumers ? formatShare(queue.consumer_capacity) : null],
+    ['Idle since', queue.idle_since && formatTime(queue.idle_since)],
+    ['Exclusive to', owner && <Name text={owner} href={href`connections/${owner}`} />],
+  ] as const;
+  return (
+    <div class="queue-figures">{figures.map((figure) => figure[1] && <Facts key={figure[0]} items={[figure]} />)}</div>
+  );
+}
+
+function Contents({ queue }: { readonly queue: QueueDetails }) {
+  const columns: readonly Column<(typeof PARTS)[number]>[] = [
+    { title: 'Messages', cell: ([title]) => title },
+    { title: 'Count', isNumber: true, cell: ([, suffix]) => <Count value={queue[`messages${suffix}`]} /> },
+    { title: 'Size', isNumber: true, cell: ([, suffix]) => formatBytes(queue[`message_bytes${suffix}`]) },
+  ];
+  return (
+    <Section title="Contents">
+      <Table label="Contents" columns={columns} rows={PARTS} keyOf={([title]) => title} />
+    </Section>
+  );
+}

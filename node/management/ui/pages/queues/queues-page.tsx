@@ -1,0 +1,44 @@
+/** The list of queues. The longest ones come first. */
+import { apiUrl, path } from '../../api/client.ts';
+import { inVhost, selectedVhost } from '../../app/preferences.ts';
+import { currentUser } from '../../app/user.ts';
+import { sparklineQuery } from '../../charts/range.ts';
+import { DialogButton } from '../../components/dialog.tsx';
+import { List } from '../../components/list.tsx';
+import { Empty, Page } from '../../components/page.tsx';
+import { shellWord } from '../../format.ts';
+import { AddQueue } from './add-queue.tsx';
+import { queueColumns } from './columns.tsx';
+import { RemovalButtons } from './removal.tsx';
+
+export function QueuesPage() {
+  const vhost = selectedVhost.value || '/';
+  const user = shellWord(currentUser.value?.name ?? '');
+  const declare = `curl -u ${user} -X PUT --json '{}' ${shellWord(apiUrl(path`queues/${vhost}/orders`))}`;
+  const command = `list_queues -p ${shellWord(vhost)} name condition messages_ready consumers`;
+  const add = (
+    <DialogButton text="Add queue" kind="primary" isWide>
+      <AddQueue />
+    </DialogButton>
+  );
+  return (
+    <Page title="Queues" actions={add} api={inVhost('queues')} command={command}>
+      <List
+        label="Queues"
+        noun="queue"
+        path={inVhost('queues')}
+        query={sparklineQuery('msg_rates')}
+        columns={queueColumns}
+        fields={['vhost', 'consumers']}
+        keyOf={(queue) => path`${queue.vhost}/${queue.name}`}
+        order={{ key: 'messages_ready', isReverse: true }}
+        selectionActions={(queues, clear) => <RemovalButtons queues={queues} onDeleted={clear} />}
+        empty={
+          <Empty title="No queues yet" command={declare}>
+            A queue appears when a client declares it. You can also use Add queue, or this command:
+          </Empty>
+        }
+      />
+    </Page>
+  );
+}
