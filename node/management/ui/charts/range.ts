@@ -5,6 +5,9 @@ import { stored } from '../app/preferences.ts';
 
 type HistoryName = 'lengths' | 'msg_rates' | 'data_rates' | 'node_stats';
 
+/** The longest history that the API accepts. */
+const AGE_SECONDS_MAX = 86_400;
+
 /** The increments are those at which nodes keep samples by default. */
 export const RANGES = [
   { label: 'Minute', ageSeconds: 60, incrementSeconds: 5 },
@@ -31,7 +34,7 @@ export function sparklineQuery(...names: readonly HistoryName[]): Query {
 function queryOf(names: readonly HistoryName[], { ageSeconds, incrementSeconds }: (typeof RANGES)[number]): Query {
   return Object.fromEntries(
     names.flatMap((name) => [
-      [`${name}_age`, ageSeconds + incrementSeconds],
+      [`${name}_age`, Math.min(AGE_SECONDS_MAX, ageSeconds + incrementSeconds)],
       [`${name}_incr`, incrementSeconds],
     ]),
   );
