@@ -38,6 +38,8 @@ export interface ListSource<T> {
   silentNodes?(): readonly string[];
   /** Returns the text to which the filter `name` applies. */
   nameOf(row: T): string;
+  /** Returns a second name that the filter accepts. */
+  aliasOf?(row: T): string | null;
   /** Returns the value of a column of the row; undefined if only the complete object has it. */
   valueOf(row: T, column: string): JsonValue | undefined;
   /** Makes one object for each row, in the same order. */
@@ -211,7 +213,8 @@ async function filtered<T>(source: ListSource<T>, all: readonly T[], query: URLS
   const slices = new Slices();
   const found: T[] = [];
   for (const row of all) {
-    if (matches(source.nameOf(row))) found.push(row);
+    const alias = source.aliasOf?.(row) ?? null;
+    if (matches(source.nameOf(row)) || (alias !== null && matches(alias))) found.push(row);
     await slices.pause();
   }
   return found;

@@ -73,16 +73,30 @@ export async function channelObjects(
   }));
 }
 
-/** @param channel only the consumers of the channel with this name */
+/** Returns the names that clients have given to their connections, by the names of the connections. */
+export async function providedNames({ survey }: ObjectReader): Promise<ReadonlyMap<string, string>> {
+  const names = new Map<string, string>();
+  for await (const rows of new Slices().batches(
+    await survey.clients('connections', ['name', 'client_properties'], null),
+  )) {
+    for (const row of rows) {
+      const provided = valueAt(asJson(row), 'client_properties.connection_name');
+      if (typeof provided === 'string') names.set(String(row['name']), provided);
+    }
+  }
+  return names;
+}
+
+/** @param client only the consumers of the channel or connection with this name */
 export async function consumerObjects(
   reader: ObjectReader,
   queues: readonly QueueDefinition[],
-  channel: string | null = null,
+  client: string | null = null,
 ): Promise<readonly JsonObject[]> {
   const rows = await reader.survey.consumers(queues, CONSUMER_COLUMNS);
   const objects: JsonObject[] = [];
   for await (const some of new Slices().batches(rows)) {
-    const batch = some.filter((row) => channel === null || channelOfConsumer(row).name === channel);
+    const batch = some.filter((row) => client === null || belongsTo(row, client));
     if (batch.length === 0) continue;
     const channels = batch.map(channelOfConsumer);
     const names = channels.map((found) => found.connection_name);
@@ -123,6 +137,11 @@ function clientObject(client: Client, rows: ReadonlyMap<string, JsonObject>): Js
 function channelOfConsumer(consumer: Fields): { name: string; connection_name: string; number: number } {
   const [, connection = '', number = ''] = /^<(.*)\.(\d+)>$/.exec(String(consumer['channel_pid'])) ?? [];
   return { name: `${connection} (${number})`, connection_name: connection, number: Number(number) };
+}
+
+function belongsTo(consumer: Fields, client: string): boolean {
+  const channel = channelOfConsumer(consumer);
+  return channel.name === client || channel.connection_name === client;
 }
 
 export function withoutNulls(row: Readonly<Record<string, unknown>>): JsonObject {

@@ -18,7 +18,10 @@ test('[148] users see and close their own connections; monitoring sees all; admi
   }
   assert.deepEqual(await plain.ok('GET', '/api/consumers'), []);
   const name = encodeURIComponent((await api.ok('GET', '/api/connections/username/guest'))[0].name);
-  for (const path of [`connections/${name}`, `connections/${name}/channels`, `channels/${name}%20(1)`]) {
+  for (const path of [
+    ...['', '/channels', '/consumers', '/close-preview'].map((part) => `connections/${name}${part}`),
+    `channels/${name}%20(1)`,
+  ]) {
     assert.equal((await plain.request('GET', `/api/${path}`)).status, 401);
     await monitor.ok('GET', `/api/${path}`);
   }
@@ -33,6 +36,25 @@ test('[148] users see and close their own connections; monitoring sees all; admi
     204,
   );
   assert.match(await guest.closed, /320 .*Wartung für %0d%0aüü/);
+});
+
+test('a connection is found by its provided name, with its consumers and the effects of closing it', async (context) => {
+  const { api, node } = await startWithUsers(context);
+  const { channel } = await amqpClient(node.ports.amqp, 'v');
+  const other = await amqpClient(node.ports.amqp, 'v', 'plain');
+  const queues = { kept: {}, own: { exclusive: true }, alone: { autoDelete: true }, shared: { autoDelete: true } };
+  for (const [name, options] of Object.entries(queues)) {
+    await channel.assertQueue(name, options);
+    channel.sendToQueue(name, Buffer.from(name));
+    await channel.waitForConfirms();
+    if (name !== 'own') await new Promise((delivered) => channel.consume(name, delivered, { consumerTag: name }));
+  }
+  await other.channel.consume('shared', () => {});
+  const { items } = await api.ok('GET', '/api/connections?page=1&name=OF+GUEST');
+  assert.deepEqual(valuesOf(items, 'user'), ['guest']);
+  const get = (part: string) => api.ok('GET', `/api/connections/${encodeURIComponent(items[0].name)}/${part}`);
+  assert.deepEqual(valuesOf(await get('consumers?sort=consumer_tag'), 'consumer_tag'), ['alone', 'kept', 'shared']);
+  assert.deepEqual(await get('close-preview'), { messages_unacknowledged: 3, queues_deleted: 2, messages_lost: 2 });
 });
 
 test('health checks and the list of nodes show a memory alarm', async (context) => {

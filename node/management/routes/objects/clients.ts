@@ -5,7 +5,15 @@
 import { connectionOf } from '../../../admin/connection-operations.ts';
 import { Slices } from '../../../admin/objects/slices.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import { listAnswer, objectAnswer, objectList, valueAt, wantedOf, withSilentNodes } from '../../list-query.ts';
+import {
+  listAnswer,
+  objectAnswer,
+  objectList,
+  valueAt,
+  wantedOf,
+  withoutPaging,
+  withSilentNodes,
+} from '../../list-query.ts';
 import {
   type Client,
   type ClientKind,
@@ -13,8 +21,10 @@ import {
   connectionObjects,
   consumerObjects,
   findClients,
+  providedNames,
   withoutNulls,
 } from '../../objects/client-objects.ts';
+import { closePreview } from '../../objects/close-preview.ts';
 import { ObjectReader } from '../../objects/object-reader.ts';
 import {
   type Answer,
@@ -88,6 +98,28 @@ export const clientRoutes: readonly Route[] = [
       return withSilentNodes(NO_CONTENT, reader.silentNodes());
     },
   },
+  {
+    method: 'GET',
+    path: '/api/connections/:connection/consumers',
+    tag: 'management',
+    summary: 'Lists the consumers of a connection.',
+    isShared: true,
+    handle: async (request, operations) => {
+      const { reader, client, queues } = await connectionWithQueues(request, operations);
+      const consumers = await consumerObjects(reader, queues, client.name);
+      return objectList(consumers, withoutPaging(request.query), reader.silentNodes());
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/connections/:connection/close-preview',
+    tag: 'management',
+    summary: 'Returns the numbers of messages and queues that closing a connection would affect.',
+    handle: async (request, operations) => {
+      const { reader, client, queues } = await connectionWithQueues(request, operations);
+      return objectAnswer(await closePreview(reader, client, queues), request.query, reader.silentNodes());
+    },
+  },
   clientList('channels', '/api/channels', 'Lists the channels that the user may see.'),
   clientList('channels', '/api/vhosts/:vhost/channels', 'Lists the channels of a virtual host.'),
   clientList('channels', '/api/connections/:connection/channels', 'Lists the channels of a connection.'),
@@ -108,11 +140,13 @@ function clientList(kind: ClientKind, path: string, summary: string): Route {
     const seesAll = user.has('monitoring');
     const isListed = (client: Client): boolean =>
       (seesAll || client.user === user.name) && (vhost === undefined || client.vhost === vhost);
+    const aliases = kind === 'connections' && query.has('name') ? await providedNames(reader) : null;
     return listAnswer<Client>(
       {
         rows: (await findClients(reader, kind, connection)).filter(isListed),
         silentNodes: reader.silentNodes,
         nameOf: ({ name }) => name,
+        aliasOf: ({ name }) => aliases?.get(name) ?? null,
         valueOf: valueAt,
         complete: (clients, wanted) => KINDS[kind].objectsOf(reader, clients, wanted),
       },
@@ -132,6 +166,16 @@ async function showChannel(
   const queues = object['consumer_count'] === 0 ? [] : [...operations.objects.declared.queuesOf(client.vhost)];
   const details = { consumer_details: await consumerObjects(reader, queues, channel), publishes: [], deliveries: [] };
   return objectAnswer({ ...object, ...details }, query, reader.silentNodes());
+}
+
+/** Finds the connection of a request, and the queues of its virtual host. @throws ApiError 401, 404 */
+async function connectionWithQueues(
+  { params: { connection = '' }, query, user }: ApiRequest,
+  operations: BrokerOperations,
+) {
+  const reader = new ObjectReader(query, operations);
+  const client = await ownClient(reader, 'connections', connection, user, 'monitoring');
+  return { reader, client, queues: [...operations.objects.declared.queuesOf(client.vhost)] };
 }
 
 /** Finds a connection or channel. The user must be its owner or have the tag. @throws ApiError 401, 404 */
