@@ -12,8 +12,6 @@ export interface Client {
 export interface Connection extends Client {
   readonly user_provided_name?: string;
   readonly protocol?: string;
-  readonly peer_host?: string;
-  readonly peer_port?: number;
   /** What keeps the node from reading the connection, and since when (Unix ms). */
   readonly held_by?: string | null;
   readonly held_since?: number | null;

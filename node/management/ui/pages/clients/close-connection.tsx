@@ -1,0 +1,59 @@
+/** Closes a connection with a reason. The dialog first says how many messages return and how many are lost. */
+import { useSignal } from '@preact/signals';
+import { api, path } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { navigate } from '../../app/address.ts';
+import { currentUser, hasTag } from '../../app/user.ts';
+import { DialogButton } from '../../components/dialog.tsx';
+import { Form, TextField } from '../../components/form.tsx';
+import { Loaded } from '../../components/page.tsx';
+import { plural } from '../../format.ts';
+import type { Connection } from './types.ts';
+
+interface Props {
+  readonly connection: Connection;
+}
+
+interface ClosePreview {
+  readonly messages_unacknowledged: number;
+  readonly queues_deleted: number;
+  readonly messages_lost: number;
+}
+
+export function CloseConnection({ connection }: Props) {
+  if (!hasTag('administrator') && connection.user !== currentUser.value?.name) return null;
+  return (
+    <DialogButton text="Close" title="Close this connection?">
+      <CloseForm connection={connection} />
+    </DialogButton>
+  );
+}
+
+function CloseForm({ connection }: Props) {
+  const preview = useApi<ClosePreview>(path`connections/${connection.name}/close-preview`);
+  const reason = useSignal('Closed via management plugin');
+  const close = async (): Promise<void> => {
+    // A header has one byte for each character. The node decodes the bytes as UTF-8.
+    const header = String.fromCharCode(...new TextEncoder().encode(reason.value));
+    await api.delete(path`connections/${connection.name}`, undefined, { 'x-reason': header });
+    navigate('#/connections');
+  };
+  return (
+    <Form submit="Close connection" kind="danger" onSubmit={close} done="Connection closed">
+      <Loaded from={preview} what="connection">
+        {consequences}
+      </Loaded>
+      <TextField label="Reason" value={reason} hint="The client and the log get this text." isRequired />
+    </Form>
+  );
+}
+
+function consequences({ messages_unacknowledged, queues_deleted, messages_lost }: ClosePreview) {
+  const loss = `${plural(queues_deleted, 'exclusive or auto-delete queue')} will be deleted with ${plural(messages_lost, 'message')}.`;
+  return (
+    <p>
+      {plural(messages_unacknowledged, 'unacknowledged message')} will be requeued.{' '}
+      {queues_deleted === 0 ? 'No queue will be deleted.' : <b>{loss}</b>}
+    </p>
+  );
+}
