@@ -37,8 +37,8 @@ export function explainRunning({ name, report, isDrained }: MemberStatus): Findi
 
 export function explainMajority(members: readonly MemberStatus[]): Finding | null {
   const { spare, tally } = votesOf(members);
-  if (spare >= 0) return null;
   const missing = members.filter(({ isRunning }) => !isRunning).map(({ name }) => name);
+  if (spare >= 0 || missing.length === 0) return null; // an ephemeral node has no disc node at all
   const text = `The cluster has no majority (${tally}): declarations are refused, and queues cannot fail over.`;
   return problem('no-majority', text, [], `Start ${names(missing)}, or repair the network.`);
 }
