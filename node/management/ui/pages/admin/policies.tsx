@@ -1,0 +1,162 @@
+/** The lists of policies and operator policies, and the page of one policy. */
+import { ApiError, path } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { href, navigate, queryValue } from '../../app/address.ts';
+import { inVhost, selectedVhost } from '../../app/preferences.ts';
+import { hasTag } from '../../app/user.ts';
+import { DialogButton } from '../../components/dialog.tsx';
+import { Filter } from '../../components/list-controls.tsx';
+import { Empty, Loaded, Page, Section } from '../../components/page.tsx';
+import { type Column, Table } from '../../components/table.tsx';
+import { Facts, Name, Pairs } from '../../components/text.tsx';
+import { Explain } from '../../findings/explain.tsx';
+import { shellWord } from '../../format.ts';
+import { OwnerLink, Pattern } from './parts.tsx';
+import {
+  APPLY_TO,
+  OPERATOR_POLICIES,
+  type Policy,
+  PolicyForm,
+  type PolicyKind,
+  USER_POLICIES,
+} from './policy-form.tsx';
+import { PreviewedDelete } from './previewed-change.tsx';
+
+type PolicyName = Pick<Policy, 'vhost' | 'name'>;
+
+export function PoliciesPage() {
+  const option = `-p ${shellWord(selectedVhost.value || '/')}`;
+  return (
+    <Page title="Policies" api={inVhost('policies')} command={`list_policies ${option}`}>
+      <div class="bar">
+        <Filter label="Filter policies" />
+      </div>
+      <PolicyList
+        kind={USER_POLICIES}
+        example={`warrenctl set_policy ${option} limit '^example' '{"max-length": 100000}'`}
+      >
+        A policy configures the queues and exchanges whose names match its pattern. Only the matching policy with the
+        highest priority applies.
+      </PolicyList>
+      <PolicyList
+        kind={OPERATOR_POLICIES}
+        example={`warrenctl set_operator_policy ${option} cap '^example' '{"max-length": 1000000}'`}
+      >
+        An operator policy applies to queues in addition to a user policy. Of two limits, the stricter one counts.
+      </PolicyList>
+    </Page>
+  );
+}
+
+export const PolicyPage = (props: PolicyName) => <PolicyDetails {...props} kind={USER_POLICIES} />;
+export const OperatorPolicyPage = (props: PolicyName) => <PolicyDetails {...props} kind={OPERATOR_POLICIES} />;
+
+function PolicyList({
+  kind,
+  example,
+  children,
+}: {
+  readonly kind: PolicyKind;
+  readonly example: string;
+  readonly children: string;
+}) {
+  const policies = useApi<readonly Policy[]>(inVhost(kind.base));
+  const columns: readonly Column<Policy>[] = [
+    { title: 'Name', cell: ({ vhost, name }) => <Name text={name} href={href`${kind.base}/${vhost}/${name}`} /> },
+    { title: 'Virtual host', priority: 2, cell: ({ vhost }) => <Name text={vhost} /> },
+    { title: 'Pattern', priority: 2, cell: ({ pattern }) => <Pattern text={pattern} /> },
+    { title: 'Apply to', priority: 3, cell: (policy) => APPLY_TO[policy['apply-to']] },
+    { title: 'Definition', isWrapped: true, cell: ({ definition }) => <Pairs of={definition} /> },
+    { title: 'Priority', priority: 2, isNumber: true, cell: ({ priority }) => priority },
+  ];
+  const add = hasTag(kind.tag) && (
+    <DialogButton text={`Add ${kind.noun}`} kind={kind === USER_POLICIES ? 'primary' : 'plain'}>
+      <PolicyForm kind={kind} />
+    </DialogButton>
+  );
+  return (
+    <Section title={kind.title} actions={add}>
+      <Loaded from={policies} what="virtual host">
+        {(all) =>
+          all.length === 0 ? (
+            <Empty title={`No ${kind.title.toLowerCase()}`} command={example}>
+              {children}
+            </Empty>
+          ) : (
+            <Table
+              label={kind.title}
+              columns={columns}
+              rows={all.filter(matchesFilter)}
+              keyOf={({ vhost, name }) => path`${vhost}/${name}`}
+              view={queryValue('name')}
+              empty={`No ${kind.noun} matches the filter.`}
+            />
+          )
+        }
+      </Loaded>
+    </Section>
+  );
+}
+
+/** The API has no filter for policies. */
+function matchesFilter({ name }: Policy): boolean {
+  const text = queryValue('name');
+  if (queryValue('use_regex') !== 'true') return name.toLowerCase().includes(text.toLowerCase());
+  try {
+    return new RegExp(text, 'i').test(name);
+  } catch {
+    return false; // expected: the expression is not complete yet
+  }
+}
+
+/** Reads the list, which needs only the tag `management`, so that every user can follow the link from a queue. */
+function PolicyDetails({ kind, vhost, name }: PolicyName & { readonly kind: PolicyKind }) {
+  const target = path`${kind.base}/${vhost}/${name}`;
+  const list = useApi<readonly Policy[]>(path`${kind.base}/${vhost}`);
+  const data = list.data?.find((policy) => policy.name === name) ?? null;
+  const error = list.data !== null && data === null ? new ApiError(404, 'not_found', 'Not Found') : list.error;
+  const actions = data !== null && hasTag(kind.tag) && (
+    <>
+      <DialogButton text="Edit" title={`Edit ${kind.noun}`}>
+        <PolicyForm kind={kind} policy={data} />
+      </DialogButton>
+      <PreviewedDelete
+        target={target}
+        verb="Delete"
+        what={kind.noun}
+        name={name}
+        done="Policy deleted"
+        onDeleted={() => navigate('#/policies')}
+      />
+    </>
+  );
+  return (
+    <Page
+      title={<Name text={name} />}
+      note={kind.noun}
+      parent={['Policies', '#/policies']}
+      actions={actions}
+      api={target}
+      command={`${kind.command} -p ${shellWord(vhost)}`}
+    >
+      <Loaded from={{ ...list, data, error }} what={kind.noun}>
+        {(policy) => (
+          <>
+            {hasTag('policymaker') && <Explain path={path`explain/policy/${vhost}/${name}`} />}
+            <Section title="Details">
+              <Facts
+                items={[
+                  ['Virtual host', <OwnerLink kind="vhost" name={vhost} />],
+                  ['Pattern', <Pattern text={policy.pattern} />],
+                  ['Apply to', APPLY_TO[policy['apply-to']]],
+                  ['Priority', policy.priority],
+                  ['Definition', <Pairs of={policy.definition} />],
+                ]}
+              />
+            </Section>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,52 @@
+/** The keys that the policy form offers as shortcuts. The server validates them. */
+import type { Preset } from '../../components/arguments.tsx';
+
+interface PolicyKey extends Preset {
+  readonly label: string;
+  /** `quorum` and `classic` keys are hidden if the policy applies only to the other type. */
+  readonly of: 'queues' | 'classic' | 'quorum' | 'exchanges';
+  readonly isForOperators: boolean;
+}
+
+const key = (
+  of: PolicyKey['of'],
+  name: string,
+  label: string,
+  type: Preset['type'],
+  hint: string,
+  isForOperators = false,
+): PolicyKey => ({ of, name, label, type, hint, isForOperators });
+
+const KEYS: readonly PolicyKey[] = [
+  key('queues', 'max-length', 'Max length', 'number', 'ready messages', true),
+  key('queues', 'max-length-bytes', 'Max length bytes', 'number', 'bytes of ready messages', true),
+  key('queues', 'overflow', 'Overflow behaviour', 'string', 'drop-head, reject-publish', true),
+  key('queues', 'message-ttl', 'Message TTL', 'number', 'milliseconds', true),
+  key('queues', 'expires', 'Auto expire', 'number', 'milliseconds without use', true),
+  key('queues', 'dead-letter-exchange', 'Dead letter exchange', 'string', 'exchange'),
+  key('queues', 'dead-letter-routing-key', 'Dead letter routing key', 'string', 'routing key'),
+  key('queues', 'consumer-timeout', 'Consumer timeout', 'number', 'milliseconds'),
+  key('queues', 'queue-leader-locator', 'Leader locator', 'string', 'client-local, balanced'),
+  key('classic', 'ha-mode', 'HA mode', 'string', 'all, exactly, nodes', true),
+  key('classic', 'ha-params', 'HA params', 'number', 'count, or list of nodes', true),
+  key('classic', 'ha-sync-mode', 'HA sync mode', 'string', 'manual, automatic', true),
+  key('classic', 'ha-min-in-sync', 'HA minimum in sync', 'number', 'replicas'),
+  key('classic', 'ha-promote-on-failure', 'HA promotion on failure', 'string', 'when-synced, always'),
+  key('quorum', 'delivery-limit', 'Delivery limit', 'number', 'redeliveries', true),
+  key('quorum', 'dead-letter-strategy', 'Dead letter strategy', 'string', 'at-most-once, at-least-once'),
+  key('quorum', 'target-group-size', 'Target group size', 'number', 'replicas', true),
+  key('exchanges', 'alternate-exchange', 'Alternate exchange', 'string', 'exchange'),
+];
+
+const GROUPS: Readonly<Record<string, readonly PolicyKey['of'][]>> = {
+  exchanges: ['exchanges'],
+  queues: ['queues', 'classic', 'quorum'],
+  classic_queues: ['queues', 'classic'],
+  quorum_queues: ['queues', 'quorum'],
+};
+
+export function policyKeys(applyTo: string, isOperator: boolean): readonly Preset[] {
+  return KEYS.filter(
+    ({ of, isForOperators }) => (GROUPS[applyTo]?.includes(of) ?? true) && (isForOperators || !isOperator),
+  );
+}

@@ -1,0 +1,142 @@
+/**
+ * Sets or deletes an object after a preview. The preview on the screen may be a few seconds old, so Apply requests a new
+ * one, and asks for confirmation if messages would be lost.
+ */
+import type { ComponentChildren } from 'preact';
+import { useContext, useEffect, useState } from 'preact/hooks';
+import type { Preview } from '../../../../admin/previews/preview.ts';
+import { ApiError, api, messageOf } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { ActionButton, type ButtonProps } from '../../components/buttons.tsx';
+import { confirmAction } from '../../components/dialog.tsx';
+import { CloseDialog, Form } from '../../components/form.tsx';
+import { ErrorText } from '../../components/page.tsx';
+import { Name } from '../../components/text.tsx';
+import { plural } from '../../format.ts';
+import { PreviewResult } from './preview.tsx';
+
+/** The pause in typing after which the preview is requested. */
+const TYPING_PAUSE_MS = 250;
+/** Rows in a confirmation, which should fit on the screen together with its buttons. */
+const CONFIRMED_OBJECTS_MAX = 3;
+
+/** A PUT request. */
+export interface Change {
+  readonly target: string;
+  readonly body: object;
+}
+
+interface PreviewedFormProps {
+  /** @throws Error that says which field is missing or invalid */
+  read(): Change;
+  /** A further check before the change is applied. */
+  check?(change: Change): unknown;
+  readonly done: string;
+  readonly children: ComponentChildren;
+}
+
+export function PreviewedForm({ read, check, done, children }: PreviewedFormProps) {
+  const close = useContext(CloseDialog);
+  const apply = async (): Promise<unknown> => {
+    const change = read();
+    await check?.(change);
+    const { isSafe, ...question } = await review(change, 'Apply');
+    const put = () => api.put(change.target, change.body);
+    if (isSafe) return put();
+    confirmAction({ ...question, title: 'Apply this change?', run: () => put().then(close), done });
+    return false;
+  };
+  return (
+    <Form submit="Apply" onSubmit={apply} done={done}>
+      <div class="previewed">
+        <div>{children}</div>
+        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+        <section aria-label="Preview" tabIndex={0}>
+          <p class="dim">Preview</p>
+          <LivePreview read={read} />
+        </section>
+      </div>
+    </Form>
+  );
+}
+
+interface PreviewedDeleteProps extends Pick<ButtonProps, 'kind'> {
+  readonly target: string;
+  readonly verb: 'Delete' | 'Clear';
+  /** The words between the verb and the name: `policy`, `max-queues of`. */
+  readonly what: string;
+  readonly name: string;
+  readonly done: string;
+  onDeleted?(): void;
+}
+
+export function PreviewedDelete({ target, verb, what, name, done, kind, onDeleted }: PreviewedDeleteProps) {
+  const ask = async (): Promise<void> => {
+    const { text, button } = await review({ target, body: { delete: true } }, verb);
+    const title = (
+      <>
+        {verb} {what} <Name text={name} />?
+      </>
+    );
+    confirmAction({ title, text, button, run: () => api.delete(target).then(onDeleted), done });
+  };
+  return (
+    <ActionButton kind={kind} label={`${verb} ${what} ${name}`} run={ask}>
+      {verb}…
+    </ActionButton>
+  );
+}
+
+function LivePreview({ read }: Pick<PreviewedFormProps, 'read'>) {
+  try {
+    return <PolledPreview wanted={previewPath(read())} />;
+  } catch (error) {
+    return <p>{messageOf(error)}</p>; // expected: the form is not complete yet
+  }
+}
+
+function PolledPreview({ wanted }: { readonly wanted: string }) {
+  const [requested, setRequested] = useState(wanted);
+  useEffect(() => {
+    const timer = setTimeout(() => setRequested(wanted), TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [wanted]);
+  const { data, error, path } = useApi<Preview>(requested);
+  if (error !== null) return <ErrorText error={error} />;
+  if (data === null) return <p class="loading">Loading…</p>;
+  return (
+    <div class={path === wanted ? '' : 'dim'}>
+      <PreviewResult preview={data} />
+    </div>
+  );
+}
+
+/** Returns the contents of a confirmation. @throws ApiError if the change would be refused */
+async function review(
+  change: Change,
+  verb: string,
+): Promise<{ isSafe: boolean; text: ComponentChildren; button: string }> {
+  try {
+    const preview = await api.get<Preview>(previewPath(change));
+    const dropped = preview.dropped_messages;
+    return {
+      isSafe: preview.effects.every(({ severity }) => severity !== 'problem'),
+      text: <PreviewResult preview={{ ...preview, objects: preview.objects.slice(0, CONFIRMED_OBJECTS_MAX) }} />,
+      button: dropped === 0 ? verb : `${verb} and drop ${plural(dropped, 'message')}`,
+    };
+  } catch (error) {
+    if (error instanceof ApiError && (error.status === 400 || error.status === 401)) throw error;
+    // Expected: the request reached a node of an older release, or the values are too long for a URL.
+    const text = `The effect is unknown, because the preview failed: ${messageOf(error)}`;
+    return { isSafe: false, text, button: `${verb} without a preview` };
+  }
+}
+
+/** Unlike `withQuery`, this keeps empty values: an empty pattern is valid. */
+function previewPath({ target, body }: Change): string {
+  const fields = Object.entries(body).map(([name, value]) => [
+    name,
+    typeof value === 'string' ? value : JSON.stringify(value),
+  ]);
+  return `preview/${target}?${new URLSearchParams(fields)}`;
+}

@@ -1,0 +1,102 @@
+/** The list of internal users, and the page of one user. */
+import { api, path } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { navigate } from '../../app/address.ts';
+import { currentUser } from '../../app/user.ts';
+import { ActionButton } from '../../components/buttons.tsx';
+import { confirmAction, DialogButton } from '../../components/dialog.tsx';
+import { List } from '../../components/list.tsx';
+import { Empty, Loaded, Page } from '../../components/page.tsx';
+import type { Column } from '../../components/table.tsx';
+import { Facts, Name } from '../../components/text.tsx';
+import { plural, shellWord } from '../../format.ts';
+import { Limits } from './limits.tsx';
+import { OwnerLink } from './parts.tsx';
+import { Permissions, TopicPermissions, useAccessColumn } from './permissions.tsx';
+import { type User, UserForm } from './user-form.tsx';
+
+const tagsOf = ({ tags }: User) => tags.join(', ') || <span class="dim">none</span>;
+const hasPassword = ({ password_hash }: User): string => (password_hash === '' ? 'no' : 'yes');
+
+export function UsersPage() {
+  const access = useAccessColumn('user');
+  const columns: readonly Column<User>[] = [
+    { title: 'Name', sort: 'name', cell: ({ name }) => <OwnerLink kind="user" name={name} /> },
+    { title: 'Tags', isWrapped: true, cell: tagsOf },
+    access,
+    { title: 'Has password', priority: 2, cell: hasPassword },
+  ];
+  const empty = (
+    <Empty title="No internal users" command="warrenctl add_user NAME">
+      Users of other authentication backends, such as LDAP or OAuth 2, are not listed.
+    </Empty>
+  );
+  return (
+    <Page
+      title="Users"
+      actions={
+        <DialogButton kind="primary" text="Add user">
+          <UserForm />
+        </DialogButton>
+      }
+      api="users"
+      command="list_users"
+    >
+      <List label="Users" noun="user" path="users" columns={columns} keyOf={({ name }) => name} empty={empty} />
+    </Page>
+  );
+}
+
+export function UserPage({ name }: { readonly name: string }) {
+  const target = path`users/${name}`;
+  const user = useApi<User>(target);
+  const actions = user.data && (
+    <>
+      <DialogButton text="Edit" title="Edit user">
+        <UserForm user={user.data} />
+      </DialogButton>
+      <ActionButton run={() => askToDelete(name)}>Delete…</ActionButton>
+    </>
+  );
+  return (
+    <Page
+      title={<Name text={name} />}
+      parent={['Users', '#/users']}
+      actions={actions}
+      api={target}
+      command={`list_user_permissions ${shellWord(name)}`}
+    >
+      <Loaded from={user} what="user">
+        {(data) => (
+          <>
+            <Facts
+              items={[
+                ['Tags', tagsOf(data)],
+                ['Has password', hasPassword(data)],
+              ]}
+            />
+            <Permissions kind="user" owner={name} />
+            <TopicPermissions kind="user" owner={name} />
+            <Limits kind="user" owner={name} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+async function askToDelete(name: string): Promise<void> {
+  const { length } = await api.get<readonly unknown[]>(path`connections/username/${name}?columns=name`);
+  const own = name === currentUser.value?.name ? ' This is your own user: you will be logged out.' : '';
+  confirmAction({
+    title: (
+      <>
+        Delete user <Name text={name} />?
+      </>
+    ),
+    text: `This removes its permissions and closes ${plural(length, 'connection')}.${own}`,
+    button: 'Delete user',
+    run: () => api.delete(path`users/${name}`).then(() => navigate('#/users')),
+    done: 'User deleted',
+  });
+}

@@ -1,0 +1,171 @@
+/** The list of virtual hosts, and the page of one virtual host. */
+import { path, withQuery } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { Charts } from '../../charts/charts.tsx';
+import { historyQuery, sparklineQuery } from '../../charts/range.ts';
+import { Sparkline } from '../../charts/sparkline.tsx';
+import { backlog, dataRates, messageRates } from '../../charts/specs.ts';
+import { ActionButton } from '../../components/buttons.tsx';
+import { DialogButton } from '../../components/dialog.tsx';
+import { List } from '../../components/list.tsx';
+import { Empty, Loaded, Page } from '../../components/page.tsx';
+import type { Column } from '../../components/table.tsx';
+import { Badge, Facts, Name } from '../../components/text.tsx';
+import { type Figure, formatBytes, formatCount, formatRate } from '../../format.ts';
+import { Limits } from './limits.tsx';
+import { OwnerLink } from './parts.tsx';
+import { Permissions, TopicPermissions, useAccessColumn } from './permissions.tsx';
+import { askToDeleteVhost, QUEUE_TYPES, VhostForm, type VhostSettings } from './vhost-actions.tsx';
+
+type Rates<Name extends string> = { readonly [Key in `${Name}_details`]?: { readonly rate: number } };
+
+interface Vhost extends VhostSettings, Rates<'recv_oct' | 'send_oct'> {
+  readonly cluster_state: Readonly<Record<string, string>>;
+  readonly messages?: number;
+  readonly messages_ready?: number;
+  readonly messages_unacknowledged?: number;
+  readonly message_stats?: Rates<'publish' | 'deliver_get'>;
+}
+
+const COMMAND = 'list_vhosts name description tags default_queue_type tracing';
+const byteRate = (rate: Figure): string => `${formatBytes(rate)}${typeof rate === 'number' ? '/s' : ''}`;
+
+const NAME: Column<Vhost> = { title: 'Name', sort: 'name', cell: ({ name }) => <OwnerLink kind="vhost" name={name} /> };
+const COLUMNS: readonly Column<Vhost>[] = [
+  {
+    title: 'State',
+    priority: 2,
+    isWrapped: true,
+    cell: (vhost) => (
+      <>
+        <State {...vhost} /> {vhost.tracing && <Badge>tracing</Badge>}
+      </>
+    ),
+  },
+  {
+    title: 'Description',
+    isOptional: true,
+    sort: 'description',
+    cell: ({ description }) => <Name text={description} />,
+  },
+  { title: 'Tags', isOptional: true, isWrapped: true, cell: ({ tags }) => tags.join(', ') },
+  {
+    title: 'Default queue type',
+    isOptional: true,
+    sort: 'default_queue_type',
+    cell: (vhost) => QUEUE_TYPES[vhost.default_queue_type],
+  },
+  figure('Ready', 'messages_ready', (vhost) => vhost.messages_ready),
+  figure('Unacked', 'messages_unacknowledged', (vhost) => vhost.messages_unacknowledged),
+  { ...figure('Total', 'messages', (vhost) => vhost.messages), priority: 1 },
+  figure(
+    'Publish',
+    'message_stats.publish_details.rate',
+    (vhost) => vhost.message_stats?.publish_details?.rate,
+    formatRate,
+  ),
+  figure(
+    'Deliver',
+    'message_stats.deliver_get_details.rate',
+    (vhost) => vhost.message_stats?.deliver_get_details?.rate,
+    formatRate,
+  ),
+  {
+    ...figure('From clients', 'recv_oct_details.rate', (vhost) => vhost.recv_oct_details?.rate, byteRate),
+    isOptional: true,
+  },
+  {
+    ...figure('To clients', 'send_oct_details.rate', (vhost) => vhost.send_oct_details?.rate, byteRate),
+    isOptional: true,
+  },
+  { title: 'Last minute', priority: 3, cell: (vhost) => <Sparkline chart={messageRates(vhost.message_stats)} /> },
+];
+
+export function VhostsPage() {
+  const access = useAccessColumn('vhost');
+  const empty = (
+    <Empty title="No virtual hosts" command="warrenctl add_vhost /">
+      Clients need a virtual host for their queues and exchanges.
+    </Empty>
+  );
+  return (
+    <Page
+      title="Virtual hosts"
+      actions={
+        <DialogButton kind="primary" text="Add virtual host">
+          <VhostForm />
+        </DialogButton>
+      }
+      api="vhosts"
+      command={COMMAND}
+    >
+      <List<Vhost>
+        label="Virtual hosts"
+        noun="virtual host"
+        path="vhosts"
+        query={sparklineQuery('msg_rates')}
+        columns={[NAME, access, ...COLUMNS]}
+        keyOf={({ name }) => name}
+        empty={empty}
+      />
+    </Page>
+  );
+}
+
+export function VhostPage({ name }: { readonly name: string }) {
+  const target = path`vhosts/${name}`;
+  const vhost = useApi<Vhost>(withQuery(target, historyQuery('lengths', 'msg_rates', 'data_rates')));
+  const actions = vhost.data && (
+    <>
+      <DialogButton text="Edit" title="Edit virtual host">
+        <VhostForm vhost={vhost.data} />
+      </DialogButton>
+      <ActionButton run={() => askToDeleteVhost(name)}>Delete…</ActionButton>
+    </>
+  );
+  return (
+    <Page
+      title={<Name text={name} />}
+      parent={['Virtual hosts', '#/vhosts']}
+      actions={actions}
+      api={target}
+      command={COMMAND}
+    >
+      <Loaded from={vhost} what="virtual host">
+        {(data) => (
+          <>
+            <Facts
+              items={[
+                ['Description', data.description],
+                ['Tags', data.tags.join(', ')],
+                ['State', <State {...data} />],
+                ['Default queue type', QUEUE_TYPES[data.default_queue_type]],
+                ['Tracing', data.tracing ? 'on' : 'off'],
+              ]}
+            />
+            <Charts charts={[messageRates(data.message_stats), backlog(data), dataRates(data)]} />
+            <Permissions kind="vhost" owner={name} />
+            <TopicPermissions kind="vhost" owner={name} />
+            <Limits kind="vhost" owner={name} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function State({ cluster_state }: Vhost) {
+  const states = Object.values(cluster_state);
+  const running = states.filter((state) => state === 'running').length;
+  if (running === states.length) return <span>running</span>;
+  return (
+    <Badge tone="warn">
+      running on {running} of {states.length} nodes
+    </Badge>
+  );
+}
+
+function figure(title: string, sort: string, read: (vhost: Vhost) => Figure, format = formatCount): Column<Vhost> {
+  const cell = (vhost: Vhost) => <span class={read(vhost) ? '' : 'dim'}>{format(read(vhost))}</span>;
+  return { title, sort, isNumber: true, priority: 2, cell, formatTotal: format };
+}
