@@ -46,6 +46,7 @@ import { policyStateOf } from './policy/policy-facts.ts';
 import { DeadLetterStores } from './queue/dead-letter-stores.ts';
 import { explainQueue } from './queue/explain-queue.ts';
 import { consumerStateColumns, numberColumns, queueStateOf, verdictsOf } from './queue/queue-facts.ts';
+import { walkDeadLetters } from './route/dead-letter-walk.ts';
 import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
 import { nearBinding } from './route/near-binding.ts';
 import { walkRoute } from './route/route-walk.ts';
@@ -190,19 +191,21 @@ export class NodeExplainOperations implements ExplainOperations {
     const exchange = exchangeOf(vhost, name);
     const { definition, type } = exchange;
     const message = messageWith(name, routingKey, headers);
-    return explainRoute({
+    const walk = walkRoute(vhost, exchange, routingKey, message);
+    const explanation = explainRoute({
       vhost: vhostName,
       exchange: name,
       routingKey,
       isInternal: definition.isInternal,
       headers,
-      walk: walkRoute(vhost, exchange, routingKey, message),
+      walk,
       knownKeys: name === '' ? firstOf(vhost.queues.keys()) : this.keysOf(definition),
       near: nearBinding(exchange, routingKey),
       expected:
         queue === null ? null : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue) },
       publisher: user === null ? null : publisherOf(view, user, question, type.hasTopicPermissions),
     });
+    return { ...explanation, deadLetters: walkDeadLetters(vhost, walk.queues, question, messageWith) };
   }
 
   private keysOf({ vhost, name }: ExchangeDefinition): readonly string[] {

@@ -5,6 +5,7 @@
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Finding, Fix, Severity } from './finding-types.ts';
 import { labelOf } from './labels.ts';
+import type { DeadLetterWalk } from './route/dead-letter-walk.ts';
 import type { RouteWalk } from './route/route-walk.ts';
 
 export type { Finding, Severity };
@@ -15,6 +16,8 @@ export interface Explanation {
   readonly findings: readonly Finding[];
   /** Only for a route: the path of the message, for programs that draw it. */
   readonly walk?: RouteWalk;
+  /** Only for a route: the further paths if the message is dead-lettered. */
+  readonly deadLetters?: readonly DeadLetterWalk[];
 }
 
 export interface ClusterExplanation extends Explanation {

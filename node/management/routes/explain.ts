@@ -7,7 +7,8 @@ import type { BrokerOperations } from '../../admin/operations.ts';
 import { removeWithoutLoss } from '../../admin/peers/node-removal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
 import type { Explanation, Viewer } from '../explain/finding.ts';
-import { isObject, parseJson } from '../json-input.ts';
+import type { RouteWalk } from '../explain/route/route-walk.ts';
+import { isObject, type JsonObject, parseJson } from '../json-input.ts';
 import { ObjectReader } from '../objects/object-reader.ts';
 import { exchangeName, listedVhosts } from '../objects/requests.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, notAuthorised, type Route } from '../route.ts';
@@ -148,9 +149,19 @@ function askedUser({ query, user }: ApiRequest): string | null {
   throw notAuthorised('Not administrator user');
 }
 
-function answerOf({ subject, findings, walk }: Explanation): Answer {
+function answerOf({ subject, findings, walk, deadLetters = [] }: Explanation): Answer {
   const answer = { subject, findings };
   if (walk === undefined) return json(answer);
+  const later = deadLetters.map((dead) => ({
+    queue: dead.queue,
+    exchange: dead.exchange,
+    routing_key: dead.routingKey,
+    ...walkJson(dead.walk),
+  }));
+  return json({ ...answer, ...walkJson(walk), dead_letters: later });
+}
+
+function walkJson(walk: RouteWalk): JsonObject {
   const steps = walk.steps.map(({ exchange, type, bindings, matchCount, alternate }) => ({
     exchange,
     type,
@@ -162,5 +173,5 @@ function answerOf({ subject, findings, walk }: Explanation): Answer {
     })),
     alternate_exchange: alternate,
   }));
-  return json({ ...answer, queues: walk.queues, steps });
+  return { queues: walk.queues, steps };
 }

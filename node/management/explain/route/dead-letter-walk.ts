@@ -1,0 +1,54 @@
+/**
+ * Continues the route of a message through the dead-letter rules of the queues that it reaches, and of the queues
+ * that its dead letters reach. The headers that dead-lettering adds depend on its reason, and are not considered.
+ */
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { Vhost } from '../../../broker/vhost.ts';
+import { type RouteWalk, walkRoute } from './route-walk.ts';
+
+/** Maximum number of rules that are followed. Each one costs as much as the route itself. */
+export const DEAD_LETTER_WALKS_MAX = 20;
+
+export interface DeadLetterWalk {
+  readonly queue: string;
+  readonly exchange: string;
+  readonly routingKey: string;
+  /** It has no steps if the exchange does not exist. */
+  readonly walk: RouteWalk;
+}
+
+interface Addressing {
+  readonly routingKey: string;
+  readonly headers: Readonly<Record<string, unknown>>;
+}
+
+/** Returns one walk for each queue with a dead-letter exchange, the nearest first. */
+export function walkDeadLetters(
+  vhost: Vhost,
+  queues: readonly string[],
+  published: Addressing,
+  messageWith: (exchange: string, routingKey: string, headers: Addressing['headers']) => Message,
+): readonly DeadLetterWalk[] {
+  const walks: DeadLetterWalk[] = [];
+  // The loop also visits the entries that it adds.
+  const reached = new Map(queues.map((queue) => [queue, published]));
+  for (const [queue, before] of reached) {
+    const settings = vhost.queues.get(queue)?.queue.settings;
+    if (settings === undefined || settings.deadLetterExchange === null) continue;
+    const exchange = settings.deadLetterExchange;
+    const { routingKey, headers } = afterDeath(before, settings.deadLetterRoutingKey);
+    const first = vhost.exchanges.get(exchange);
+    const message = messageWith(exchange, routingKey, headers);
+    const walk = first === undefined ? { steps: [], queues: [] } : walkRoute(vhost, first, routingKey, message);
+    if (walks.push({ queue, exchange, routingKey, walk }) === DEAD_LETTER_WALKS_MAX) break;
+    for (const next of walk.queues) if (!reached.has(next)) reached.set(next, { routingKey, headers });
+  }
+  return walks;
+}
+
+/** A dead-letter routing key replaces all keys of the message. */
+function afterDeath(before: Addressing, routingKey: string | null): Addressing {
+  if (routingKey === null) return before;
+  const { CC: _copies, BCC: _blindCopies, ...headers } = before.headers;
+  return { routingKey, headers };
+}
