@@ -1,0 +1,131 @@
+/** One exchange: its findings, rates, bindings and settings. */
+import { api, path, withQuery } from '../../api/client.ts';
+import { useApi } from '../../api/use-api.ts';
+import { navigate } from '../../app/address.ts';
+import { Charts } from '../../charts/charts.tsx';
+import { historyQuery } from '../../charts/range.ts';
+import { exchangeRates } from '../../charts/specs.ts';
+import { ActionButton } from '../../components/buttons.tsx';
+import { confirmAction, DialogButton } from '../../components/dialog.tsx';
+import { Loaded, Page, Section } from '../../components/page.tsx';
+import { Badge, Facts, Name, Pairs } from '../../components/text.tsx';
+import { Explain } from '../../findings/explain.tsx';
+import { plural, shellWord } from '../../format.ts';
+import { PublishForm } from '../messages/publish-form.tsx';
+import { type Binding, Bindings } from './bindings.tsx';
+import { featuresOf, policyLink } from './labels.tsx';
+import { NameLink, routeAddress, titleOf } from './names.tsx';
+import type { Exchange } from './types.ts';
+
+export function ExchangePage({ vhost, name }: Pick<Exchange, 'vhost' | 'name'>) {
+  const call = path`exchanges/${vhost}/${name}`;
+  const exchange = useApi<Exchange>(withQuery(call, historyQuery('msg_rates')));
+  const { data } = exchange;
+  const note = data && (
+    <>
+      <span>
+        in <Name text={vhost} />
+      </span>
+      <Badge>{data.type}</Badge>
+    </>
+  );
+  return (
+    <Page
+      title={<Name text={titleOf(data?.name ?? name)} />}
+      parent={['Exchanges', '#/exchanges']}
+      note={note}
+      actions={data && <Actions {...data} />}
+      api={call}
+      command={`list_exchanges -p ${shellWord(vhost)} name type durable arguments policy`}
+    >
+      <Loaded from={exchange} what="exchange">
+        {(loaded) => (
+          <>
+            <Explain path={path`explain/exchange/${vhost}/${name}`} />
+            <Charts charts={[exchangeRates(loaded.message_stats)]} />
+            <BindingSections {...loaded} />
+            <Settings {...loaded} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Actions({ vhost, name, internal }: Exchange) {
+  const isBuiltIn = name === '' || name.startsWith('amq.');
+  return (
+    <>
+      <a class="button" href={routeAddress(vhost, name)}>
+        Where would this message go?
+      </a>
+      {!internal && (
+        <DialogButton text="Publish" title="Publish a message" isWide>
+          <PublishForm vhost={vhost} exchange={name} />
+        </DialogButton>
+      )}
+      {!isBuiltIn && <ActionButton run={() => confirmDeletion(vhost, name)}>Delete…</ActionButton>}
+    </>
+  );
+}
+
+function BindingSections({ vhost, name }: Exchange) {
+  if (name === '') {
+    return (
+      <Section title="Bindings">
+        <p class="dim">
+          Every queue is bound to the default exchange, with its name as the routing key. These bindings cannot be
+          changed.
+        </p>
+      </Section>
+    );
+  }
+  return (
+    <>
+      <Section title="Bindings from this exchange">
+        <Bindings vhost={vhost} kind="exchange" name={name} isSource />
+      </Section>
+      <Section title="Bindings to this exchange">
+        <Bindings vhost={vhost} kind="exchange" name={name} />
+      </Section>
+    </>
+  );
+}
+
+function Settings(exchange: Exchange) {
+  const { 'alternate-exchange': alternate, ...others } = exchange.arguments;
+  return (
+    <Section title="Settings">
+      <Facts
+        items={[
+          ['Features', featuresOf(exchange).join(', ')],
+          [
+            'Alternate exchange',
+            typeof alternate === 'string' && <NameLink vhost={exchange.vhost} kind="exchange" name={alternate} />,
+          ],
+          ['Arguments', Object.keys(others).length > 0 && <Pairs of={others} />],
+          ['Policy', policyLink(exchange)],
+          ['Declared by', exchange.user_who_performed_action && <Name text={exchange.user_who_performed_action} />],
+        ]}
+      />
+    </Section>
+  );
+}
+
+async function confirmDeletion(vhost: string, name: string): Promise<void> {
+  const call = path`exchanges/${vhost}/${name}`;
+  const read = (end: string) => api.get<readonly Pick<Binding, 'source'>[]>(`${call}/bindings/${end}?columns=source`);
+  const [outgoing, incoming] = await Promise.all([read('source'), read('destination')]);
+  const bindings = plural(outgoing.length + incoming.filter(({ source }) => source !== name).length, 'binding');
+  confirmAction({
+    title: (
+      <>
+        Delete exchange <Name text={name} />?
+      </>
+    ),
+    text: `${bindings} will be deleted with it. Queues keep their messages. Clients that publish to it will get an error.`,
+    button: 'Delete exchange',
+    run: () => api.delete(call).then(() => navigate('#/exchanges')),
+    done: 'Exchange deleted',
+  });
+}

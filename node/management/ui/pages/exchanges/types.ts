@@ -1,0 +1,43 @@
+/** Responses of the routes for exchanges, and of the explanation of a route. */
+import type { Kind } from './names.tsx';
+
+export interface Exchange {
+  readonly vhost: string;
+  readonly name: string;
+  readonly type: string;
+  readonly durable: boolean;
+  readonly auto_delete: boolean;
+  readonly internal: boolean;
+  readonly arguments: Readonly<Record<string, unknown>>;
+  readonly policy?: string;
+  readonly user_who_performed_action: string;
+  readonly message_stats?: Readonly<Partial<Record<`publish_${'in' | 'out'}_details`, { readonly rate: number }>>>;
+}
+
+/** An exchange on the way of a message. */
+export interface RouteStep {
+  readonly exchange: string;
+  readonly type: string;
+  readonly match_count: number;
+  /** The first bindings that match. */
+  readonly bindings: readonly {
+    readonly destination: string;
+    readonly destination_type: Kind;
+    readonly routing_key: string;
+  }[];
+  /** Null unless the message takes it. */
+  readonly alternate_exchange: string | null;
+}
+
+export interface DeadLetterRoute {
+  readonly queue: string;
+  readonly exchange: string;
+  readonly routing_key: string;
+  readonly steps: readonly RouteStep[];
+}
+
+export interface ExplainedRoute {
+  readonly steps: readonly RouteStep[];
+  /** Nodes of older releases do not have it. */
+  readonly dead_letters?: readonly DeadLetterRoute[];
+}
