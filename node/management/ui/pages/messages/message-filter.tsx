@@ -1,0 +1,67 @@
+/** The filter of the message browser. It is kept in the address, under the names of the parameters of a peek. */
+import { useSignal } from '@preact/signals';
+import { useLayoutEffect } from 'preact/hooks';
+import { queryValue, setQuery } from '../../app/address.ts';
+import { Button } from '../../components/buttons.tsx';
+import { TextField } from '../../components/form.tsx';
+import { shellWord } from '../../format.ts';
+
+const CONDITIONS = ['body', 'routing_key', 'header', 'exchange'] as const;
+
+type Condition = (typeof CONDITIONS)[number];
+/** Has only the conditions that are set. */
+export type Filter = Readonly<Partial<Record<Condition, string>>>;
+
+export function currentFilter(): Filter {
+  return Object.fromEntries(
+    CONDITIONS.filter((name) => queryValue(name) !== '').map((name) => [name, queryValue(name)]),
+  );
+}
+
+export function hasConditions(filter: Filter): boolean {
+  return Object.keys(filter).length > 0;
+}
+
+/** Returns the filter as the body of a transfer expects it. */
+export function transferFilter({ header, ...others }: Filter): object {
+  if (header === undefined) return others;
+  const [name = '', ...value] = header.split('=');
+  return { ...others, headers: { [name]: value.length === 0 ? null : value.join('=') } };
+}
+
+/** Returns the filter as options of warrenctl. */
+export function commandOptions(filter: Filter): readonly string[] {
+  return Object.entries(filter).map(([name, text]) => `--${name.replace('_', '-')} ${shellWord(text)}`);
+}
+
+/** A search can read the whole queue, so it starts with Enter and not while the user types. */
+export function MessageFilter() {
+  const filter = currentFilter();
+  const fields = { body: useSignal(''), routing_key: useSignal(''), header: useSignal(''), exchange: useSignal('') };
+  useLayoutEffect(() => {
+    for (const name of CONDITIONS) fields[name].value = filter[name] ?? '';
+  }, [JSON.stringify(filter)]);
+
+  const apply = (textOf: (name: Condition) => string): void =>
+    setQuery({ ...Object.fromEntries(CONDITIONS.map((name) => [name, textOf(name)])), cursor: null });
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    apply((name) => fields[name].value);
+  };
+  return (
+    <form class="fields message-filter" aria-label="Filter messages" onSubmit={submit}>
+      <TextField label="Body contains" type="search" value={fields.body} />
+      <TextField label="Routing key" value={fields.routing_key} />
+      <TextField label="Header" value={fields.header} placeholder="name or name=value" />
+      <TextField label="Exchange" value={fields.exchange} />
+      <div class="bar">
+        <button type="submit">Search</button>
+        {hasConditions(filter) && (
+          <Button kind="quiet" onClick={() => apply(() => '')}>
+            Clear
+          </Button>
+        )}
+      </div>
+    </form>
+  );
+}

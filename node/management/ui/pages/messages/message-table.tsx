@@ -1,0 +1,103 @@
+/** A page of peeked messages. Each row can be selected, and opened to show the whole message. */
+import { type Signal, useSignal } from '@preact/signals';
+import { path, request } from '../../api/client.ts';
+import { type Column, Table } from '../../components/table.tsx';
+import { Name } from '../../components/text.tsx';
+import { formatBytes, formatTime } from '../../format.ts';
+import { deathsOf, reasonText } from './deaths.ts';
+import { MessageView } from './message-view.tsx';
+import type { PeekedMessage, QueueProps } from './types.ts';
+
+const PREVIEW_CHARACTERS = 80;
+
+interface MessageTableProps extends QueueProps {
+  readonly messages: readonly PeekedMessage[];
+  /** The ids of the selected messages, also of other pages. */
+  readonly selection: Signal<readonly string[]>;
+}
+
+const DETAILS: readonly Column<PeekedMessage>[] = [
+  { title: 'Routing key', priority: 2, cell: (message) => <Name text={message.routing_key} /> },
+  { title: 'History', priority: 3, cell: historyOf },
+  { title: 'Size', isNumber: true, priority: 2, cell: (message) => formatBytes(message.payload_bytes) },
+  { title: 'Arrived', isNumber: true, cell: (message) => formatTime(message.arrived_at) },
+];
+
+export function MessageTable({ vhost, queue, messages, selection }: MessageTableProps) {
+  const opened = useSignal<readonly string[]>([]);
+  const box = (label: string, ids: readonly string[]) => (
+    <input
+      type="checkbox"
+      aria-label={label}
+      checked={hasAll(selection, ids)}
+      onChange={() => toggle(selection, ids)}
+    />
+  );
+  const columns: readonly Column<PeekedMessage>[] = [
+    {
+      title: 'Selection',
+      head: box(
+        'Select all on this page',
+        messages.map(({ id }) => id),
+      ),
+      cell: (message) => box(`Select message ${messages.indexOf(message) + 1}`, [message.id]),
+    },
+    {
+      title: 'Body',
+      cell: (message) => (
+        <button type="button" aria-expanded={hasAll(opened, [message.id])} onClick={() => toggle(opened, [message.id])}>
+          {previewOf(message)}
+        </button>
+      ),
+    },
+    ...DETAILS,
+  ];
+  const detail = (message: PeekedMessage) =>
+    hasAll(opened, [message.id]) && (
+      <MessageView
+        vhost={vhost}
+        message={message}
+        fileName={`message-${message.id}`}
+        facts={[['Delivery count', message.delivery_count || null]]}
+        readBody={async () => (await request('GET', path`queues/${vhost}/${queue}/messages/${message.id}/body`)).blob()}
+      />
+    );
+  return (
+    <div class="message-table">
+      <Table
+        label="Messages"
+        columns={columns}
+        rows={messages}
+        keyOf={({ id }) => id}
+        view={messages}
+        detail={detail}
+      />
+    </div>
+  );
+}
+
+function previewOf({ payload, payload_encoding, payload_bytes }: PeekedMessage) {
+  if (payload_encoding === 'base64') return <span class="dim">Binary data</span>;
+  const text = payload.trim().slice(0, PREVIEW_CHARACTERS);
+  if (text === '') return <span class="dim">{payload_bytes === 0 ? 'Empty' : 'White space'}</span>;
+  return (
+    <code>
+      <Name text={text} />
+    </code>
+  );
+}
+
+function historyOf(message: PeekedMessage) {
+  const [death] = deathsOf(message);
+  if (death !== undefined) return <Name text={`${reasonText(death.reason)} in ${death.queue}`} />;
+  return message.redelivered ? 'Redelivered' : <span class="dim">New</span>;
+}
+
+function hasAll(set: Signal<readonly string[]>, ids: readonly string[]): boolean {
+  return ids.every((id) => set.value.includes(id));
+}
+
+function toggle(set: Signal<readonly string[]>, ids: readonly string[]): void {
+  const others = set.value.filter((id) => !ids.includes(id));
+  set.value = hasAll(set, ids) ? others : [...others, ...ids];
+}

@@ -1,0 +1,125 @@
+/** One message in full: its body as JSON, text, hex or Base64, its properties, and its history as a dead letter. */
+import { useSignal } from '@preact/signals';
+import { useMemo } from 'preact/hooks';
+import { ActionButton, Choice, CopyButton } from '../../components/buttons.tsx';
+import { type Fact, Facts, Name, Pairs } from '../../components/text.tsx';
+import { formatBytes, formatTime, plural } from '../../format.ts';
+import { NameLink } from '../exchanges/names.tsx';
+import { base64Of, bytesOf, hexDump, indentedJson } from './body-formats.ts';
+import { type Death, deathsOf, reasonText } from './deaths.ts';
+import type { Message } from './types.ts';
+import './messages.css';
+
+/** Longer bodies are shown in part, and can be downloaded. */
+export const SHOWN_BYTES_MAX = 64 * 1024;
+/** The time that the browser gets to start a download. */
+const DOWNLOAD_MS = 60_000;
+
+interface MessageViewProps {
+  readonly vhost: string;
+  readonly message: Message;
+  /** The name of a download, without extension. */
+  readonly fileName: string;
+  readonly facts?: readonly Fact[];
+  /** Reads the body if the message has only a part of it. */
+  readBody?(): Promise<Blob>;
+}
+
+export function MessageView(props: MessageViewProps) {
+  const { vhost, message, facts = [] } = props;
+  const { headers = {}, ...properties } = message.properties;
+  const { 'x-death': _history, ...otherHeaders } = headers;
+  const deaths = deathsOf(message);
+  const pairs = (values: object) => Object.keys(values).length > 0 && <Pairs of={values} />;
+  return (
+    <div class="message">
+      <Body {...props} />
+      <Facts
+        items={[
+          ['Exchange', <NameLink vhost={vhost} kind="exchange" name={message.exchange} />],
+          ['Routing key', message.routing_key && <bdi>{message.routing_key}</bdi>],
+          ['Redelivered', message.redelivered ? 'Yes' : 'No'],
+          ...facts,
+          ['Dead-lettered', deaths.length > 0 && <History vhost={vhost} deaths={deaths} />],
+          ['Properties', pairs(properties)],
+          ['Headers', pairs(deaths.length > 0 ? otherHeaders : headers)],
+        ]}
+      />
+    </div>
+  );
+}
+
+function Body({ message, fileName, readBody }: MessageViewProps) {
+  const bytes = useMemo(() => bytesOf(message), [message]);
+  const shown = bytes.subarray(0, SHOWN_BYTES_MAX);
+  const formats = useMemo(() => formatsOf(shown, message.payload_encoding === 'string'), [message]);
+  const chosen = useSignal('');
+  if (message.payload_bytes === 0) return <p class="dim">The body is empty.</p>;
+
+  const { name, render } = formats.find((format) => format.name === chosen.value) ?? formats[0]!;
+  const text = render();
+  const isPartial = shown.length < message.payload_bytes;
+  const download = async (): Promise<void> => {
+    const body = isPartial && readBody ? await readBody() : new Blob([bytes]);
+    save(body, `${fileName}.${message.payload_encoding === 'string' ? 'txt' : 'bin'}`);
+  };
+  return (
+    <div>
+      <div class="bar">
+        <Choice
+          label="Format"
+          options={formats.map((format) => [format.name, format.name])}
+          value={name}
+          onChange={(next) => (chosen.value = next)}
+        />
+        <span class="dim end">
+          {isPartial && `First ${formatBytes(shown.length)} of `}
+          {formatBytes(message.payload_bytes)}
+        </span>
+        {!isPartial && <CopyButton text={text}>Copy text</CopyButton>}
+        <ActionButton kind="quiet" run={download}>
+          Download
+        </ActionButton>
+      </div>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll a long body */}
+      <pre tabIndex={0} class={name === 'Hex' ? 'hex' : ''}>
+        {text}
+      </pre>
+    </div>
+  );
+}
+
+/** Returns the formats that suit the bytes, the most readable first. */
+function formatsOf(bytes: Uint8Array, isText: boolean): readonly { readonly name: string; render(): string }[] {
+  const formats = [
+    { name: 'Hex', render: () => hexDump(bytes) },
+    { name: 'Base64', render: () => base64Of(bytes) },
+  ];
+  if (!isText) return formats;
+  // As a stream, because the last character of a partial body may be incomplete.
+  const text = new TextDecoder().decode(bytes, { stream: true });
+  const json = indentedJson(text);
+  formats.unshift({ name: 'Text', render: () => text });
+  if (json !== null) formats.unshift({ name: 'JSON', render: () => json });
+  return formats;
+}
+
+function History({ vhost, deaths }: { readonly vhost: string; readonly deaths: readonly Death[] }) {
+  return (
+    <ol class="deaths">
+      {deaths.map(({ queue, reason, count, time, ...others }, index) => (
+        <li key={index}>
+          <Name text={reasonText(reason)} /> in <NameLink vhost={vhost} kind="queue" name={queue} />
+          {count > 1 && `, ${plural(count, 'time')}, first`} at {formatTime(time * 1000)}
+          <Pairs of={others} />
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+function save(content: Blob, fileName: string): void {
+  const href = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
+  Object.assign(document.createElement('a'), { href, download: fileName }).click();
+  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
+}

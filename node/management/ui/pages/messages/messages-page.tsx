@@ -1,0 +1,177 @@
+/** The message browser: shows the ready messages of a queue without changing them, and starts transfers. */
+import { type Signal, useSignal } from '@preact/signals';
+import { useLayoutEffect } from 'preact/hooks';
+import { path, refresh, withQuery } from '../../api/client.ts';
+import { queryValue, setQuery } from '../../app/address.ts';
+import { Button } from '../../components/buttons.tsx';
+import { DialogButton } from '../../components/dialog.tsx';
+import { Empty, ErrorText, Section } from '../../components/page.tsx';
+import { formatCount, plural, shellWord } from '../../format.ts';
+import { QueueFrame } from '../queues/queue-frame.tsx';
+import type { QueueDetails } from '../queues/types.ts';
+import { deathsOf } from './deaths.ts';
+import { GetMessages } from './get-messages.tsx';
+import {
+  commandOptions,
+  currentFilter,
+  type Filter,
+  hasConditions,
+  MessageFilter,
+  transferFilter,
+} from './message-filter.tsx';
+import { MessageTable } from './message-table.tsx';
+import { TransferForm, type Verb } from './transfer-form.tsx';
+import type { Scope } from './transfer-requests.ts';
+import { type StartedTransfer, Transfers, without } from './transfers.tsx';
+import type { QueueProps } from './types.ts';
+import { type Peek, usePeek } from './use-peek.ts';
+
+interface BrowserProps extends QueueProps {
+  readonly call: string;
+  readonly filter: Filter;
+  readonly counts: QueueDetails;
+}
+
+export function MessagesPage({ vhost, queue }: QueueProps) {
+  const filter = currentFilter();
+  const call = withQuery(path`queues/${vhost}/${queue}/messages`, { ...filter, cursor: queryValue('cursor') });
+  const command = ['peek_messages -p', shellWord(vhost), shellWord(queue), ...commandOptions(filter)].join(' ');
+  return (
+    <QueueFrame vhost={vhost} name={queue} api={call} command={command}>
+      {(counts) => (
+        <>
+          <Browser vhost={vhost} queue={queue} call={call} filter={filter} counts={counts} />
+          <Section title="Get messages">
+            <GetMessages vhost={vhost} queue={queue} />
+          </Section>
+        </>
+      )}
+    </QueueFrame>
+  );
+}
+
+function Browser({ call, filter, counts, ...source }: BrowserProps) {
+  const peek = usePeek(call);
+  const selection = useSignal<readonly string[]>([]);
+  const transfers = useSignal<readonly StartedTransfer[]>([]);
+  const filterKey = JSON.stringify(filter);
+  useLayoutEffect(() => {
+    selection.value = [];
+  }, [filterKey]);
+
+  const { scope, words } = scopeOf(selection.value, filter);
+  const onStart = (started: StartedTransfer): void => {
+    transfers.value = [...without(transfers.value, started), started];
+    selection.value = [];
+  };
+  const action = (verb: Verb, text: string = verb) => (
+    <DialogButton
+      text={text}
+      title={`${verb} ${words}`}
+      kind={verb === 'Return' ? 'primary' : 'plain'}
+      isDisabled={peek.items.length === 0}
+    >
+      <TransferForm {...source} verb={verb} scope={scope} hasConsumers={Boolean(counts.consumers)} onStart={onStart} />
+    </DialogButton>
+  );
+  return (
+    <>
+      <Transfers {...source} shown={transfers} />
+      <MessageFilter />
+      <div class="bar">
+        <Summary peek={peek} filter={filter} counts={counts} selection={selection} />
+        <div class="bar end">
+          <Button kind="quiet" onClick={refresh}>
+            Reload
+          </Button>
+          {peek.items.some((message) => deathsOf(message).length > 0) && action('Return', 'Return to origin')}
+          {action('Move')}
+          {action('Copy')}
+          {action('Delete', 'Delete messages')}
+        </div>
+      </div>
+      {peek.items.length > 0 && <MessageTable {...source} messages={peek.items} selection={selection} />}
+      <SearchState peek={peek} filter={filter} />
+      <Pager key={filterKey} next={peek.isSearching ? null : peek.next} />
+    </>
+  );
+}
+
+/** An action applies to the selected messages, or else to all that match the filter. */
+function scopeOf(ids: readonly string[], filter: Filter): { readonly scope: Scope; readonly words: string } {
+  if (ids.length > 0) return { scope: { ids }, words: 'the selected messages' };
+  if (hasConditions(filter)) return { scope: { filter: transferFilter(filter) }, words: 'all matching messages' };
+  return { scope: {}, words: 'all ready messages' };
+}
+
+interface SummaryProps extends Pick<BrowserProps, 'filter' | 'counts'> {
+  readonly peek: Peek;
+  readonly selection: Signal<readonly string[]>;
+}
+
+function Summary({ peek, filter, counts, selection }: SummaryProps) {
+  if (selection.value.length > 0) {
+    return (
+      <>
+        <b>{plural(selection.value.length, 'message')} selected</b>
+        <Button kind="quiet" onClick={() => (selection.value = [])}>
+          Clear selection
+        </Button>
+      </>
+    );
+  }
+  const { messages_ready: ready, messages_unacknowledged: unacknowledged = 0 } = counts;
+  if (ready === undefined || peek.error !== null) return null;
+  const isComplete = !peek.isSearching && peek.next === null && queryValue('cursor') === '';
+  const matches = isComplete ? plural(peek.items.length, 'match', 'matches') : 'Matches';
+  return (
+    <>
+      <b>
+        {hasConditions(filter) && `${matches} in `}
+        {plural(ready, 'ready message')}
+      </b>
+      <span class="dim">
+        {unacknowledged > 0 && `Not shown: ${formatCount(unacknowledged)} unacknowledged. `}
+        Browsing does not change the queue.
+      </span>
+    </>
+  );
+}
+
+function SearchState({ peek, filter }: Pick<SummaryProps, 'peek' | 'filter'>) {
+  if (peek.error !== null) return <ErrorText error={peek.error} />;
+  if (peek.isSearching) return <p class="loading">Reading the queue…</p>;
+  if (peek.items.length > 0) return null;
+  if (queryValue('cursor') !== '') return <Empty title="No more messages" />;
+  if (!hasConditions(filter)) return <Empty title="No ready messages">Choose Reload to look again.</Empty>;
+  return (
+    <Empty title="No message matches the filter">
+      Routing key, header and exchange must match completely. All texts are case-sensitive.
+    </Empty>
+  );
+}
+
+/** A cursor only leads forward, so the cursors of the earlier pages are remembered. */
+function Pager({ next }: { readonly next: string | null }) {
+  const cursor = queryValue('cursor');
+  const earlier = useSignal<readonly string[]>([]);
+  if (cursor === '' && next === null && earlier.value.length === 0) return null;
+  const button = (text: string, target: string | null, before: readonly string[]) => {
+    const turn = (): void => {
+      earlier.value = before;
+      setQuery({ cursor: target });
+    };
+    return (
+      <Button isDisabled={target === null || target === cursor} onClick={turn}>
+        {text}
+      </Button>
+    );
+  };
+  return (
+    <nav class="bar pager" aria-label="Pages">
+      {button('First', '', [])}
+      {button('Previous', earlier.value.at(-1) ?? null, earlier.value.slice(0, -1))}
+      {button('Next', next, [...earlier.value, cursor])}
+    </nav>
+  );
+}
