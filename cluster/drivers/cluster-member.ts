@@ -41,10 +41,7 @@ const STEP_DOWN_TICKS = 500 / TICK_MS;
  * running members are linked, or have refused the link, much earlier.
  */
 const LINKING_TICKS = 400 / TICK_MS;
-/**
- * The same for configured peers that the metadata does not know. Their answer may need a handshake with a
- * busy node.
- */
+/** Ticks that a start waits for configured peers that are not in the metadata. Allows for a slow handshake. */
 const UNKNOWN_PEERS_TICKS = 2000 / TICK_MS;
 
 export interface ClusterMemberOptions {
@@ -90,10 +87,7 @@ export class ClusterMember {
   private isRegistered = false;
   /** Why a member refuses this disk. It may be set before `begin`. */
   private objection: string | null = null;
-  /**
-   * Ticks left until this node takes part without the members that it has no link with. 0: it takes part, or
-   * has not begun.
-   */
+  /** Ticks left until this node stops waiting for links and starts the metadata log. 0 if it is not waiting. */
   private linkingTicks = 0;
   private readonly linkedNames = new Set<string>();
 
@@ -217,9 +211,9 @@ export class ClusterMember {
   }
 
   /**
-   * Ends this node because another cluster says that its data directory is outdated. Messages that it confirms would be
-   * lost, so it also ends if it already serves clients. The warning is ignored unless this node is the only member of its
-   * cluster and its configuration names other nodes.
+   * Ends this node because another cluster says that its data directory is outdated. It ends even if it already serves
+   * clients, because messages that it confirms would be lost. The warning is ignored unless this node is the only
+   * member of its cluster and its configuration names other nodes.
    *
    * @returns whether the node ends
    */
@@ -289,10 +283,10 @@ export class ClusterMember {
   }
 
   /**
-   * Starts with the metadata log on disk. The data directory may be an older copy, which another member would notice. So
-   * this node does not vote before it has met the other members or has waited for them: together with a member that lags
-   * behind, it could form a majority for an old state. A copy from before the node joined the cluster names no members; the
-   * node then waits for the nodes in its configuration.
+   * Starts with the metadata log on disk. The data directory may be an older copy, which another member would notice.
+   * An old copy and a lagging member could form a majority for an outdated state. So this node votes only after it has
+   * links with the other members, or after a time-out. A copy from before the node joined the cluster names no members;
+   * the node then waits for the nodes in its configuration.
    */
   private restart(): void {
     this.noteCluster();

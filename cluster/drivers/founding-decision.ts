@@ -59,7 +59,7 @@ export interface FoundingView {
 export type FoundingDecision =
   | { readonly type: 'join'; readonly clusterId: string }
   | { readonly type: 'found' }
-  /** Become a candidate: promise it to oneself, and ask the others. */
+  /** Become a candidate: give this node's promise to itself, and ask the others for theirs. */
   | { readonly type: 'become-candidate' }
   | { readonly type: 'promise'; readonly promise: FoundingPromise }
   /** Take back the promise, or the own candidacy. */

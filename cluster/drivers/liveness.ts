@@ -9,10 +9,10 @@
  * From this, the controller decides which nodes are up (`NodeStates`). A new controller measures silence from
  * its election, because it does not know what only its predecessor heard.
  *
- * The lease (rule 39): heartbeat n names an `alive` of this node, so it was sent after that `alive`. A later
- * heartbeat says that a majority has answered n, so its sender was the controller when it sent n. Therefore
- * no controller considers this node dead for one node time-out, counted from when it sent that `alive`. The
- * lease uses half of this time.
+ * The lease (rule 39) begins when this node sends an `alive`. It becomes valid in two steps. First, a heartbeat
+ * acknowledges that `alive`. Second, a later heartbeat reports that a majority has answered the first one, which proves
+ * that its sender was still the controller. No controller can then declare this node dead within one node time-out of
+ * the `alive`. The lease lasts half of that time.
  *
  * Queues are decided elsewhere. Source: docs/replication.md (Lease, Leader election); rules 37, 39.
  */
@@ -77,8 +77,8 @@ interface Beat {
   readonly term: number;
   readonly number: number;
   /**
-   * When the `alive` that it names was sent, on this node's clock. For a heartbeat of this node: when it was
-   * sent.
+   * Start of the lease that this heartbeat grants: when this node sent the acknowledged `alive`. On the controller:
+   * when it sent the heartbeat.
    */
   readonly sinceMs: number;
   readonly index: number;
@@ -199,9 +199,9 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   /**
-   * Returns whether this node is the controller and no member has heard from `nodeId` for the node time-out,
-   * so that `nodeId` holds no lease. Ask this before an unclean promotion: a `node-down` proves less, because
-   * it may have been decided long before it was committed.
+   * Returns true if no member has heard from `nodeId` for the node time-out, so its lease has expired. Always false
+   * unless this node is the controller. Ask this before an unclean promotion: a `node-down` proves less, because it may
+   * have been decided long before it was committed.
    */
   isSilent(nodeId: string, nowMs: number, forMs = this.nodeTimeoutMs): boolean {
     const { heardAtMs, reportedAtMs } = this.peerOf(nodeId);

@@ -6,7 +6,7 @@
  */
 import type { RaftLog } from '../raft/raft-log.ts';
 
-/** The log is compacted when it has twice as much as it keeps. */
+/** Number and size of the entries that a compaction keeps. It runs when the log exceeds twice either limit. */
 const ENTRIES_KEPT = 1000;
 const CHARS_KEPT = 16 * 1024 * 1024;
 

@@ -19,10 +19,7 @@ import type { MetadataDriver } from './metadata-driver.ts';
 const ASKED_TICKS = 60;
 /** Ticks after which a learner is removed if it has not registered and is not linked. */
 const ABSENT_TICKS_MAX = 600;
-/**
- * Ticks that a row must be without a raft member before it is removed. A shorter time may just be a
- * registration in progress.
- */
+/** Ticks after which a registered node is removed if it is not a raft member. Allows for a registration in progress. */
 const ORPHAN_TICKS = 40;
 /** Entries that a learner may lack when it becomes a voter. It gets them together with the change. */
 const PROMOTION_LAG_MAX = 64;

@@ -11,8 +11,8 @@
  * `leave`. `change_cluster_node_type` is `leave`, followed by `join` as the other kind, with a new disk id.
  * The last disc node can't be removed.
  *
- * Requests may be repeated, to whichever node is the controller. The controller tells a connected node that
- * is not a member any more, if it holds its lease.
+ * Requests may be repeated, to whichever node is the controller. While it holds its lease, the controller also notifies
+ * connected nodes that were removed.
  *
  * Source: docs/clustering.md, "Taking a node out"; etcd raft, one change at a time.
  */

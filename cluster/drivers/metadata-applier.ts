@@ -1,11 +1,11 @@
 /**
  * Applies committed entries in order, tells the listeners, and passes the changed rows to the store.
  *
- * An entry that takes long (a batch of many commands, a removal of many rows) is processed in slices, one per
- * turn. So is a long list of entries. Later entries wait. Listeners see the changes of such an entry only
- * when all of it is decided: in slices too, as several calls with the same index. Readers see the changes in
- * the same slices. Then the entry is answered, and its rows are saved under its index. A restart finds either
- * all or none of them. Until they are saved, the log must keep the entry.
+ * An entry that takes long (a batch of many commands, a removal of many rows) is processed in slices, one per turn. So
+ * is a long list of entries. Later entries wait. Listeners are notified only after the whole entry has been applied.
+ * They get its changes in slices, as several calls with the same index. Each slice becomes visible to readers at the
+ * same time. Then the entry is answered, and its rows are saved under its index. A restart finds either all or none of
+ * them. Until they are saved, the log must keep the entry.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import { begin, isStepped, type SteppedApplication } from '../metadata/apply.ts';
@@ -20,7 +20,7 @@ import type { CommittedEntry } from '../raft/raft-group-api.ts';
 import type { Membership } from '../raft/raft-log.ts';
 import { NotifiedView } from './notified-view.ts';
 
-/** Limits for one turn, each about 2 ms of work. A turn does only one of them for metadata. */
+/** Limits of one slice, each about 2 ms of work. A turn processes one slice. */
 const COMMANDS_PER_TURN = 100;
 const CHANGES_PER_TURN = 200;
 /**
@@ -198,18 +198,15 @@ export class MetadataApplier implements Flushable {
     this.events.onApplied(index, term, proposal, begun.reply);
   }
 
-  /**
-   * The index up to which the saved rows are complete, with the next commit at the latest. Null: all applied
-   * entries.
-   */
+  /** Index up to which all rows have been passed to the store. Null if that is true for all applied entries. */
   get savedIndex(): number | null {
     return this.long === null ? null : this.long.index - 1;
   }
 
   /**
-   * Does one slice of work: first the commands, then the notification of listeners, then saving. If there are
-   * many rows, the answer comes before saving them: after a node has died, thousands of queues wait for it.
-   * Until then, the log has the changes.
+   * Does one slice of work: first the commands, then the notification of listeners, then saving. With many rows, the
+   * entry is answered before they are saved, so that a failover of thousands of queues is not delayed. This is safe
+   * because the entry stays in the log.
    */
   private advanceLong(long: LongApplication): void {
     if (long.changes === null) {

@@ -217,7 +217,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     this.end(new MetadataUnavailable('the node is stopping', true));
   }
 
-  /** Set by the owner if there are other nodes: it knows whether this one is behind. */
+  /** See `MetadataClient`. In a cluster, the owner replaces this with `Liveness.catchUp`. */
   catchUp: () => Promise<void> | null = () => null;
 
   propose(command: Command): Promise<CommandReply> {
@@ -299,7 +299,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     this.watch.waitForAll();
   }
 
-  /** Returns whether answers do not wait for `nodeId`, because it was too slow. */
+  /** Returns true if `nodeId` lags so much that answers to clients do not wait for it. */
   isBehind(nodeId: string): boolean {
     return this.watch.isBehind(nodeId);
   }
@@ -392,7 +392,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     };
   }
 
-  /** Returns why there is no majority, judged by the links, or null if there is one. Silence ends a link too. */
+  /** Returns an error text if this node has no links to a majority of the voters, otherwise null. */
   get whyNoMajority(): string | null {
     const { network } = this;
     if (network === null) return null;

@@ -1,7 +1,7 @@
 /**
- * Reports the voters of the metadata that do not answer. These are the ones that the cluster considers dead,
- * and the ones that have no link with this node, because a minority can't declare a node dead. A report needs
- * a stable result, and is repeated only after a change.
+ * Reports the voters of the metadata that do not answer. A voter is missing if the cluster considers it dead, or if it
+ * has no link with this node. The second check is needed because a minority can't declare a node dead. A report needs a
+ * stable result, and is repeated only after a change.
  */
 import type { MetadataView } from '../metadata-client.ts';
 import type { PeerNetwork } from '../peer-network.ts';

@@ -14,14 +14,11 @@ import type { NodeDefinition } from '../metadata/definitions.ts';
 import type { PeerNetwork } from '../peer-network.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 
-/**
- * Delay between a refused link and `node-down`. A replaced process registers within this time, which says more than
- * `node-down`.
- */
+/** Delay between a refused link and `node-down`. If the node registers again meanwhile, no `node-down` is needed. */
 const REFUSED_GRACE_MS = 50;
 /**
- * Silence after which the objects of a process are deleted. Before, its clients may still use them through a node that is
- * cut off.
+ * Silence after which a node's exclusive and transient queues are deleted. Until then, the node may only be cut off,
+ * and its clients may still use them.
  */
 const LIFE_SILENCE_MS = 60_000;
 /** How long a node must be heard before it counts as up again. */

@@ -26,7 +26,7 @@ import type { PeerStream, StreamSink } from './peer/stream.ts';
 
 /** Limit for the frames that wait on one channel. A peer that exceeds it loses its link. */
 export const LINK_QUEUE_BYTES_MAX = 64 * 1024 * 1024;
-/** When a process dies, both of its connections close. This is how long the second one may take. */
+/** Time to wait for the control connection to close after the bulk connection. If both close, the process has died. */
 const BOTH_CLOSED_MS = 50;
 /** The first protocol version with probes (feature `link_probes`). */
 const PROBES_VERSION = 2;

@@ -65,7 +65,7 @@ export interface PeerLinksOptions {
   readonly onDiskRefused?: (text: string) => boolean;
   /** Returns why a node of another cluster must not serve: a member here has its name, but another disk. Null: it may. */
   readonly whySuperseded?: (identity: PeerIdentity) => string | null;
-  /** Called when a node of another cluster says this about this node. Returns true if it need not be logged. */
+  /** Called when another cluster reports that this node's disk was replaced. Returns true to suppress the log line. */
   readonly onSuperseded?: (text: string) => boolean;
   readonly log: PeerLog;
   readonly timings?: Partial<PeerTimings>;
@@ -82,7 +82,7 @@ export interface PeerTimings {
   readonly stalledMs: number;
   /** How long the probes of a new link may take. */
   readonly provingMs: number;
-  /** Number of connections to this node's port without a proof. */
+  /** Maximum number of incoming connections that have not proved that they know the cookie. */
   readonly pendingMax: number;
 }
 

@@ -23,11 +23,11 @@ export interface PeerServerOptions {
   /** 0: any free port. */
   readonly port: number;
   readonly tls: PeerTls | null;
-  /** Number of connections without a proof. */
+  /** Maximum number of connections that have not proved that they know the cookie. */
   readonly pendingMax: number;
   /** How long a connection may take to prove itself. */
   readonly pendingMs: number;
-  /** Called when there are too many, and again only after half of them have ended. */
+  /** Called when `pendingMax` is exceeded. Not called again until the number has fallen to half of it. */
   onCrowd(max: number): void;
   onStream(stream: PeerStream, isBulk: boolean): void;
   /** Called when the listener has failed. Existing connections continue. */

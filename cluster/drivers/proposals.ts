@@ -4,10 +4,10 @@
  *
  *   submit -> attempt (number, term) -> leader's log -> applied here -> applied by every live node -> answer
  *
- * An attempt can take effect only in the term for which it was made (`isVoid`), and the leader accepts each
- * number once per term. So a proposal is sent again, as a new attempt with a new number, only when the
- * previous attempt can't take effect any more: the leader has said so, or an entry of a later term has been
- * applied here. Frames that are repeated after a broken link keep their number. So nothing is applied twice.
+ * An attempt can take effect only in the term for which it was made (`isVoid`), and the leader accepts each number once
+ * per term. A proposal gets a new attempt and number only when the previous attempt can't take effect any more. That is
+ * certain once the leader has refused it, or this node has applied an entry of a later term. Frames that are repeated
+ * after a broken link keep their number. So nothing is applied twice.
  *
  * Every proposal gets an answer. It is refused at its deadline, or if there is no majority. The text then
  * says whether it may still take effect.
@@ -90,10 +90,7 @@ export class Proposals {
   private readonly unsent = new Set<Attempt>();
   /** Linked nodes. */
   private readonly linked = new Set<string>();
-  /**
-   * Linked nodes to which proposals that the previous link may have lost were not sent again, because they
-   * did not lead.
-   */
+  /** Nodes with a new link. When one of them is the leader, it is sent the unanswered proposals again, once. */
   private readonly unasked = new Set<string>();
   private lastNumber = 0;
   private ticks = 0;

@@ -39,8 +39,8 @@ import type { RaftMessage, RaftStatus } from '../raft/raft-group-api.ts';
 import { fromShape, toShape } from '../raft/raft-wire.ts';
 
 /**
- * Ticks until the election after the leader's link was closed: for the first remaining node, and more for
- * each next one. Different times prevent split votes.
+ * Ticks between the loss of the leader's link and the election. The first remaining voter waits FIRST ticks, and each
+ * further voter STEP ticks longer. This prevents split votes.
  */
 const HURRIED_TICKS_FIRST = 1;
 const HURRIED_TICKS_STEP = 3;

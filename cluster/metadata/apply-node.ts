@@ -126,8 +126,8 @@ export function nodeUp(state: MetadataState, nodeId: string, incarnation: number
 }
 
 /**
- * Marks a node as drained: it leads no new queues. A repeated command keeps the node's place in the order of
- * leaving nodes. The last disc node that stays cannot leave, because the data of the others needs a place.
+ * Marks a node as drained: it leads no new queues. A repeated command keeps the node's place in the order of leaving
+ * nodes. A node may leave only if another disc node stays to take over its data.
  */
 export function drainNode(
   state: MetadataState,

@@ -160,8 +160,8 @@ function moveLeader(state: MetadataState, command: MoveLeader): CommandReply {
 }
 
 /**
- * Ends a vacancy. A member of the in-sync set was found to be the most complete one, so the other members
- * stay (rule 42). Any other replica may lack messages, so it alone is in sync afterwards (rule 37).
+ * Gives a leader to a queue that has none. If the new leader is in the in-sync set, the set stays as it is (rule 42).
+ * Otherwise it may lack messages, and becomes the only member of the set (rule 37).
  */
 function promoteReplica(state: MetadataState, command: PromoteReplica): CommandReply {
   const queue = find(state, command.queue);

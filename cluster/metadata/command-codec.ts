@@ -13,9 +13,9 @@ export interface Proposal {
   readonly incarnation: number;
   readonly number: number;
   /**
-   * The raft term in which the proposal is valid. In the log of a later term it has no effect. So when an
-   * entry of a later term has been applied, all earlier attempts that have not been applied never will be,
-   * and the proposer can safely try again. Absent in proposals of earlier releases: valid in any term.
+   * The raft term in which the proposal is valid. In the log of a later term it has no effect. Once the proposer has
+   * applied an entry of a later term, it can therefore safely repeat an unanswered proposal. Absent in proposals of
+   * earlier releases: valid in any term.
    */
   readonly term?: number;
   readonly command: Command;

@@ -53,10 +53,7 @@ export interface AlterInSync {
    * can be listed.
    */
   readonly marked: readonly string[];
-  /**
-   * For each member that is new or no longer marked: the incarnation and assignment that the leader has heard
-   * from (rules 12, 15).
-   */
+  /** Members that are added or lose their mark, with the incarnation and assignment from their joins (rules 12, 15). */
   readonly added: readonly { readonly nodeId: string; readonly incarnation: number; readonly assignment: number }[];
 }
 

@@ -5,10 +5,10 @@
  *   the disk         number and token of the last start that is known to have registered, of those that have
  *                    tried since, and of the current one
  *
- * The number alone is not enough: every start increases it, even if it is refused, so an old copy would get a
- * higher number after some attempts. The token is random and is on the disk before any other node learns of
- * it. A disk that does not know the start in the row was not in use at that start, and lacks what the node
- * confirmed then.
+ * The number alone is not enough: every start increases it, even if it is refused, so an old copy would get a higher
+ * number after some attempts. The token is random and is on the disk before any other node learns of it. If a disk
+ * lacks the token in the node's row, it is a copy from before that start. It then also lacks the messages that the node
+ * has confirmed since.
  *
  * Pure. Source: docs/decisions/0023-a-disk-proves-its-last-start.md.
  */

@@ -67,9 +67,9 @@ export function electLeader(state: MetadataState, queue: ReplicatedDefinition, d
 }
 
 /**
- * Chooses one of the nodes by a queue's id, the same on every node. Returns null if there are none. Fibonacci
- * hashing spreads every run of ids evenly, including every second or third number, which occur when each
- * queue is declared and bound in turn.
+ * Chooses one of the nodes by a queue's id, the same on every node. Returns null if there are none. Fibonacci hashing
+ * spreads the ids evenly even if they rise in steps of two or three, as they do when clients alternate declarations and
+ * bindings.
  */
 export function choiceOf(queueId: number, nodeIds: readonly string[]): string | null {
   const share = (Math.imul(queueId, 0x9e3779b1) >>> 0) / 2 ** 32;
@@ -140,9 +140,9 @@ export function* electAfterNodeDown(state: MetadataState, nodeId: string): Remov
 }
 
 /**
- * Returns the record without a member, so that the leaders do not each have to propose this. Returns it
- * unchanged if too few other members would stay. Then the leader has to propose the change itself, which
- * proves that it is still alive.
+ * Returns the record with a dead node removed from the in-sync set. This saves one proposal per queue. Returns it
+ * unchanged if too few other members would stay. Then the leader has to propose the change itself, which proves that it
+ * is still alive.
  */
 function without(state: MetadataState, replication: QueueReplication, nodeId: string): QueueReplication {
   if (!replication.inSync.includes(nodeId)) return replication;

@@ -1,10 +1,9 @@
 /**
  * Decides where the replicas of a queue should be, and finds the next step towards that.
  *
- * In: the wishes of the policy and of the queue's arguments, the nodes, and the number of replicas on each.
- * Out: the wanted replicas in order (for a new queue, the leader first), or one command that brings the
- * record closer to them. The proposer of a declaration uses the first. The controller uses the second,
- * repeatedly, until nothing is left to do.
+ * In: the wishes of the policy and of the queue's arguments, the nodes, and the number of replicas on each. Out: the
+ * wanted replicas in order (for a new queue, the leader first), or one command that brings the record closer to them. A
+ * declaration uses the list. The controller proposes the commands one by one until the record matches.
  *
  * A change never puts existing data at risk. New replicas are added first. Old ones are removed when all
  * wanted replicas on live nodes are in sync. The leader is never removed; the leadership is moved to a wanted
@@ -192,8 +191,8 @@ export function nextStep(
 }
 
 /**
- * Returns the next step for a queue without a live leader. Only `promoteOnFailure` may change. A new replica
- * could not be filled, but could be promoted if messages may be lost.
+ * Returns the next step for a queue without a live leader. Only `promoteOnFailure` may change. No replica is added: it
+ * would stay empty without a leader, and might then be promoted.
  */
 function stepWithoutLeader(queue: QueueDefinition, wish: ReplicationWish | null): SetReplicas | null {
   const { vhost, name, id, replication } = queue;

@@ -1,6 +1,6 @@
 /**
- * The only file that imports the raft port (@coaty/consensus.raft, a port of etcd raft 3.5). All other code
- * uses `RaftGroup`, which avoids the known problems of the port.
+ * The only file that imports @coaty/consensus.raft. This folder calls that library "the port", because it is a port of
+ * etcd raft 3.5. All other code uses `RaftGroup`, which avoids the known problems of the port.
  */
 import './port-prefill.ts';
 import { type Logger, setLogger } from '@coaty/consensus.raft/ported/logger.js';

@@ -59,10 +59,7 @@ const ELECTION_TICKS = 10;
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 const COMMITTED_BYTES_MAX = 4 * 1024 * 1024;
 const MESSAGES_IN_FLIGHT_MAX = 256;
-/**
- * Number of committed entries that may be missing on disk, if they need not survive the process. Further ones
- * wait for the disk.
- */
+/** Maximum number of short-lived entries (see `propose`) that are committed before they are on disk. */
 const UNWRITTEN_ENTRIES_MAX = 4096;
 /** Limits of accepted proposals that are not committed yet. Each channel of each client may wait for one. */
 export const PROPOSALS_MAX = 20_000;
@@ -182,7 +179,7 @@ export class RaftGroup implements Flushable {
     this.turn.markDirty(this);
   }
 
-  /** Reports the result of a snapshot for `nodeId`. The port sends that node nothing else before. */
+  /** Reports whether `nodeId` accepted a snapshot. The port sends nothing else to that node until then. */
   reportSnapshot(nodeId: string, wasTaken: boolean): void {
     if (this.isStopped) return;
     const status = wasTaken ? SnapshotStatus.SnapshotFinish : SnapshotStatus.SnapshotFailure;
@@ -275,9 +272,9 @@ export class RaftGroup implements Flushable {
   }
 
   /**
-   * Returns whether `ready` need not wait for the disk. This needs a single voter without peers, in a term
-   * that is on disk, and only entries about objects of connections: after a crash, neither the entries nor
-   * the connections exist. Later entries are also written later.
+   * Returns true if `ready` can be committed without waiting for the disk. This node must be the only member, its term
+   * must be on disk, and all entries must be short-lived. A crash may lose these entries, but it also ends the objects
+   * that they describe. The order of writes does not change.
    */
   private isShortLived(ready: Ready): boolean {
     const { voters, learners } = this.log.membership;

@@ -38,7 +38,7 @@ export class Disputes {
     return found;
   }
 
-  /** Returns the log with messages of this queue that the leader lacks, or null. */
+  /** Returns the follower's log if it has messages that the queue's leader lacks, otherwise null. */
   find(queueId: number): FollowerLog | null {
     return this.copyOf(queueId)?.follower ?? null;
   }

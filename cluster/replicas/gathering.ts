@@ -12,8 +12,7 @@ const GATHERING_MS = 2;
 
 export class Gathering {
   /**
-   * True if new operations must be sent without delay. So are the first ones of a leadership, because clients
-   * are waiting for the queue.
+   * True if new operations must be sent without delay. Initially true, because clients are waiting for the new leader.
    */
   private isAwaited = true;
   private isResting = false;

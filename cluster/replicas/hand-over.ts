@@ -4,9 +4,9 @@
  *
  *   end the broker's queue -> wait until all members have committed its operations -> move-leader -> the other node leads
  *
- * Only some queues are handed over at the same time, so that each is without a leader only for the duration
- * of a metadata change. The total time is limited. At a stop, the remaining queues get a leader by election
- * after this node has stopped. Otherwise this node leads them again, in a new epoch.
+ * The queues are handed over in groups, so that each is without a leader only for one metadata change. The total time
+ * is limited. If no member takes over a queue, this node leads it again in a new epoch. If this node is stopping, an
+ * election chooses the next leader instead.
  */
 import { type MoveLeader, together } from '../metadata/commands.ts';
 import type { ReplicationMetadata } from './options.ts';
@@ -15,8 +15,8 @@ import type { QueueCopy } from './queue-copy.ts';
 /** Maximum number of queues that are without a leader at the same time. */
 const AT_ONCE = 250;
 /**
- * Time after which a member can lead even if it lacks the last operations. It is in sync, so it has
- * everything confirmed, and clients send the rest again.
+ * Maximum time to wait for a member that has all operations. After that, any member may take over: it has every
+ * confirmed message, and the clients' nodes send the unconfirmed ones again.
  */
 const PATIENCE_MS = 1000;
 const ALL_MS = 15_000;

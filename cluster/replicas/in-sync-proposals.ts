@@ -5,8 +5,7 @@
  * When the link to a replica breaks, the removal of that replica is delayed briefly. If its process has died,
  * one `node-down` command removes it from most sets at once.
  *
- * When a command has finished, whatever the result, the leaders whose change was not applied propose it again
- * a little later.
+ * If a command ends without applying a change, the queue's leader proposes that change again after a delay.
  */
 import { type AlterInSync, together } from '../metadata/commands.ts';
 import type { InSyncChange } from '../replication/in-sync-set.ts';
@@ -54,10 +53,7 @@ export class InSyncProposals {
     else this.waiting.push({ copy, change });
   }
 
-  /**
-   * Sends the delayed changes, because a node was declared dead and was removed from all sets where that was
-   * possible.
-   */
+  /** Ends the delay of all changes. Call it when the `node-down` that they were waiting for has been applied. */
   onNodeDown(): void {
     for (const asked of this.held) this.waiting.push(asked);
     this.held = [];

@@ -30,7 +30,7 @@ export class JoinPlan {
     this.refused.delete(copy);
   }
 
-  /** Moves followers whose delay has ended to the others. Returns true if some can join now. */
+  /** Lets refused followers join again once their delay has ended. Returns true if any follower can join now. */
   tick(nowMs: number): boolean {
     for (const [copy, atMs] of this.refused) {
       if (atMs > nowMs) continue;

@@ -2,8 +2,8 @@
  * Moves leaderships between live nodes. Handles requests of other nodes to hand over queues, and sends such
  * requests.
  *
- * Only the leader's own node can hand over a queue without interruption of its commits (`HandOver`). So it is
- * told the new leader, and proposes the change itself.
+ * Only the leader's own node can hand over a queue without interrupting its commits (`HandOver`). A request therefore
+ * goes to that node and names the new leader. That node then proposes the change.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeLeaderMoves, encodeLeaderMoves, type LeaderMove } from '../../proto/peer/replica-reports.ts';
@@ -98,7 +98,7 @@ export class LeaderMoves implements FrameHandler {
   private nextRound(balancing: Balancing): void {
     const { view } = this.options.metadata;
     const moves = balancing.round < ROUNDS_MAX ? movesToBalance(view, balancing.isMeant).slice(0, MOVES_MAX) : [];
-    // A full round makes progress, so it does not count towards the maximum.
+    // A round with MOVES_MAX moves has more work left, so it does not count towards ROUNDS_MAX.
     if (moves.length < MOVES_MAX) balancing.round++;
     balancing.moves = moves;
     balancing.endMs = this.nowMs() + ROUND_MS;

@@ -1,11 +1,11 @@
 /**
- * Balances the leaders after nodes were restarted one after the other. The controller does this when every
- * node is up, every replica that fetches missing messages is in sync, and neither has changed for some time.
+ * Balances the leaders after nodes were restarted one after the other. The controller waits until all nodes are up, no
+ * replica is fetching messages, and this state has lasted for `CALM_MS`.
  *
  *   a node starts, or a replica is in sync again -> wait -> is it worthwhile? -> move some leaders, then the next ones
  *
- * Every node observes these events, so that a new controller can continue. Only queues that were declared
- * before the last node started are moved. For later ones, all nodes were available when they were declared.
+ * Every node observes these events, so that a new controller can continue. Only queues that were declared before the
+ * last node started are moved. Newer queues were placed when all nodes were available.
  */
 import type { Change, QueueDefinition } from '../metadata/definitions.ts';
 import type { ReplicatedDefinition } from '../metadata/election.ts';
@@ -21,8 +21,8 @@ const AT_ONCE = 20;
 /** Maximum time to wait for requested moves. */
 const MOVES_MS = 3000;
 /**
- * Minimum number of moves, and their minimum share of all queues. Smaller differences are not worth an
- * interruption.
+ * Leaders are moved only if the plan has at least this many moves, and covers at least this share of the queues. A
+ * smaller imbalance does not justify interrupting queues.
  */
 const MOVES_MIN = 2;
 const MOVES_SHARE_MIN = 0.05;
@@ -31,7 +31,7 @@ export class LeaderSpread implements MetadataListener {
   private readonly options: ReplicationOptions;
   private readonly orders: Pick<SyncOrders, 'isCancelled'>;
   private readonly askToMove: (moves: readonly PlannedMove[]) => void;
-  /** Index of the metadata log at which a node came up last. */
+  /** Index in the metadata log of the latest start or return of a node. */
   private cameAt: number;
   private isDue = true;
   private calmSinceMs: number;
@@ -40,7 +40,7 @@ export class LeaderSpread implements MetadataListener {
   private readonly moving = new Set<number>();
   private movingUntilMs = 0;
 
-  /** The start of this node is the first reason to balance the leaders. */
+  /** A check is due from the beginning, because this node has just started. */
   constructor(
     options: ReplicationOptions,
     orders: Pick<SyncOrders, 'isCancelled'>,
@@ -79,7 +79,7 @@ export class LeaderSpread implements MetadataListener {
     this.calmSinceMs = this.nowMs();
   }
 
-  /** Drops the plan, because it was made for other nodes. */
+  /** Drops the plan, which may be outdated, and starts the waiting time again. */
   private beginAgain(): void {
     this.plan = [];
     this.noteChange();
@@ -121,8 +121,8 @@ export class LeaderSpread implements MetadataListener {
   }
 
   /**
-   * Returns true if a replica is still fetching missing messages. Replicas that fetch only on an order do not
-   * count, because they may never be in sync.
+   * Returns true if a replica is still fetching missing messages. Replicas that wait for `sync_queue` do not count,
+   * because an operator may never run it.
    */
   private isSyncing(queue: ReplicatedDefinition): boolean {
     const { replicas, inSync, marked } = queue.replication;

@@ -22,9 +22,8 @@ export interface LeadershipListener {
   /** This node leads the queue. The log accepts operations until `onDeposed`. */
   onLeading(queueId: number, leader: LeaderLog): CommitListener;
   /**
-   * The queue gets a record of its replicas. Until now it had an ordinary log on this node.
-   * @param done call this when everything that was written to that log is on disk, and nothing more will be
-   *   written
+   * Closes the ordinary log of a queue on this node, because the queue becomes replicated.
+   * @param done call this when the log is completely on disk and accepts no more writes
    */
   release(queueId: number, done: () => void): void;
   /**

@@ -1,7 +1,9 @@
 /**
- * Lists the replicas for which something depends on time, such as overdue answers and watermarks that were
- * not sent. They are advanced on every tick. If there are very many, as after a failover, they take turns, so
- * that a tick stays short. A replica in use is also advanced when it sends something.
+ * Tracks the replicas that need periodic calls of `advance`, for example to detect an overdue answer or to send a new
+ * watermark.
+ *
+ * Each tick advances a limited number of them, round-robin, so that ticks stay short after a failover. A busy replica
+ * is also advanced when it sends operations.
  */
 import type { QueueCopy } from './queue-copy.ts';
 

@@ -26,7 +26,7 @@ export interface ReplicationMetadata {
 export interface ReplicationLiveness {
   /** Whether this node holds the lease (rule 39). */
   isLeaseHeld(nowMs: number): boolean;
-  /** For the controller: whether no node has heard from that node for so long that its lease has expired. */
+  /** Returns true if that node has been silent for so long that its lease has expired. For the controller only. */
   isSilent(nodeId: string, nowMs: number): boolean;
   /** Whether the disk of that node completes no writes, as the node itself reports. Also works for this node. */
   isDiskStalled(nodeId: string): boolean;
@@ -56,7 +56,7 @@ export interface ReplicationOptions {
   readonly after: (ms: number, run: () => void) => void;
   readonly liveness: ReplicationLiveness;
   readonly policies: QueuePolicies;
-  /** Must be told of changes before replication is. */
+  /** Must subscribe to the metadata before the replication driver does. */
   readonly placement: QueuePlacement;
   /**
    * Maximum delay of an answer. A replica that takes longer leaves the in-sync set. Setting

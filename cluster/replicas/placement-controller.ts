@@ -3,8 +3,8 @@
  * are in sync, moves leaders, and removes surplus replicas. `metadata/placement` decides about each step.
  * Only the controller does this.
  *
- * A queue is checked after its record has changed. All queues are checked, some on each tick, after a change
- * of policies or nodes, and by a new controller. There is at most one pending change per queue.
+ * A queue is checked after its record has changed. All queues are checked after a change of policies, nodes or
+ * controller. That scan is spread over several ticks. There is at most one pending change per queue.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { type SetReplicas, together } from '../metadata/commands.ts';
@@ -49,7 +49,7 @@ export class PlacementController implements MetadataListener {
   private readonly downSinceMs = new Map<string, number>();
   private readonly lost = new Set<string>();
 
-  /** @param askToMove asks leaders to move. They may need some time, or not do it */
+  /** @param askToMove asks leaders to hand over their queues. A request may take time or have no effect */
   constructor(options: ReplicationOptions, askToMove: (moves: readonly PlannedMove[]) => void) {
     this.metadata = options.metadata;
     this.placement = options.placement;
@@ -114,8 +114,8 @@ export class PlacementController implements MetadataListener {
   }
 
   /**
-   * Adds some more queues to the list. Queues that are declared during the iteration are included, or were
-   * placed by the same policies.
+   * Continues the scan of all queues. It may miss queues that are declared meanwhile, but those were placed by the
+   * current policies.
    */
   private walkOn(): void {
     if (this.isWalkDue) {

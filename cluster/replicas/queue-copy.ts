@@ -55,7 +55,7 @@ export class QueueCopy implements LeaderOutput {
   /** Assignment number in the record. If it changes, this is another replica (rule 15). */
   readonly assignment: number;
   queue: ReplicatedDefinition;
-  /** Index at which the record, or the incarnation of one of its nodes, last changed here (rule 16). */
+  /** Metadata index of the last change to the queue's record or to the incarnation of one of its nodes (rule 16). */
   changedAt: number;
   leader: LeaderLog | null = null;
   follower: FollowerLog | null = null;
@@ -88,12 +88,12 @@ export class QueueCopy implements LeaderOutput {
     return this.commits !== null;
   }
 
-  /** True if nothing here depends on time. */
+  /** True if this replica needs no periodic calls of `advance`. */
   get isAtRest(): boolean {
     return this.leader === null || (this.leader.isAtRest && !this.isBeingSurveyed);
   }
 
-  /** True while the store determines which messages are in which lane. The broker is told afterwards. */
+  /** True while the store determines the lane of each message. The broker cannot open the queue until then. */
   private get isBeingSurveyed(): boolean {
     return this.commits === null && !this.isHandingOver && !this.replica.log.hasKnownLanes;
   }
@@ -227,8 +227,8 @@ export class QueueCopy implements LeaderOutput {
   }
 
   /**
-   * Returns the member that takes over, or null if none is ready. Among several, the queue's id decides, so
-   * that they share the queues.
+   * Returns the member that takes over, or null if none is ready. If several are ready, the queue's id selects one,
+   * which spreads the queues over the members.
    * @param wished the preferred member, which is waited for
    * @param isLate if true, a member that lacks the last operations is accepted
    */

@@ -37,10 +37,7 @@ export class QueuePlacement implements MetadataListener {
   private readonly policies: QueuePolicies;
   private readonly usualLocator: string;
   private readonly loads = new Map<string, Load>();
-  /**
-   * Replicas that were planned since a declaration was last applied, so that concurrent declarations use
-   * different nodes.
-   */
+  /** Load of the declarations in progress. Counting it spreads concurrent declarations over the nodes. */
   private planned = new Map<string, Load>();
   /** Returns whether a node has been down for so long that its replicas are created elsewhere. */
   isLost: (nodeId: string) => boolean = () => false;
@@ -62,10 +59,7 @@ export class QueuePlacement implements MetadataListener {
     }
   }
 
-  /**
-   * Counts the replicas of a queue. Queues that are deleted with their node do not count, because nothing
-   * decides where they go.
-   */
+  /** Adds `by` to the load of the queue's nodes. Ignores exclusive and transient queues, which are never placed. */
   private count({ owner, leader, replication }: QueueDefinition, by: number): void {
     if (owner !== null) return;
     loadOf(this.loads, leader).leaders += by;
@@ -85,8 +79,8 @@ export class QueuePlacement implements MetadataListener {
   }
 
   /**
-   * Returns the placement for `declare-queue`. Null if the queue goes to `nodeId` without a record, because
-   * it is deleted with its node, or there is no other node.
+   * Returns the placement for `declare-queue`. Returns null for exclusive and transient queues, and in a cluster of one
+   * node. Such a queue lives on `nodeId` and has no record.
    */
   ofNew(queue: QueueDefinition, nodeId: string): Placement | null {
     if (queue.owner !== null || this.view.size('nodes') < 2) return null;

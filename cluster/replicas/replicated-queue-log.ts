@@ -6,9 +6,9 @@
  *                every operation costs each replica a sync
  *   read      -> the live messages of one lane, with complete bodies
  *
- * Positions are those of the leader's log, where other operations use some too. The log contains all
- * messages, including transient ones. They may be delivered when `onStored` has reached them, or immediately
- * if `mayHandOut` allows it (rule 8). There is one object per epoch. After `end` it does nothing.
+ * Messages share the positions of the leader's log with other operations, so their positions have gaps. The log
+ * contains all messages, including transient ones. They may be delivered when `onStored` has reached them, or
+ * immediately if `mayHandOut` allows it (rule 8). There is one object per epoch. After `end` it does nothing.
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
@@ -34,7 +34,7 @@ import type { CommitListener } from './leaderships.ts';
 /** Bytes to read per wanted message. Limits how many small messages are read unnecessarily. */
 const READ_BYTES_PER_MESSAGE = 4096;
 
-/** Maximum size of large bodies in the log that are not committed. Processing them takes some ten milliseconds. */
+/** Maximum size of the uncommitted parts of large bodies. Processing this much takes tens of milliseconds. */
 const SLICED_BYTES_MAX = 4 * 1024 * 1024;
 /** Maximum number of unneeded messages that are read in order to avoid a second read. */
 const RUN_GAP_MAX = 256;
@@ -109,8 +109,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   /**
-   * Settles the last parts in the log if their message is missing, because a former leader ended in the
-   * middle of a large message.
+   * Settles body parts at the end of the log that belong to no message. They remain if a former leader failed while it
+   * appended a large message.
    */
   private settleOrphans(): void {
     const { log } = this.leader.replica;
@@ -213,8 +213,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   /**
-   * Returns the first position of a message with its parts. A large message from the time when the queue had
-   * an ordinary log has no parts in this log, and other messages are at the positions before it.
+   * Returns the position of a message's first body part, or of the message itself if it has no parts. Large messages
+   * that were adopted from an ordinary log have none: their bodies are stored outside this log.
    */
   private firstOf({ position, bodyBytes }: QueuedMessage): number {
     const count = partEntryCount(bodyBytes);
@@ -285,7 +285,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   flush(): void {
     if (this.isEnded) return;
     this.writeWaiting();
-    // The positions are assigned, so everything else comes after the waiting messages.
+    // The next positions are reserved for the waiting messages, so no other operation can be appended yet.
     if (this.waiting.length > 0) return;
     const { isAlone } = this.leader; // a single replica needs no extra sync for a settle
     const isWorthIt = isAlone || this.hasPublished || this.purging.length > 0 || this.settling.length > SETTLING_MAX;

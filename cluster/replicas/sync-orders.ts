@@ -1,8 +1,9 @@
 /**
- * Decides when replicas fetch missing messages: because of the policy, because a node that has them is
- * leaving the cluster, or on an operator's order. `sync_queue` and `cancel_sync_queue` send an order to all
- * nodes. Nodes with a replica that lacks messages carry it out. Every node remembers cancelled queues, to
- * show them to operators, until it restarts.
+ * Decides when replicas fetch missing messages. They do so if the policy asks for it, if a node with a replica is
+ * leaving the cluster, or if an operator orders it.
+ *
+ * The commands `sync_queue` and `cancel_sync_queue` send an order to all nodes. Nodes with a replica that lacks
+ * messages carry it out. Every node remembers cancelled queues, to show them to operators, until it restarts.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeSyncOrder, encodeSyncOrder, type SyncOrder } from '../../proto/peer/replica-reports.ts';

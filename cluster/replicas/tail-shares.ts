@@ -1,6 +1,6 @@
 /**
- * Divides the memory for the newest parts of logs among all replicas on a node. Followers that were away for
- * a moment are sent these parts again.
+ * Divides a fixed amount of memory among the tails of all replicas on a node. A tail is the newest part of a log. The
+ * leader sends it again to a follower that was briefly disconnected.
  */
 import type { QueueCopy } from './queue-copy.ts';
 

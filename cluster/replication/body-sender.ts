@@ -1,7 +1,8 @@
 /**
- * Sends followers the messages that they lack and have requested, one read at a time and at the node's pace.
- * A position without a message in the answer is settled, or lost here; the log contains its settle (rules 28
- * and 31).
+ * Sends followers the missing messages that they request, one read at a time and limited by `SyncPace`.
+ *
+ * An answer omits messages that were settled or that the leader has lost. In both cases, the follower also receives a
+ * settle through the log (rules 28 and 31).
  */
 import { encodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { FollowerSession } from './follower-session.ts';
@@ -27,13 +28,13 @@ export class BodySender {
     this.send = send;
   }
 
-  /** True while a follower waits for `advance`, or may have to wait after the current read. */
+  /** True while a transfer is throttled or a read is running. `advance` must still be called then. */
   get isOwing(): boolean {
     return this.held.length > 0 || this.readsUnderWay > 0;
   }
 
   /**
-   * Continues the transfers that the pace has stopped. Call this periodically.
+   * Continues the transfers that were throttled. Call this periodically.
    * @param isUsed whether clients have used the queue since the last call
    */
   advance(nowMs: number, isUsed: boolean): void {

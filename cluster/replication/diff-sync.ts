@@ -33,7 +33,7 @@ export interface JoinAnswer {
   readonly frames: readonly Buffer[];
   /** Position of the first operation to send after the answer. */
   readonly next: number;
-  /** True if the follower has operations that this log lacks and that were, or may have been, committed (rule 43). */
+  /** True if the leader lacks operations of the follower that may have been committed (rule 43). */
   readonly isIncomplete: boolean;
 }
 

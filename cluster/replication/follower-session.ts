@@ -8,8 +8,8 @@ import { type Replica, UNKNOWN } from './replica.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 /**
- * Maximum number of new operations that wait until a follower has answered for earlier ones. With more, they are sent
- * immediately, so that a fast follower is kept busy.
+ * Maximum number of operations that the leader collects while a follower stores the previous batch. Beyond it, they are
+ * sent immediately, which keeps a fast follower busy.
  */
 export const GATHERED_MAX = 16;
 
@@ -32,7 +32,7 @@ export class FollowerSession implements FrameHead {
    * discarded (rule 43).
    */
   isDisputing = false;
-  /** Position up to which it was sent the missing messages that it has requested. */
+  /** Position up to which the follower's requests for missing messages were answered. */
   fetched = UNKNOWN;
   /** Ranges that it has requested: first, last, ... */
   readonly fetches: number[] = [];
@@ -72,8 +72,8 @@ export class FollowerSession implements FrameHead {
 
   /**
    * Sends operations that the follower does not have yet.
-   * @param isMarkDue sends them even while it is storing a batch, and sends the watermark if there is nothing
-   *   else
+   * @param isMarkDue if true, does not wait for the answer to the previous batch, and sends a new watermark even
+   *   without operations
    */
   feed({ tail, watermark, last }: Replica, output: LeaderOutput, nowMs: number, isMarkDue: boolean): void {
     if (!isMarkDue && this.isStoring(last)) return;

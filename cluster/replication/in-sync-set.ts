@@ -2,10 +2,10 @@
  * The leader's view of the in-sync set: the replicas that the watermark waits for, and the next change of the
  * set to propose.
  *
- * The required set consists of the applied set and of every proposal that may still be accepted, whether it
- * is in transit, lost or unanswered (rule 6). A proposal counts until a version newer than its base has been
- * applied. Proposals are checked when they are applied (rules 10 to 12). This class avoids those that would
- * be refused because of the minimum size.
+ * The required set consists of the applied set and of every proposal that may still be accepted, whether it is in
+ * transit, lost or unanswered (rule 6). A proposal stops counting when this node applies a newer version of the record.
+ * Proposals are checked when they are applied (rules 10 to 12). This class never proposes to shrink the set below its
+ * minimum size.
  */
 import type { QueueRole, ReplicaRole } from './role.ts';
 
@@ -15,7 +15,7 @@ export interface InSyncChange {
   readonly baseVersion: number;
   readonly inSync: readonly string[];
   readonly marked: readonly string[];
-  /** Incarnation and assignment of each member that is new or no longer marked, as the leader has heard from it. */
+  /** Members that are added or lose their mark, with the incarnation and assignment from their joins. */
   readonly added: readonly { nodeId: string; incarnation: number; assignment: number }[];
 }
 

@@ -48,7 +48,7 @@ import { ownCopy } from './tail.ts';
 
 /** A batch is closed when it exceeds this size, or at the end of the turn. */
 const BATCH_BYTES_MAX = 256 * 1024;
-/** Commits that take longer stop deliveries before the commit (rule 8), because this node may be isolated. */
+/** If commits stall for this long, this node may be isolated. Deliveries then wait for the commit (rule 8). */
 const FLOWING_MS = 200;
 /** Maximum number of ranges in one settle of holes. */
 const HOLE_RANGES_MAX = 32_768;
@@ -58,7 +58,7 @@ export class LeaderLog implements ReplicaOwner {
   readonly epoch: number;
   /** End of the log when this epoch began. Messages up to here may have been delivered before. */
   readonly startLast: number;
-  /** A replica must have stored this position to be in sync: `startLast` and the settle of holes (rules 13 and 31). */
+  /** Position that a replica must store to get in sync: `startLast` plus the settles of holes (rules 13 and 31). */
   readonly syncTarget: number;
   private readonly output: LeaderOutput;
   private readonly options: LeaderOptions;
@@ -69,7 +69,7 @@ export class LeaderLog implements ReplicaOwner {
   private readonly held = new Map<string, JoinFrame>();
   /** Replicas whose link broke in this epoch and that have not joined again. */
   private readonly broken = new Set<string>();
-  /** Position up to which a follower has proved that a former leader had committed everything. */
+  /** Highest position that a former leader is known to have committed, according to the joins of followers. */
   private proven = -1;
   private batch: ByteWriter | null = null;
   private batchFirst = 0;
@@ -78,7 +78,7 @@ export class LeaderLog implements ReplicaOwner {
   private readonly startedMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   private isMarkDue = false;
-  /** Time of the last `advance` that found everything committed that the one before had seen. */
+  /** Last time at which commits kept up, that is, at which `advance` found `lastSeen` committed. */
   private flowedMs: number;
   private readonly reads: LogReads;
   private readonly bodies: BodySender;
@@ -119,9 +119,10 @@ export class LeaderLog implements ReplicaOwner {
   }
 
   /**
-   * Handles a promotion during a sync (rule 40). Missing messages are lost. The publishers are forgotten by an operation
-   * of the log: otherwise a later publish would hide the lost ones, also from later leaders. Holes can also come from an
-   * earlier promotion of this kind that was itself undone.
+   * Handles a promotion during a sync (rule 40): the missing messages are lost and become holes.
+   *
+   * It also appends an operation that clears the table of publishers. Otherwise, a lost message that is published again
+   * would look like a duplicate. The table is also cleared if holes may remain from an earlier such promotion.
    */
   private takeOverSync(): void {
     const { wanted, holes } = this.replica;
@@ -177,7 +178,8 @@ export class LeaderLog implements ReplicaOwner {
    */
   get mayConfirm(): boolean {
     if (this.isStopped) return false;
-    // With `always`, all members may be considered dead together, and would confirm to each other forever.
+    // With `ha-promote-on-failure: always`, a replica outside the set may be promoted while all members are isolated
+    // together. Answers of the members then do not prove that this node still leads.
     const isLeaseNeeded = this.set.required.length === 0 || this.role.isUncleanAllowed;
     return !isLeaseNeeded || this.output.isLeaseValid();
   }
@@ -190,7 +192,11 @@ export class LeaderLog implements ReplicaOwner {
     return position;
   }
 
-  /** @param ranges first, last, ...: at most OPERATION_PAIRS_MAX. @param isPersistent true if one of the messages is */
+  /**
+   * Appends a settle and returns its position.
+   * @param isPersistent true if any of the messages is persistent
+   * @param ranges pairs of first and last position, at most OPERATION_PAIRS_MAX
+   */
   settle(isPersistent: boolean, ranges: readonly number[]): number {
     return this.append(OperationKind.settle, isPersistent, ranges);
   }
@@ -199,7 +205,10 @@ export class LeaderLog implements ReplicaOwner {
     return this.append(OperationKind.purge, isPersistent, ranges);
   }
 
-  /** @param counts position, delivery count, ... */
+  /**
+   * Appends a requeue and returns its position.
+   * @param counts pairs of position and delivery count
+   */
   requeue(isPersistent: boolean, counts: readonly number[]): number {
     return this.append(OperationKind.requeue, isPersistent, counts);
   }
@@ -247,8 +256,9 @@ export class LeaderLog implements ReplicaOwner {
 
   /**
    * Sends new operations to the followers, together with the watermark. While all followers are storing a batch, new
-   * operations are collected until one answers, at the latest until the next `advance`. A new watermark alone (rule 9)
-   * also waits for `advance`: usually a batch carries it before, and each frame costs both nodes a turn.
+   * operations are collected until one answers, at the latest until the next `advance`. A new watermark without
+   * operations is sent only after `advance` (rule 9). This usually saves a frame, because the next batch carries the
+   * watermark.
    * @param isUrgent sends everything now
    * @returns false if operations are being collected
    */
@@ -305,7 +315,7 @@ export class LeaderLog implements ReplicaOwner {
     } else this.admitFollower(nodeId, join);
   }
 
-  /** Answers a join. If it proves that more is committed than this node knows, first raises the watermark (rule 24). */
+  /** Answers a join. First raises the watermark if the follower knows of a higher committed position (rule 24). */
   private admitFollower(nodeId: string, join: JoinFrame): void {
     const { replica } = this;
     const committed = provenCommitted(replica, join);
@@ -313,7 +323,8 @@ export class LeaderLog implements ReplicaOwner {
       this.proven = Math.max(this.proven, committed);
       this.advanceWatermark();
     }
-    // The local disk must first store more, or operations that are in no batch must be committed.
+    // The join waits until the watermark has reached `committed`. It also waits for the commit of operations that were
+    // appended without followers: they are not in the tail, so they cannot be sent.
     if (committed > replica.watermark || replica.watermark + 1 < replica.tail.first) {
       this.held.set(nodeId, join);
       return;
@@ -359,7 +370,7 @@ export class LeaderLog implements ReplicaOwner {
       this.endSession(nodeId, `more than ${FETCH_RANGES_MAX} ranges asked for at once`);
   }
 
-  /** Reads live messages of one lane for the queue, and those whose settle is not committed. Results arrive in order. */
+  /** Reads live messages for the queue. A message is live until its settle is committed. Results arrive in order. */
   read(reader: LogReader, first: number, last: number, bytesMax: number, lane: number | null): void {
     this.reads.add(reader, first, last, bytesMax, lane);
   }
@@ -444,7 +455,7 @@ export class LeaderLog implements ReplicaOwner {
     if (this.replica.owner === this) this.replica.owner = null;
   }
 
-  /** Returns whether a hand-over to this node loses nothing. The queue must already have stopped appending. */
+  /** Returns whether `nodeId` can take over without losing an operation. The queue must have stopped appending. */
   canHandOverTo(nodeId: string): boolean {
     const session = this.sessions.get(nodeId);
     const { last, watermark } = this.replica;

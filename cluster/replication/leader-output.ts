@@ -12,8 +12,8 @@ export interface LeaderOutput {
   /** Proposes a change to the metadata log. If it is refused or gets no answer, `onProposalEnded` is called. */
   propose(change: InSyncChange): void;
   /**
-   * Returns whether the controller's last heartbeat is recent enough (rule 39). Called where another replica
-   * could lead without this node's knowledge.
+   * Returns whether the controller's last heartbeat is recent enough (rule 39). The leader asks only if it could be
+   * replaced without noticing.
    */
   isLeaseValid(): boolean;
   onCommitted(watermark: number): void;

@@ -1,7 +1,7 @@
 /**
- * Chooses the replica to promote while a queue has no leader. Replicas report after they have applied that
- * the leadership is vacant. From then on they accept nothing from the old leader, because a FollowerLog
- * serves one epoch, and the vacancy has begun a new one.
+ * Chooses the replica to promote while a queue has no leader. A replica reports the state of its log when it learns
+ * that the leadership is vacant. The vacancy begins a new epoch, so the replica accepts nothing more from the old
+ * leader.
  *
  *   mostComplete   members of the in-sync set have compared their logs: no confirmed message is lost (rule 42)
  *   bestReport     no member is left, and the policy allows the loss of messages (rules 37 and 38)
@@ -24,8 +24,8 @@ export function reportOf(replica: Replica, nodeId: string, incarnation: number, 
 }
 
 /**
- * Returns the best report: not syncing before syncing, then the later epoch, then the longer log. Among
- * equals, the first.
+ * Returns the best report. It prefers a replica without an open sync, then the later epoch, then the longer log. In a
+ * tie, the first report wins.
  */
 export function bestReport(reports: readonly ReplicaReport[], epoch: number): ReplicaReport | null {
   let best: ReplicaReport | null = null;
@@ -74,8 +74,8 @@ export function mostComplete(
 }
 
 /**
- * Returns the members whose messages above the end of the promoted log may have been confirmed. Returns none if at
- * least two members have reported: the better one is complete, and what others have beyond it was never confirmed.
+ * Returns the members that may have confirmed messages which the promoted replica lacks. The list is empty if at least
+ * two members have reported, because the better of two logs has every confirmed message.
  */
 export function uncomparedMembers(inSync: readonly string[], reports: readonly ReplicaReport[]): readonly string[] {
   const absent = inSync.filter((nodeId) => !reports.some((report) => report.nodeId === nodeId && !report.isSyncOpen));

@@ -113,8 +113,8 @@ export class PublisherTable {
   }
 
   /**
-   * Makes all changes up to the watermark permanent. Returns the rows of the publishers that they changed, as
-   * they are at that watermark, for the disk.
+   * Makes all changes up to the watermark permanent. Returns the rows to write to disk: the state of each changed
+   * publisher at that watermark.
    */
   commit(watermark: number): PublisherRow[] {
     const changed = new Set<number>();

@@ -37,7 +37,7 @@ import { Tail, TailBatch } from './tail.ts';
 
 /** The value of `stored` until the store has reported it. It differs from -1, which means a stored, empty log. */
 export const UNKNOWN = -2;
-/** Number of epochs above which those without a live message are removed. */
+/** When the history has this many epochs, those before the oldest live message are removed. */
 const EPOCHS_BEFORE_TRIM = 32;
 
 /** The current role of the replica, which receives the results of the store. */
@@ -305,9 +305,8 @@ export class Replica implements ReplicaLogListener {
   }
 
   /**
-   * Handles the answer that the leader does not have these messages, because they are settled (rule 28). They
-   * count as holes until the settle is committed here: if the leader is lost together with the settle,
-   * another replica may still have the message.
+   * Records that the leader has already settled these wanted messages (rule 28). They count as holes until the settle
+   * is committed here. If the leader fails before that, the settle may be lost, and the messages are needed again.
    */
   gone(first: number, last: number): void {
     if (first > last || this.wanted === null || this.wanted.isEmpty) return;

@@ -31,10 +31,7 @@ export interface QueueRole {
   readonly minInSync: number;
   /** `ha-promote-on-failure: always`: a replica that is not in sync may lead if no member seems to be alive. */
   readonly isUncleanAllowed: boolean;
-  /**
-   * Index in the metadata log at which the record, or the incarnation of one of its nodes, last changed (rule
-   * 16).
-   */
+  /** Metadata index of the last change to the record or to the incarnation of one of its nodes (rule 16). */
   readonly changedAt: number;
   /** Index up to which this node has applied the metadata log. */
   readonly metadataIndex: number;

@@ -1,7 +1,8 @@
 /**
- * Keeps joins from followers that have applied more of the metadata than this node, which may be the leader
- * without knowing it yet. They wait until this node has applied as much. Only the newest join of each
- * follower and queue is kept, and they are dropped when the link ends (rules 16 and 17).
+ * Defers joins from followers that have applied more of the metadata than this node. This node may be their leader
+ * without knowing it yet, so it answers only after it has caught up (rules 16 and 17).
+ *
+ * Only the newest join per follower and queue is kept. It is dropped when the link ends.
  */
 import type { JoinFrame } from '../../proto/peer/replication-frames.ts';
 

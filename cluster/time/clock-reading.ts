@@ -17,7 +17,7 @@ export class ClockReading {
     return Math.max(this.latest, this.before);
   }
 
-  /** There are readings from more than 5 seconds: a delay of the network or of this process has not changed them all. */
+  /** True once the readings span 5 seconds. A short delay of the network or this process cannot affect all of them. */
   get isCertain(): boolean {
     return this.before > Number.NEGATIVE_INFINITY;
   }

@@ -68,7 +68,7 @@ export class ClusterTime implements PeerListener, FrameHandler {
   /** When this node began to decide, as the controller; -1: it is not deciding. */
   private decidingSinceMs = -1;
   private waiting: (() => void)[] = [];
-  /** This node serves clients, and its time was not agreed when it began. */
+  /** True if this node began to serve clients before its time was agreed, as in a rolling upgrade. */
   private isInUse = false;
 
   /** Subscribes to the network: call it before the first link. */
@@ -156,7 +156,7 @@ export class ClusterTime implements PeerListener, FrameHandler {
     else if (agreed.length === 0 && isController && status !== null) this.decide(status.membership.voters, nowMs);
   }
 
-  /** No member has an agreed time. */
+  /** Chooses the time of the cluster. The controller calls this while no member has an agreed time. */
   private decide(voters: readonly string[], nowMs: number): void {
     if (this.decidingSinceMs < 0) this.decidingSinceMs = nowMs;
     const known = voters.flatMap((voter) => this.peers.get(voter) ?? []);

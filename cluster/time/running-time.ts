@@ -20,7 +20,9 @@ const WALL_CHANGE_MS = 100;
 const STEP_MS = 1000;
 /** Largest correction by a call of `approach`, which is 1 % of the time between two calls. */
 const FORWARD_MS = 0.5;
-/** The same backwards, 0.1 %. Monotonic clocks drift by less, and late readings do little harm. */
+/**
+ * Largest backward correction, 0.1 %. It exceeds the drift of monotonic clocks, but limits the harm of late readings.
+ */
 const BACK_MS = 0.05;
 
 export class RunningTime implements MessageTime {

@@ -18,15 +18,9 @@ export interface Patience {
 /** The shortest time of a timer. */
 export const PAUSE_MS = 1;
 
-/**
- * A client that begins to wait this soon after a commit was waiting for that commit. It will also wait for
- * the next one.
- */
+/** If `hurry` follows a commit within this time, the client is assumed to wait for each commit before it continues. */
 const ANSWERED_WITHIN_MS = 0.15;
-/**
- * Number of commits that then start without a delay. With delays, a client that waits for each commit would
- * become slower.
- */
+/** Number of commits that start without a delay after such a client was detected. Delays would slow it down. */
 const EAGER_COMMITS = 8;
 
 export class CommitGathering {
@@ -69,7 +63,7 @@ export class CommitGathering {
   begin(): boolean {
     if (this.patience === null || this.isAwaited || this.eagerCommits > 0) return false;
     this.isOn = true;
-    // the pause of an earlier delay that `hurry` has ended; it makes this delay shorter
+    // The timer of an earlier delay is still running. It is reused, so this delay is shorter.
     if (this.isPauseRunning) return true;
     this.isPauseRunning = true;
     this.patience.pause(this.onPauseOver);

@@ -86,9 +86,10 @@ export class CommitHistory {
   }
 
   /**
-   * Call it when the latest commit was written. A sync includes only the newest write-ahead log. An unsynced
-   * commit may be the last one of the previous log, which LevelDB does not sync, but writes as a table later.
-   * It has done so when two more write buffers were written.
+   * Records that the latest commit was written.
+   *
+   * A sync covers only LevelDB's newest write-ahead log, and an earlier unsynced commit may be in the previous log.
+   * That commit is safe only when LevelDB has written it to a table, which is certain after two more write buffers.
    */
   written(isSync: boolean): void {
     const own = this.next - 1;

@@ -2,8 +2,8 @@
  * Implements KeyValueDatabase with LevelDB. This is the only file that uses classic-level, whose promises end
  * here.
  *
- * V8 frees the native memory of classic-level when it collects the objects, but does not know its size, and
- * so does it late. Therefore, batches are reused, and iterators are emptied.
+ * The native memory of classic-level is freed only when V8 collects its objects. That happens late, because V8 does not
+ * know the size of this memory. Therefore, batches are reused, and iterators are emptied.
  */
 import { Level } from 'level';
 import { removeOrphans } from '../level-files/orphans.ts';

@@ -70,7 +70,7 @@ export interface DataDir {
   readonly isNew: boolean;
   readonly messages: KeyValueDatabase;
   readonly raft: KeyValueDatabase;
-  /** One for each database, which stops it. */
+  /** Each database has its own watch, and stops it when it closes. */
   readonly messagesSpace: DiskSpaceWatch;
   readonly raftSpace: DiskSpaceWatch;
   /** The damage that was accepted. Empty without `acceptDamage`. */
@@ -214,8 +214,8 @@ async function mendTables(path: string, damagedTables: readonly DamagedTable[]):
 }
 
 /**
- * Makes LevelDB write a table with accepted damage again, so that the damage is not found at the next start.
- * This happens when something above the table is compacted through it.
+ * Makes LevelDB write a table with accepted damage again, so that the damage is not found at the next start. LevelDB
+ * rewrites a table only if a higher level overlaps it, so this first deletes an unused key at each end.
  */
 async function rewriteTable(database: LevelDatabase, smallest: Buffer, largest: Buffer): Promise<void> {
   const batch = new WriteBatch();

@@ -24,7 +24,7 @@ const REOPEN_BYTES_MIN = 2 * 1024 * 1024;
 
 interface Waiting {
   readonly freeBytesMin: number;
-  /** This is enough if reopening also deletes what an interrupted compaction has left. */
+  /** Lower threshold that applies if an interrupted compaction has left files. Their size then counts as free space. */
   readonly withOrphansMin: number;
   readonly back: () => void;
 }

@@ -2,9 +2,8 @@
  * Checks the files of a LevelDB database before LevelDB opens it. LevelDB silently repairs or deletes what it
  * considers an incomplete write, and then the evidence is lost.
  *
- * Returns a sentence with file and place for each damage, or nothing if all confirmed data is there. Only
- * damage to the very last write of a file can't be distinguished from a write that a power failure has
- * interrupted.
+ * Returns a sentence with file and place for each damage, or nothing if all confirmed data is there. It cannot detect
+ * damage to the last write of a file, which looks like a write interrupted by a power failure.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -99,7 +98,7 @@ async function checkTables(
 
 const SELF_CHECKED: readonly number[] = [Prefix.records, Prefix.parts, Prefix.transientParts, Prefix.transientRecords];
 
-/** Returns false for blocks whose keys are all of one kind that its readers check. */
+/** Returns false if a block contains only records or only body parts. Those are checked when they are read. */
 function holdsOtherKeys(after: Buffer | null, last: Buffer): boolean {
   if (after === null || after.length === 0 || last.length === 0) return true;
   return after[0] !== last[0] || !SELF_CHECKED.includes(last[0]!);

@@ -20,8 +20,8 @@ const READ_ONCE_BYTES = 256 * 1024 * 1024;
 type RunEnd = 'resting' | 'rewriting' | 'unreadable';
 
 /**
- * Returns up to which size the database must be read completely before LevelDB opens it. 0 if the last run
- * did not end during a compaction. Infinity if two runs in succession did, or if one has found damage.
+ * Returns a size limit: a database up to this size must be checked completely before LevelDB opens it. 0 if the last
+ * run did not end during a compaction. Infinity if two runs in succession did, or if one has found damage.
  */
 export async function suspectedBytes(path: string): Promise<number> {
   const end = runEnd(await tailOf(join(path, 'LOG')));

@@ -45,8 +45,8 @@ export async function checkLostCommits(paths: readonly string[]): Promise<string
   }
   const oldest = commits[0]?.number ?? 0;
   if (bad.length === 0 || oldest === 0) return [];
-  // Older commits are in tables. So only the commits between those in the logs must exist, and the one before
-  // the first if there is damage at that place.
+  // Commits before the oldest one in the logs are in tables, so they are not expected here. If the log is damaged
+  // before its first commit, the preceding commit is checked too.
   const from = isFirstDamaged ? oldest - 1 : oldest;
   const missing = missingCommits(commits.map((commit) => ({ ...commit, oldestKept: from })));
   return missing.length === 0 ? [] : [`${bad.join('; ')}: commits ${runsText(missing)} were synced and are gone`];

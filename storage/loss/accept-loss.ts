@@ -40,7 +40,7 @@ export interface QueueWalk {
   lastEpoch: number;
   /** Whether the queue's own record is intact, so that its former number of messages is known. */
   readonly isCounted: boolean;
-  /** Bodies in parts have their parts beside the records up to this position. Infinity except in a replica's log. */
+  /** Last position whose large body is stored under separate keys. Infinity, except in a replica's log. */
   partsLast: number;
   /**
    * Positions of live messages, only in a replica's log. They are never holes, even if another lane has lost

@@ -137,8 +137,7 @@ export class ChainReader {
   /** Checks that all messages between the last one seen and `before` are settled. */
   private requireSettled(before: number, key: Buffer | null): void {
     if (before <= this.known || this.chain.settled.covers(this.known + 1, before)) return;
-    // An earlier read skipped a range that is being settled, and it is not known yet where that begins on
-    // this chain.
+    // The gap may belong to a range that is being settled and whose exact edges are not known yet.
     if (this.chain.roughs.some(({ first, last }) => first <= before && last > this.known)) return;
     const where = key === null ? 'at the end of the lane' : `before record ${key.toString('hex')}`;
     throw new DamageError(

@@ -147,10 +147,7 @@ export class Chain implements LaneState {
     return false;
   }
 
-  /**
-   * Returns whether `position` was settled before `range` began to be settled. The other messages are counted
-   * for the range.
-   */
+  /** Returns whether `position` was already settled when the settling of `range` began. */
   wasSettledBefore(range: PositionRange, position: number): boolean {
     if (this.settled.has(position)) return true;
     const earlier = this.roughs.slice(0, this.roughs.indexOf(range));

@@ -49,7 +49,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   private readonly logs = new Map<number, LevelQueueLog>();
   /** Queues whose log is that of a replica. */
   private readonly replicas = new Set<number>();
-  /** Removed logs whose keys still exist: their number, and what waits until they are deleted. */
+  /** By queue id: the number of removed logs whose keys still exist, and the new logs that wait for their deletion. */
   private readonly leaving = new Map<number, { count: number; readonly waiting: CommitSource[] }>();
   private steps: Step[] = [];
   private hasFailed = false;
@@ -78,8 +78,8 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   }
 
   /**
-   * @param incarnation number of this start, one higher than that of the previous one. With 0, no start
-   *   follows another one.
+   * @param incarnation number of this start, one higher than that of the previous one. With 0, the record of the last
+   *   normal stop is ignored.
    * @throws DamageError that names the damage
    */
   static async open(
@@ -179,7 +179,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     });
   }
 
-  /** Marks the queue as one with the log of a replica, which already has the state found by the start. */
+  /** Registers that the queue's log is opened as a replica. The caller has taken over its state from `stateOf`. */
   openReplica(queueId: number): void {
     invariant(!this.logs.has(queueId) && !this.replicas.has(queueId), 'a queue has one log');
     this.states.delete(queueId);

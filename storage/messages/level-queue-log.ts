@@ -28,7 +28,7 @@ const POSITIONS_RESERVED = 4096;
 /** Maximum number of settled ranges in the queue's own record, over all lanes. If there are more, pages are used. */
 export const INLINE_RANGES_MAX = 256;
 
-/** With more data than this, a commit is not delayed, because its size determines its cost. */
+/** A commit with more bytes than this is not delayed, because a larger batch would save little. */
 const GATHERED_BYTES_MAX = 32 * 1024;
 
 /** Shared by all logs, because it is only used within one call. */
@@ -468,8 +468,8 @@ const REPLICA_PREFIXES: readonly Prefix[] = [
 ];
 
 /**
- * Returns all key ranges of a queue. Those by which a start finds it are last (its record, the head of a
- * replica).
+ * Returns all key ranges of a queue, in the order of deletion. The queue's record and the replica's head come last, so
+ * that a start can find and finish an interrupted deletion.
  */
 export function queueRanges(queueId: number, generation: number): (readonly [Buffer, Buffer])[] {
   const heads = [

@@ -19,7 +19,7 @@ export interface LogStore {
   /** Number of this start, which is part of the keys of transient messages. */
   readonly generation: number;
   unwrittenBytes: number;
-  /** Shared limit for what the logs of replicas remember of their latest records. */
+  /** Memory limit that the `RecentRecords` of all replicas share. */
   readonly recent: RecentBudget;
   /** Calls `step` in the stores stage of a turn, never inside this call. */
   defer(step: Step): void;

@@ -35,7 +35,7 @@ export interface QueueLogListener {
    * requested end.
    */
   onRead(lane: number, items: QueuedMessage[], isEnd: boolean): void;
-  /** Called at a normal stop. Returns the position from which on no message of the lane was ever delivered. */
+  /** Returns the position below which messages of the lane may have been delivered. Called at a normal stop. */
   handedOutBelow(lane: number): number;
   /** Answer to `QueueLog.page`: these messages are on disk, and their content may be removed from memory. */
   onPaged(items: readonly QueuedMessage[]): void;

@@ -123,8 +123,8 @@ function applyRange(chain: Chain, range: PositionRange, live: Live, edges: Edges
 }
 
 /**
- * Returns where the settled range begins: directly behind the message before its first one, or -1 if it has
- * no messages.
+ * Returns the first position to settle, which follows the last message before the range. Returns -1 if the range has no
+ * messages.
  */
 function firstLink(chain: Chain, edges: Edges, range: PositionRange): number {
   for (const pair of [edges.below, edges.next]) {

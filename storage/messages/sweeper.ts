@@ -13,8 +13,8 @@ export interface SweepTask {
   /** The key ranges to delete. */
   readonly ranges: readonly (readonly [from: Buffer, until: Buffer])[];
   /**
-   * What one range deletes is synced before the next one begins. Otherwise a power failure could take back a commit and
-   * keep a later one: a queue's messages would exist without the queue's record.
+   * If set, the deletion of each range is synced before the next begins. Otherwise, a power failure could undo only the
+   * earlier deletion, and leave a queue's messages without its record.
    */
   readonly isOrdered?: true;
   /** Called when the commit with the last slice begins, to add to it. May be null. */

@@ -31,9 +31,8 @@ import type {
 } from './raft-store-api.ts';
 
 /**
- * How long writes without a waiting client may stay in memory: rows, which the log contains too, and entries
- * that need not survive the process. Most of them join another commit, or are deleted before they were ever
- * written.
+ * Maximum delay of writes that need no immediate sync: rows, which can be rebuilt from the log, and short-lived
+ * entries. Most of them join another commit, or are deleted before they are written.
  */
 const WRITE_BEHIND_MS = 100;
 /** Number of entries that `compact` deletes with each commit. */

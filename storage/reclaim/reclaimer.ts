@@ -2,11 +2,10 @@
  * Frees the disk space of deleted data. LevelDB frees it only when it rewrites the files that contain it, and
  * it rewrites files only when more data is written. Without this class, a drained backlog would stay on disk.
  *
- * In: the deletions of chains and sweeps. Once a second, if there are any, this class checks how much space
- * their key ranges still need, and makes LevelDB rewrite them if that is worthwhile. The threshold is low
- * when little is written, and high under load, when LevelDB frees most of it by itself. Live records in a
- * range are rewritten, too, so a range has to wait until half of it was deleted. Never more data is rewritten
- * than was deleted.
+ * In: the deletions of chains and sweeps. Once a second, if there are any, this class checks how much space their key
+ * ranges still need, and makes LevelDB rewrite them if that is worthwhile. The threshold is low when little is written,
+ * and high under load, when LevelDB frees most of it by itself. Live records in a range are rewritten, too, so a range
+ * has to wait until half of it was deleted. So it never rewrites more data than was deleted.
  *
  * Source: LevelDB db/db_impl.cc (CompactRange, PickLevelForMemTableOutput); decision 0010.
  */
@@ -21,7 +20,7 @@ const IDLE_WRITTEN_BYTES_MAX = 1024 * 1024;
 const IDLE_DELETED_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum size of one rewrite, which occupies LevelDB's only thread for about 0.1 s. */
 const PIECE_BYTES = 64 * 1024 * 1024;
-/** Distance between two keys that make LevelDB rewrite everything between them: ten of its files. */
+/** Maximum size of one forced rewrite (see `compactRest`), about ten LevelDB files. */
 const FORCED_PIECE_BYTES = 16 * 1024 * 1024;
 /** If there are more ranges of removed queues than this, neighbours are joined, whatever lies between them. */
 const RUNS_MAX = 1024;
@@ -200,9 +199,9 @@ export class Reclaimer implements CommitSource {
   }
 
   /**
-   * Rewrites data that LevelDB would never rewrite by itself. Messages that were written and deleted before
-   * they reached a file may be in a file of the lowest level, with none above it. Deleting an unused key at
-   * both ends creates data above it, which then moves down through it.
+   * Forces LevelDB to rewrite files of its lowest level, which can contain messages together with their deletions.
+   * LevelDB rewrites such a file only if a higher level overlaps it. Deleting an unused key at each end of the range
+   * creates that overlap.
    */
   private async compactRest(run: KeyRun): Promise<void> {
     const left = (await this.measure(run.first, run.last)) - (run.size - run.dead);
@@ -255,7 +254,7 @@ interface Judged {
   readonly span: TakenSpan | null;
   /** About how much was deleted, whether it is in files or not. */
   readonly bytes: number;
-  /** The part of that which is at most in LevelDB's write buffer and write-ahead log. */
+  /** The part of `bytes` that is not in table files. It may be in LevelDB's write buffer and write-ahead log. */
   readonly inMemory: number;
   readonly run: KeyRun;
 }

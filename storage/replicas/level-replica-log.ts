@@ -2,10 +2,11 @@
  * The log of one replica in the message database. It passes messages to one chain for each lane and kind, and
  * writes other data that must survive beside them (see replica-rows).
  *
- * A commit contains everything up to now. If records must be read before they can be changed, it contains
- * nothing until this is done. So after a crash, the log has the effect of all calls up to a certain one.
- * Commits with only transient messages are not synced, and a later sync may not include them (see
- * CommitHistory). So their changes of existing rows are written again with the next synced commit.
+ * A commit contains either all pending changes of this log or none. It contains none while records must be read before
+ * they can be changed. After a crash, the disk therefore reflects a prefix of the calls.
+ *
+ * Commits with only transient messages are not synced, and a later sync may not cover them (see CommitHistory). The
+ * next synced commit therefore writes their changed rows again.
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
@@ -85,7 +86,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   /** The current commit is the first one without the removed log. */
   private isSkipped = false;
   private isGone = false;
-  /** Data that is in the way is being deleted. Nothing is written or read before this has finished. */
+  /** True while keys that this log needs are being deleted in the background. Writes wait until that has finished. */
   private isHeld = false;
   private changes = 0;
   private runningChanges = 0;
@@ -136,7 +137,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     return false;
   }
 
-  /** One adopted lane contains everything up to its end. With several, the messages between them are unknown. */
+  /** False until the survey ends if several lanes were adopted, or if the count of a lane is inexact. */
   get hasKnownLanes(): boolean {
     let unsurveyed = 0;
     for (const chain of this.chains) {
@@ -153,9 +154,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   }
 
   /**
-   * Records a change that follows from the watermark. It is written with the next commit that is needed
-   * anyway, or when there are many of these changes. If it is lost in a crash, it follows again from the
-   * operations in the log. This saves one sync for each batch of messages.
+   * Records a change that results from a new watermark, without starting a commit. This saves one sync per batch of
+   * messages. The change is written with the next commit. If a crash loses it, it is derived from the log again.
    */
   private changedByWatermark(isSyncDue: boolean): void {
     if (isSyncDue) this.isSyncDue = true;

@@ -33,10 +33,7 @@ import type { ReplicaLogListener, ReplicaStore } from './replica-store.ts';
 const LOOKS_MAX = 16;
 const NOBODY: ReplicaLogListener = { onWriting() {}, onStored() {}, onRead() {} };
 
-/**
- * Longest time until a change of the watermark is written if nothing else is. So an idle queue releases its
- * disk space.
- */
+/** Maximum delay before a new watermark is written. Without this write, an idle queue would not free its disk space. */
 export const REST_MS = 100;
 
 /** Calls `run` once, after `REST_MS`. */

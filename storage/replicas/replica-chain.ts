@@ -82,12 +82,12 @@ export class ReplicaChain {
   private gap: RecordWindow | null = null;
   /** The value of `cutAt` for which the windows were read. */
   windowsCutAt = Infinity;
-  /** The positions that the windows were read to collect. Null: they were read for another reason. */
+  /** Settled positions that the next commit collects. Null if the windows were read for a truncation or insertion. */
   collecting: PositionSet | null = null;
 
   /** Ranges that the store's sweeper deletes as a whole. */
   readonly sweeps: PositionRange[] = [];
-  /** Last position that the log of an ordinary queue has written. -1: this does not matter any more. */
+  /** Last position that was adopted from an ordinary log. -1 if no adopted message needs special handling. */
   adoptedLast = -1;
   isSurveyed = true;
   /** Messages that were inserted since the survey began, at positions where the ordinary log may have had nothing. */

@@ -28,7 +28,7 @@ export interface ReplicaHead {
   readonly watermark: number;
   /** -1: no sync is open. */
   readonly syncPosition: number;
-  /** Last position of the adopted log of an ordinary queue. -1: there is none, or it does not matter any more. */
+  /** Last position that was adopted from an ordinary log. -1 if no adopted message needs special handling. */
   readonly adoptedLast: number;
   readonly history: readonly EpochStart[];
 }

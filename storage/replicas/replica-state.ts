@@ -57,7 +57,7 @@ function laneState(chain: ReplicaChain): LaneState {
   return { lane, settled: set, last, head, count, bodyBytes, sweeps };
 }
 
-/** Returns the chain of persistent messages that a start, or the log of an ordinary queue, has left. */
+/** Creates the chain of a lane's persistent messages from its stored state. */
 export function restoredChain(store: ChainStore, queueId: number, state: LaneState): ReplicaChain {
   const { lane, settled, last, head, count, bodyBytes, sweeps } = state;
   const chain = newChain(store, queueId, lane, true);

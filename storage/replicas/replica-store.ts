@@ -1,9 +1,9 @@
 /**
  * The interface between replication and its store: the log of one queue on this node, as leader or follower.
  *
- * All logs are in the same database as the message store, with the same order of writes (rule 2). A call only
- * records a change, and the commit at the end of the turn contains all of them. So after a crash, the log has
- * the effect of all calls up to a certain one. Callbacks never run inside a call.
+ * All logs are in the same database as the message store, with the same order of writes (rule 2). A call only records a
+ * change, and the commit at the end of the turn contains all of them. So after a crash, the disk reflects a prefix of
+ * the calls. Callbacks never run inside a call.
  *
  * In LevelDB, messages are in the packed records of message-keys (see replica-chain), and other data is in
  * separate rows (see replica-rows).
@@ -20,9 +20,8 @@ export interface ReplicaEntry {
   /** Number of failed deliveries, according to the log up to the watermark. */
   readonly deliveryCount: number;
   /**
-   * The message as in a publish, with `previousGap` 0 because each store has its own. It contains the body,
-   * or is marked "in parts": the parts are then in publishes of their own, which the store does not relate to
-   * it.
+   * The message as in a publish, with `previousGap` 0 because each store has its own. It contains the body unless it is
+   * marked "in parts". Each part is then a separate publish, which the store treats as an independent message.
    */
   readonly entry: Buffer;
 }
@@ -93,8 +92,8 @@ export interface SyncStart {
 
 export interface ReplicaLogListener {
   /**
-   * Called when a commit begins. It contains all earlier calls, and those that are made inside this callback,
-   * which is the only one that may call the log. Stores in memory do not call it.
+   * Called when a commit begins. This is the only callback that may call the log, and the commit includes those calls.
+   * Stores in memory do not call it.
    */
   onWriting(): void;
   /**
@@ -113,14 +112,13 @@ export interface ReplicaLogListener {
 export interface ReplicaLog {
   readonly recovered: RecoveredReplica;
   /**
-   * True if the log was an ordinary queue's, and still has messages whose bodies are not publishes of the
-   * log, so that followers can't receive them. The leader admits no replicas until these messages are gone.
-   * Also true while this is unknown.
+   * True while the log may contain large messages that were adopted from an ordinary log. Their bodies are stored
+   * outside the log, so followers can't receive them. The leader refuses joins until these messages are gone.
    */
   readonly hasOwnParts: boolean;
   /**
-   * Whether `lanes`, and `live` of one lane, are correct. False for some time after an ordinary queue's log
-   * was adopted, until it is known which positions between the messages of a lane belong to other lanes.
+   * Whether `lanes()` and `live(until, lane)` are exact. After an ordinary log was adopted, this can be false until the
+   * survey has found the lane of each position.
    */
   readonly hasKnownLanes: boolean;
   /**

@@ -1,6 +1,6 @@
 /**
- * Reads once every record that a replica's log has adopted from an ordinary queue. In such records, positions
- * between messages are neither settled nor live, and bodies may be in separate parts.
+ * Scans the records that a replica has adopted from an ordinary log. A replica needs every position to be live or
+ * settled, so the scan settles the unused positions between messages. It also finds bodies in separate parts.
  *
  *   before   ##[m]..[m]...[m]####[m]      # settled   . nothing
  *   after    ##[m]##[m]###[m]####[m]

@@ -1,7 +1,7 @@
 /**
- * The background work of a replica's log: reads records that the next commit must change, collects settled
- * messages, has whole ranges deleted, and surveys adopted records. It reads one thing at a time, and each
- * read ends in a commit.
+ * The background work of a replica's log. It reads records that the next commit must change, collects settled messages,
+ * passes settled ranges to the sweeper, and surveys adopted records. Only one read runs at a time, and a commit follows
+ * each read.
  */
 import { LazySet } from '../../proto/base/lazy-map.ts';
 import type { LogStore } from '../messages/log-store.ts';
@@ -108,8 +108,8 @@ export class ReplicaUpkeep {
   }
 
   /**
-   * Has the ranges deleted, after the commit that records this. Otherwise, a crash could find fewer messages
-   * than were counted.
+   * Passes the chain's settled ranges to the sweeper. Call it only after the commit that records these ranges.
+   * Otherwise, the stored count could include deleted messages after a crash.
    */
   private sweep(chain: ReplicaChain): void {
     for (const range of chain.sweeps) {

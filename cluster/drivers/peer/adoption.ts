@@ -7,8 +7,8 @@
  *   there is a link   -> ask on the candidate whether the other end holds this link too
  *                        yes: the candidate is not needed;  no: it replaces the link
  *
- * A link that is still being adopted, on another connection than the question, counts as held. A replaced
- * link ends before the new one is up (rule 22).
+ * The question can overtake the `adopt` message of the current link, which uses another connection. The answer is
+ * therefore also yes if that link is still a candidate. A replaced link ends before the new one is up (rule 22).
  */
 import type { PeerLink } from '../peer-link.ts';
 import type { LinkMessage } from './link-codec.ts';

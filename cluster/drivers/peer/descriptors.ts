@@ -59,7 +59,7 @@ function limitsText(): string {
 
 /** Returns the descriptor of a socket; -1 if it is unknown. */
 export function descriptorOf(socket: Socket): number {
-  // Not declared, and there on every system but Windows.
+  // `_handle.fd` is missing from Node's types, but exists on every system except Windows.
   const { _handle: handle } = socket as Socket & { readonly _handle?: { readonly fd?: number } | null };
   return handle?.fd ?? -1;
 }

@@ -12,7 +12,7 @@ const FIRST_RETRY_MS = 100;
 const RETRY_MS_MAX = 2000;
 /** After a refusal, an operator probably has to act first. */
 const REFUSED_RETRY_MS = 5000;
-/** Short, because each attempt itself takes as long as the probes may. */
+/** Delay after failed probes. It is short, because the attempt has already waited for their time-out. */
 const LOSSY_RETRY_MS = 300;
 /** Additional delay of the node with the larger id before it dials a known node. */
 const POLITE_MS = 150;

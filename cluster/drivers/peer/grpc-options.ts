@@ -10,9 +10,8 @@ export const commonOptions = {
   // this.
   'grpc.max_receive_message_length': STREAM_MESSAGE_BYTES_MAX,
   'grpc.max_send_message_length': -1,
-  // Only removes connections that the links have already given up. The links detect silence earlier. They
-  // also allow for pauses of this process, which this timer does not: after a pause, it fires before the
-  // answer that has arrived is read.
+  // gRPC's keepalive only cleans up connections of links that have ended. `LinkHealth` detects silence earlier. These
+  // times are long because gRPC would mistake a pause of this process for silence of the peer.
   'grpc.keepalive_time_ms': 5000,
   'grpc.keepalive_timeout_ms': 5000,
   'grpc.keepalive_permit_without_calls': 1,

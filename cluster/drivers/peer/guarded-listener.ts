@@ -4,9 +4,9 @@
  *
  *   net.Server -> stranger (count, time; streams, bytes) -> admit
  *
- * The sockets are accepted here and injected into grpc-js, which limits neither the number of connections nor
- * how long they may be silent. If there are too many strangers, the oldest one of the host with the most of
- * them is disconnected. An honest connection proves itself quickly, and other hosts can't take its place.
+ * The sockets are accepted here and injected into grpc-js, which limits neither the number of connections nor how long
+ * they may be silent. If there are too many strangers, the host with the most of them loses its oldest connection. An
+ * honest connection proves itself quickly, and other hosts can't take its place.
  *
  * Source: shared limits of the listeners for clients (node/protocols/handshakes.ts).
  */

@@ -7,10 +7,10 @@
  *   dialer -> listener   proof      |
  *   listener -> dialer   welcome    v
  *
- * Each proof (peer-auth.ts) covers a label, both nonces, and every byte of hello and challenge. So nobody can
- * change what the nodes say about themselves, return a proof to its sender, or replay it. Each end refuses
- * with a farewell that has the reason. A reason that ends the start of the other node needs a proof: a
- * listener that has seen the dialer's proof adds its own.
+ * Each proof (peer-auth.ts) covers a label, both nonces, and every byte of hello and challenge. So nobody can change
+ * what the nodes say about themselves, return a proof to its sender, or replay it. Each end refuses with a farewell
+ * that has the reason. A refusal that would stop the other node counts only with a proof. The listener therefore adds
+ * its proof to the farewell, once it has verified the dialer's.
  *
  * This class has no timers. The owner of the stream ends it if the handshake takes too long.
  *

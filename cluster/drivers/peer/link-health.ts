@@ -4,9 +4,8 @@
  * Silence is judged only after the received data was read: after a pause of this process, a late timer fires
  * before the reads. gRPC's keepalive does not do this, so it is not used for links.
  *
- * A node that was silent and came back is busy. Ending its link gives it more work, because all queues
- * between both nodes must synchronise again, which may make it silent again. So the next silence may be
- * longer.
+ * A node that was silent and came back is busy. Ending its link gives it more work, because all queues between both
+ * nodes must synchronise again, which may make it silent again. So its next link gets a longer time-out.
  *
  * This class also ends links whose bulk connection delivers nothing although the control connection works
  * (`delivery.ts`).

@@ -12,7 +12,7 @@ export type RefusalReason =
   | 'protocol-version'
   | 'old-incarnation'
   | 'copied-disk'
-  /** According to the members. Final for a node that is starting. */
+  /** The members do not accept this disk. A node that is starting stops. */
   | 'not-a-member'
   /** The cluster has another disk under this name. Final for a node that is the only member of its own cluster. */
   | 'superseded'
@@ -109,8 +109,8 @@ export function refusalAfterProof(own: PeerCard, other: PeerCard): Refusal | nul
 }
 
 /**
- * Returns why a node is refused because of the process that was last seen on its disk. That process may never
- * have registered.
+ * Returns a refusal if the node conflicts with the last process seen with its disk id, otherwise null. This also
+ * detects copies of a disk whose process has never registered.
  */
 export function refusalBesides(other: PeerCard, known: KnownProcess): Refusal | null {
   const disk = diskOf(other);

@@ -46,7 +46,7 @@ import { RelayView } from './relay-view.ts';
 const PROTOCOL_VERSION = 2;
 /** How long a direct link may be missing before a relayed one is opened. Reconnecting usually takes less. */
 const RECONNECT_MS = 200;
-/** The same for a node that has just started, which is still connecting to all others. */
+/** The delay instead of `RECONNECT_MS` for a node that has just started and is still connecting. */
 const FIRST_CONNECT_MS = 1000;
 /** The receiver acknowledges bulk data each time it has received this much. */
 const TAKEN_STEP_BYTES = 128 * 1024;
@@ -219,7 +219,10 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     this.missAll();
   }
 
-  /** Ends what went through `via` to nodes it has lost. @param gone node whose process has ended, according to `via` */
+  /**
+   * Ends relayed links and attempts through `via` if it can't reach their destination any more.
+   * @param gone node whose process has ended, according to `via`
+   */
   private checkWaysThrough(via: string, gone: string): void {
     for (const attempts of [this.asked, this.offered]) {
       for (const [nodeId, attempt] of attempts) {
@@ -329,7 +332,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     this.miss(nodeId, RECONNECT_MS);
   }
 
-  /** Returns the link that a message belongs to, which its first message brings up. Null if the link has ended. */
+  /** Returns the link of a message, or null if it has ended. The first message of an accepted link brings it up. */
   private lineOf(via: string, nodeId: string, link: number): Line | null {
     const line = this.lines.get(nodeId);
     if (line !== undefined) return line.via === via && line.link === link ? line : null;
