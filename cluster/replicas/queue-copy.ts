@@ -7,6 +7,7 @@
  * The broker is told about a leadership when all operations of former epochs are committed.
  * `cluster/replication` makes all decisions.
  */
+import { type JoinFrame, type ReplicationFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
 import { choiceOf, type ReplicatedDefinition } from '../metadata/election.ts';
 import { type FetchMode, FollowerLog } from '../replication/follower-log.ts';
@@ -260,6 +261,33 @@ export class QueueCopy implements LeaderOutput {
   discardDisputed(): void {
     this.follower?.discard();
     this.host.wantJoin(this, false);
+  }
+
+  /** Passes a frame to the current role. Ignores frames for the other role. */
+  onFrame(nodeId: string, frame: Exclude<ReplicationFrame, JoinFrame>): void {
+    const { leader, follower } = this;
+    switch (frame.kind) {
+      case ReplicationKind.stored:
+        leader?.onStoredAnswer(nodeId, frame);
+        return;
+      case ReplicationKind.fetch:
+        leader?.onFetch(nodeId, frame);
+        return;
+      case ReplicationKind.refused:
+        follower?.onRefused(frame);
+        return;
+      case ReplicationKind.cut:
+        follower?.onCut(frame);
+        return;
+      case ReplicationKind.sync:
+        follower?.onSync(frame);
+        return;
+      case ReplicationKind.batch:
+        follower?.onBatch(frame);
+        return;
+      case ReplicationKind.bodies:
+        follower?.onBodies(frame);
+    }
   }
 
   onLinkDown(nodeId: string): void {

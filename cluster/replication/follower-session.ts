@@ -91,17 +91,3 @@ export class FollowerSession implements FrameHead {
     output.send(this.nodeId, encodeBatch(this, watermark, this.epoch, this.next, 0, NO_BYTES));
   }
 }
-
-/** Returns true if all followers are storing a batch, so that new operations can wait. */
-export function areStoring(sessions: ReadonlyMap<string, FollowerSession>, last: number): boolean {
-  for (const session of sessions.values()) if (!session.isStoring(last)) return false;
-  return sessions.size > 0;
-}
-
-/** Returns true if all followers were sent all operations and the watermark. */
-export function areTold(sessions: ReadonlyMap<string, FollowerSession>, { last, watermark }: Replica): boolean {
-  for (const { next, sentWatermark } of sessions.values()) {
-    if (next <= last || sentWatermark < watermark) return false;
-  }
-  return true;
-}

@@ -17,37 +17,23 @@
  *
  * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40.
  */
-import { ByteWriter } from '../../proto/base/byte-writer.ts';
+
 import { invariant } from '../../proto/base/invariant.ts';
-import {
-  OPERATION_BYTES_MAX,
-  OPERATION_PAIRS_MAX,
-  Operation,
-  OperationKind,
-  writeOperation,
-} from '../../proto/entry/operation.ts';
-import {
-  encodeFrame,
-  type FetchFrame,
-  type FrameHead,
-  type JoinFrame,
-  ReplicationKind,
-  type StoredFrame,
-} from '../../proto/peer/replication-frames.ts';
+import { OPERATION_BYTES_MAX, OPERATION_PAIRS_MAX, Operation, OperationKind } from '../../proto/entry/operation.ts';
+import type { FetchFrame, FrameHead, JoinFrame, StoredFrame } from '../../proto/peer/replication-frames.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
+import { BatchBuilder } from './batch-builder.ts';
 import { BodySender, FETCH_RANGES_MAX } from './body-sender.ts';
-import { answerJoin, provenCommitted } from './diff-sync.ts';
-import { areStoring, areTold, FollowerSession } from './follower-session.ts';
-import { InSyncSet, ReplicaHealth } from './in-sync-set.ts';
+import { provenCommitted } from './diff-sync.ts';
+import type { FollowerSession } from './follower-session.ts';
+import { Followers, whyJoinIsRefused } from './followers.ts';
+import { InSyncSet, type ReplicaHealth } from './in-sync-set.ts';
 import type { LeaderOptions, LeaderOutput } from './leader-output.ts';
 import { type LogReader, LogReads } from './log-reads.ts';
 import { PUBLISHER_ID_MAX } from './publisher-table.ts';
 import { type Replica, type ReplicaOwner, UNKNOWN } from './replica.ts';
 import { type QueueRole, replicaOf } from './role.ts';
-import { ownCopy } from './tail.ts';
 
-/** A batch is closed when it exceeds this size, or at the end of the turn. */
-const BATCH_BYTES_MAX = 256 * 1024;
 /** If commits stall for this long, this node may be isolated. Deliveries then wait for the commit (rule 8). */
 const FLOWING_MS = 200;
 /** Maximum number of ranges in one settle of holes. */
@@ -61,21 +47,15 @@ export class LeaderLog implements ReplicaOwner {
   /** Position that a replica must store to get in sync: `startLast` plus the settles of holes (rules 13 and 31). */
   readonly syncTarget: number;
   private readonly output: LeaderOutput;
-  private readonly options: LeaderOptions;
   private role: QueueRole;
   private readonly set: InSyncSet;
-  private readonly sessions = new Map<string, FollowerSession>();
   /** Joins that wait until the local disk has stored more, one per follower. */
   private readonly held = new Map<string, JoinFrame>();
-  /** Replicas whose link broke in this epoch and that have not joined again. */
-  private readonly broken = new Set<string>();
   /** Highest position that a former leader is known to have committed, according to the joins of followers. */
   private proven = -1;
-  private batch: ByteWriter | null = null;
-  private batchFirst = 0;
-  private batchBytes = 1024;
+  private readonly batch: BatchBuilder;
+  private readonly followers: Followers;
   private nowMs: number;
-  private readonly startedMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   private isMarkDue = false;
   /** Last time at which commits kept up, that is, at which `advance` found `lastSeen` committed. */
@@ -99,14 +79,14 @@ export class LeaderLog implements ReplicaOwner {
     this.role = role;
     this.epoch = role.epoch;
     this.output = output;
-    this.options = options;
     this.nowMs = nowMs;
-    this.startedMs = nowMs;
     this.flowedMs = nowMs;
     this.set = new InSyncSet(self, role);
+    this.batch = new BatchBuilder(replica, role.epoch);
+    this.followers = new Followers(replica, output, options.replicaLagMaxMs, nowMs);
     this.reads = new LogReads(replica);
     this.bodies = new BodySender(this.reads, options.pace, (session, frame) => {
-      if (this.sessions.get(session.nodeId) !== session) return false;
+      if (this.followers.get(session.nodeId) !== session) return false;
       output.send(session.nodeId, frame);
       return true;
     });
@@ -233,23 +213,9 @@ export class LeaderLog implements ReplicaOwner {
       this.replica.tail.reset(operation.position + 1); // there are no followers to send it to
       return;
     }
-    if (this.batch === null) {
-      this.batch = new ByteWriter(this.batchBytes);
-      this.batchFirst = operation.position;
-    }
-    writeOperation(this.batch, operation);
-    if (this.batch.at <= BATCH_BYTES_MAX) return;
-    this.closeBatch();
+    if (!this.batch.add(operation)) return;
+    this.batch.close();
     this.output.hurry();
-  }
-
-  private closeBatch(): void {
-    const { batch, replica } = this;
-    if (batch === null) return;
-    this.batch = null;
-    this.batchBytes = batch.at + 1024;
-    const count = replica.last - this.batchFirst + 1;
-    replica.addToTail(this.epoch, this.batchFirst, count, ownCopy(batch.finish()));
   }
 
   // The end of a turn
@@ -266,15 +232,11 @@ export class LeaderLog implements ReplicaOwner {
     if (this.isStopped) return true;
     this.replica.log.write();
     this.advanceWatermark();
-    if (!isUrgent && !this.isMarkDue && areStoring(this.sessions, this.replica.last)) return false;
-    this.closeBatch();
+    if (!isUrgent && !this.isMarkDue && this.followers.areStoring) return false;
+    this.batch.close();
     const isMarkDue = isUrgent || this.isMarkDue;
     this.isMarkDue = false;
-    for (const session of this.sessions.values()) {
-      if (session.next < this.replica.tail.first) {
-        this.endSession(session.nodeId, 'the leader’s memory begins after what was sent');
-      } else session.feed(this.replica, this.output, this.nowMs, isMarkDue);
-    }
+    this.followers.feed(this.nowMs, isMarkDue);
     this.replica.evict();
     return true;
   }
@@ -284,35 +246,15 @@ export class LeaderLog implements ReplicaOwner {
     this.output.hurry();
   }
 
-  private endSession(nodeId: string, reason: string): void {
-    const session = this.sessions.get(nodeId);
-    if (session === undefined) return;
-    this.sessions.delete(nodeId);
-    this.refuse(nodeId, session, reason);
-  }
-
-  private refuse(nodeId: string, head: FrameHead, reason: string): void {
-    const { queueId, epoch, session } = head;
-    this.output.send(nodeId, encodeFrame({ kind: ReplicationKind.refused, queueId, epoch, session, reason }));
-  }
-
   // Frames of followers
 
   onJoin(nodeId: string, join: JoinFrame): void {
     if (this.isStopped) return;
-    this.sessions.delete(nodeId); // every join ends the former session
+    this.followers.forget(nodeId); // every join ends the former session
     this.held.delete(nodeId);
-    const member = replicaOf(this.role, nodeId);
-    if (join.epoch !== this.epoch) this.refuse(nodeId, join, `epoch ${this.epoch}, not ${join.epoch}`);
-    else if (member === null || member.assignment !== join.assignment) {
-      this.refuse(nodeId, join, `assignment ${member?.assignment ?? 'none'}, not ${join.assignment}`);
-    } else if (member.incarnation !== join.incarnation) {
-      this.refuse(nodeId, join, `incarnation ${member.incarnation}, not ${join.incarnation}`);
-    } else if (join.metadataIndex < this.role.changedAt) {
-      this.refuse(nodeId, join, `metadata ${join.metadataIndex}, the record changed at ${this.role.changedAt}`);
-    } else if (this.replica.log.hasOwnParts) {
-      this.refuse(nodeId, join, 'large messages of the time when the queue was alone are still there');
-    } else this.admitFollower(nodeId, join);
+    const reason = whyJoinIsRefused(this.replica, this.role, nodeId, join);
+    if (reason === null) this.admitFollower(nodeId, join);
+    else this.followers.refuse(nodeId, join, reason);
   }
 
   /** Answers a join. First raises the watermark if the follower knows of a higher committed position (rule 24). */
@@ -329,15 +271,8 @@ export class LeaderLog implements ReplicaOwner {
       this.held.set(nodeId, join);
       return;
     }
-    this.closeBatch();
-    const { frames, next, isIncomplete } = answerJoin(replica, join, this.role.uncompared.includes(nodeId));
-    const { session: number, incarnation, assignment } = join;
-    const session = new FollowerSession(nodeId, replica.queueId, this.epoch, number, incarnation, assignment, next);
-    session.owesSinceMs = this.nowMs; // it has to report what it has stored
-    session.isDisputing = isIncomplete && !this.role.isUncleanAllowed;
-    this.sessions.set(nodeId, session);
-    this.broken.delete(nodeId);
-    for (const frame of frames) this.output.send(nodeId, frame);
+    this.batch.close();
+    this.followers.admit(nodeId, join, this.role, this.nowMs);
     this.output.wake();
   }
 
@@ -357,7 +292,7 @@ export class LeaderLog implements ReplicaOwner {
   }
 
   private sessionOf(nodeId: string, head: FrameHead): FollowerSession | null {
-    const session = this.sessions.get(nodeId);
+    const session = this.followers.get(nodeId);
     if (session === undefined || this.isStopped) return null;
     return session.epoch === head.epoch && session.session === head.session ? session : null;
   }
@@ -367,7 +302,7 @@ export class LeaderLog implements ReplicaOwner {
     if (session === null) return;
     this.output.wake(); // so that `advance` is called, which continues the transfer
     if (!this.bodies.fetch(session, frame.ranges))
-      this.endSession(nodeId, `more than ${FETCH_RANGES_MAX} ranges asked for at once`);
+      this.followers.endSession(nodeId, `more than ${FETCH_RANGES_MAX} ranges asked for at once`);
   }
 
   /** Reads live messages for the queue. A message is live until its settle is committed. Results arrive in order. */
@@ -380,10 +315,10 @@ export class LeaderLog implements ReplicaOwner {
   }
 
   onLinkDown(nodeId: string): void {
-    this.sessions.delete(nodeId);
+    this.followers.forget(nodeId);
     this.held.delete(nodeId);
     if (replicaOf(this.role, nodeId) === null) return;
-    this.broken.add(nodeId);
+    this.followers.markBroken(nodeId);
     this.review();
   }
 
@@ -398,13 +333,9 @@ export class LeaderLog implements ReplicaOwner {
   /** Applies another version of the record in the same epoch. */
   onRole(role: QueueRole): void {
     invariant(role.epoch === this.epoch, 'a leader serves one epoch');
-    this.closeBatch(); // without followers there was none
+    this.batch.close(); // the new role may have no followers, and then builds no batches
     this.role = role;
-    for (const session of [...this.sessions.values()]) {
-      const member = replicaOf(role, session.nodeId);
-      const isSame = member?.assignment === session.assignment && member.incarnation === session.incarnation;
-      if (!isSame) this.endSession(session.nodeId, 'another assignment or life of this replica');
-    }
+    this.followers.onRole(role);
     this.set.onRole(role);
     this.advanceWatermark();
     this.retryHeld();
@@ -428,36 +359,32 @@ export class LeaderLog implements ReplicaOwner {
     if (watermark >= this.lastSeen) this.flowedMs = nowMs;
     this.bodies.advance(nowMs, last > this.lastSeen);
     this.lastSeen = last;
-    if (areTold(this.sessions, this.replica)) return;
+    if (this.followers.isAllSent) return;
     this.isMarkDue = true;
     this.output.wake();
   }
 
   /** True while `advance` would do nothing: no answer is due, no replica is awaited, and everything is committed. */
   get isAtRest(): boolean {
-    const isSaid = areTold(this.sessions, this.replica) && !this.bodies.isOwing;
-    if (this.held.size > 0 || this.replica.watermark < this.replica.last || !isSaid) return false;
-    const isMissed = this.nowMs - this.startedMs > this.options.replicaLagMaxMs;
-    return this.set.required.every((nodeId) => {
-      const session = this.sessions.get(nodeId);
-      return session === undefined ? isMissed || this.broken.has(nodeId) : session.owesSinceMs < 0;
-    });
+    const isSent = this.followers.isAllSent && !this.bodies.isOwing;
+    if (this.held.size > 0 || this.replica.watermark < this.replica.last || !isSent) return false;
+    return this.set.required.every((nodeId) => !this.followers.isAwaited(nodeId, this.nowMs));
   }
 
   /** Ends the leadership. Nothing is confirmed afterwards. */
   stop(): void {
-    this.closeBatch();
+    this.batch.close();
     this.replica.log.write();
     this.isStopped = true;
     this.reads.stop();
-    this.sessions.clear();
+    this.followers.forgetAll();
     this.held.clear();
     if (this.replica.owner === this) this.replica.owner = null;
   }
 
   /** Returns whether `nodeId` can take over without losing an operation. The queue must have stopped appending. */
   canHandOverTo(nodeId: string): boolean {
-    const session = this.sessions.get(nodeId);
+    const session = this.followers.get(nodeId);
     const { last, watermark } = this.replica;
     const isMember = this.role.inSync.includes(nodeId) && !this.role.marked.includes(nodeId);
     return isMember && watermark === last && session?.stored === last && session.sentWatermark === last;
@@ -465,7 +392,7 @@ export class LeaderLog implements ReplicaOwner {
 
   /** Returns the position up to which a follower is known to have everything. UNKNOWN without a session. */
   reachOf(nodeId: string): number {
-    const session = this.sessions.get(nodeId);
+    const session = this.followers.get(nodeId);
     return session === undefined ? UNKNOWN : Math.max(session.stored, session.fetched);
   }
 
@@ -475,7 +402,7 @@ export class LeaderLog implements ReplicaOwner {
     const { required } = this.set;
     let watermark = replica.stored;
     for (let i = 0; i < required.length; i++) {
-      const stored = this.sessions.get(required[i]!)?.stored ?? UNKNOWN;
+      const stored = this.followers.get(required[i]!)?.stored ?? UNKNOWN;
       if (stored < watermark) watermark = stored;
     }
     watermark = Math.max(watermark, Math.min(this.proven, replica.stored));
@@ -493,16 +420,6 @@ export class LeaderLog implements ReplicaOwner {
     this.output.propose(change);
   }
 
-  private readonly healthOf = (nodeId: string): ReplicaHealth => {
-    const session = this.sessions.get(nodeId);
-    const { replicaLagMaxMs } = this.options;
-    if (session === undefined) {
-      const isMissed = this.broken.has(nodeId) || this.nowMs - this.startedMs > replicaLagMaxMs;
-      return isMissed ? ReplicaHealth.lost : ReplicaHealth.unknown;
-    }
-    if (session.isMissed(this.nowMs, replicaLagMaxMs)) return ReplicaHealth.lost;
-    // Rule 13.
-    const isComplete = session.stored >= Math.max(this.replica.watermark, this.syncTarget);
-    return isComplete ? ReplicaHealth.complete : ReplicaHealth.behind;
-  };
+  private readonly healthOf = (nodeId: string): ReplicaHealth =>
+    this.followers.healthOf(nodeId, Math.max(this.replica.watermark, this.syncTarget), this.nowMs);
 }

@@ -1,0 +1,142 @@
+/**
+ * The followers of one leader during one epoch. Opens and ends their sessions, sends them new batches, and judges their
+ * health. `LeaderLog` derives the watermark and the in-sync set from this.
+ *
+ * Source: rules 7, 9, 13, 15, 16, 32.
+ */
+import { encodeFrame, type FrameHead, type JoinFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
+import { answerJoin } from './diff-sync.ts';
+import { FollowerSession } from './follower-session.ts';
+import { ReplicaHealth } from './in-sync-set.ts';
+import type { LeaderOutput } from './leader-output.ts';
+import type { Replica } from './replica.ts';
+import { type QueueRole, replicaOf } from './role.ts';
+
+export class Followers {
+  private readonly replica: Replica;
+  private readonly output: LeaderOutput;
+  private readonly lagMaxMs: number;
+  private readonly sessions = new Map<string, FollowerSession>();
+  /** Replicas whose link broke in this epoch and that have not joined again. */
+  private readonly broken = new Set<string>();
+  private readonly startedMs: number;
+
+  /** @param lagMaxMs time after which a missing join or answer is overdue */
+  constructor(replica: Replica, output: LeaderOutput, lagMaxMs: number, nowMs: number) {
+    this.replica = replica;
+    this.output = output;
+    this.lagMaxMs = lagMaxMs;
+    this.startedMs = nowMs;
+  }
+
+  get(nodeId: string): FollowerSession | undefined {
+    return this.sessions.get(nodeId);
+  }
+
+  /** Opens a session and sends the answer to the join. */
+  admit(nodeId: string, join: JoinFrame, role: QueueRole, nowMs: number): void {
+    const { replica } = this;
+    const { frames, next, isIncomplete } = answerJoin(replica, join, role.uncompared.includes(nodeId));
+    const { session: number, incarnation, assignment } = join;
+    const session = new FollowerSession(nodeId, replica.queueId, role.epoch, number, incarnation, assignment, next);
+    session.owesSinceMs = nowMs; // it has to report what it has stored
+    session.isDisputing = isIncomplete && !role.isUncleanAllowed;
+    this.sessions.set(nodeId, session);
+    this.broken.delete(nodeId);
+    for (const frame of frames) this.output.send(nodeId, frame);
+  }
+
+  refuse(nodeId: string, head: FrameHead, reason: string): void {
+    const { queueId, epoch, session } = head;
+    this.output.send(nodeId, encodeFrame({ kind: ReplicationKind.refused, queueId, epoch, session, reason }));
+  }
+
+  /** Ends a session and tells the follower, which then joins again. */
+  endSession(nodeId: string, reason: string): void {
+    const session = this.sessions.get(nodeId);
+    if (session === undefined) return;
+    this.sessions.delete(nodeId);
+    this.refuse(nodeId, session, reason);
+  }
+
+  /** Ends a session without telling the follower. */
+  forget(nodeId: string): void {
+    this.sessions.delete(nodeId);
+  }
+
+  forgetAll(): void {
+    this.sessions.clear();
+  }
+
+  /** Counts a replica as lost until it joins again. */
+  markBroken(nodeId: string): void {
+    this.broken.add(nodeId);
+  }
+
+  /** Ends the sessions of replicas that were removed or reassigned, or whose node has restarted. */
+  onRole(role: QueueRole): void {
+    for (const session of [...this.sessions.values()]) {
+      const member = replicaOf(role, session.nodeId);
+      const isSame = member?.assignment === session.assignment && member.incarnation === session.incarnation;
+      if (!isSame) this.endSession(session.nodeId, 'another assignment or life of this replica');
+    }
+  }
+
+  /** Sends each follower the batches that it lacks, see `FollowerSession.feed`. */
+  feed(nowMs: number, isMarkDue: boolean): void {
+    for (const session of this.sessions.values()) {
+      if (session.next < this.replica.tail.first) {
+        this.endSession(session.nodeId, 'the leader’s memory begins after what was sent');
+      } else session.feed(this.replica, this.output, nowMs, isMarkDue);
+    }
+  }
+
+  /** True if all followers are storing a batch, so that new operations can wait. */
+  get areStoring(): boolean {
+    const { last } = this.replica;
+    for (const session of this.sessions.values()) if (!session.isStoring(last)) return false;
+    return this.sessions.size > 0;
+  }
+
+  /** True if all followers were sent all operations and the watermark. */
+  get isAllSent(): boolean {
+    const { last, watermark } = this.replica;
+    for (const { next, sentWatermark } of this.sessions.values()) {
+      if (next <= last || sentWatermark < watermark) return false;
+    }
+    return true;
+  }
+
+  /** Returns true while the leader expects a join or an answer from this replica. */
+  isAwaited(nodeId: string, nowMs: number): boolean {
+    const session = this.sessions.get(nodeId);
+    return session === undefined ? !this.isAbsent(nodeId, nowMs) : session.owesSinceMs >= 0;
+  }
+
+  /** @param completeAt the position that a replica must have stored to be complete (rule 13) */
+  healthOf(nodeId: string, completeAt: number, nowMs: number): ReplicaHealth {
+    const session = this.sessions.get(nodeId);
+    if (session === undefined) return this.isAbsent(nodeId, nowMs) ? ReplicaHealth.lost : ReplicaHealth.unknown;
+    if (session.isMissed(nowMs, this.lagMaxMs)) return ReplicaHealth.lost;
+    return session.stored >= completeAt ? ReplicaHealth.complete : ReplicaHealth.behind;
+  }
+
+  /** Returns true if a replica without a session has lost its link, or its join is overdue. */
+  private isAbsent(nodeId: string, nowMs: number): boolean {
+    return this.broken.has(nodeId) || nowMs - this.startedMs > this.lagMaxMs;
+  }
+}
+
+/** Returns the reason to refuse a join, or null if the leader can accept it (rules 15 and 16). */
+export function whyJoinIsRefused(replica: Replica, role: QueueRole, nodeId: string, join: JoinFrame): string | null {
+  const member = replicaOf(role, nodeId);
+  if (join.epoch !== role.epoch) return `epoch ${role.epoch}, not ${join.epoch}`;
+  if (member === null || member.assignment !== join.assignment) {
+    return `assignment ${member?.assignment ?? 'none'}, not ${join.assignment}`;
+  }
+  if (member.incarnation !== join.incarnation) return `incarnation ${member.incarnation}, not ${join.incarnation}`;
+  if (join.metadataIndex < role.changedAt) {
+    return `metadata ${join.metadataIndex}, the record changed at ${role.changedAt}`;
+  }
+  return replica.log.hasOwnParts ? 'large messages of the time when the queue was alone are still there' : null;
+}
