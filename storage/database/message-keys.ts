@@ -136,3 +136,30 @@ export function queueIdOf(key: Buffer): number {
   if (key.length < 7) throw new DamageError(`message database: the key ${key.toString('hex')} is no queue's`);
   return key.readUIntBE(1, 6);
 }
+
+const REPLICA_PREFIXES: readonly Prefix[] = [
+  Prefix.operations,
+  Prefix.publishers,
+  Prefix.deliveryCounts,
+  Prefix.replicaRanges,
+  Prefix.uncollected,
+];
+
+/**
+ * Returns all key ranges of a queue, in the order of deletion. The queue's record and the replica's head come last, so
+ * that a start can find and finish an interrupted deletion.
+ */
+export function queueRanges(queueId: number, generation: number): (readonly [Buffer, Buffer])[] {
+  const heads = [
+    persistentHead(Prefix.records, queueId),
+    persistentHead(Prefix.parts, queueId),
+    persistentHead(Prefix.settled, queueId),
+    persistentHead(Prefix.unfinished, queueId),
+    transientHead(Prefix.transientRecords, generation, queueId),
+    transientHead(Prefix.transientParts, generation, queueId),
+    ...REPLICA_PREFIXES.map((prefix) => persistentHead(prefix, queueId)),
+    queueKey(queueId),
+    persistentHead(Prefix.replica, queueId),
+  ];
+  return heads.map((head) => [head, keysEnd(head)] as const);
+}

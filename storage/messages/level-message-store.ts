@@ -12,12 +12,20 @@ import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksu
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
 import { type CommitSource, Database, type DatabaseOptions, type SpaceWatch } from '../database/database.ts';
 import { DamageError, type KeyValue, type KeyValueDatabase, type WriteBatch } from '../database/key-value.ts';
-import { KeySpace, keysEnd, Prefix, persistentHead, queueIdOf, queueKey } from '../database/message-keys.ts';
+import {
+  KeySpace,
+  keysEnd,
+  Prefix,
+  persistentHead,
+  queueIdOf,
+  queueKey,
+  queueRanges,
+} from '../database/message-keys.ts';
 import { keyAfter, lastKey, readAll } from '../database/read-all.ts';
 import { acceptLoss } from '../loss/accept-loss.ts';
 import { Reclaimer } from '../reclaim/reclaimer.ts';
 import { CleanStopWrite, type HandedOut, readCleanStop } from './clean-stop.ts';
-import { LevelQueueLog, queueRanges } from './level-queue-log.ts';
+import { LevelQueueLog } from './level-queue-log.ts';
 import type { LogStore, Step } from './log-store.ts';
 import type { MessageStore, MessageStoreEvents, QueueLog, QueueLogListener } from './message-store.ts';
 import { type QueueState, readPage, readQueueState } from './queue-record.ts';

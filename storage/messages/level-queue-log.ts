@@ -6,33 +6,26 @@
  * A commit with persistent changes is synced. The store's sweeper does the background work: deleting settled
  * ranges and rewriting old records.
  */
+
 import { invariant } from '../../proto/base/invariant.ts';
 import { LazySet } from '../../proto/base/lazy-map.ts';
 import { MESSAGE_OVERHEAD_BYTES, NO_PARTS } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
-import { KeySpace, keysEnd, Prefix, persistentHead, queueKey, transientHead } from '../database/message-keys.ts';
-import { VarintWriter, writtenValue } from '../database/varint.ts';
 import { Chain } from './chain.ts';
 import { LaneRead } from './lane-read.ts';
 import type { LogStore } from './log-store.ts';
 import type { LogBarrier, QueueLog, QueueLogListener, RecoveredQueue } from './message-store.ts';
 import { QueueLane } from './queue-lane.ts';
-import { type PositionRange, type QueueState, writePage, writeQueueState } from './queue-record.ts';
+import type { PositionRange, QueueState } from './queue-record.ts';
+import { putQueueState } from './queue-state-writer.ts';
 import { settleRange } from './range-settler.ts';
-import type { SettledSet } from './settled-set.ts';
 
 /** Positions reserved on disk in advance. Messages that are settled before they are written then cause no write. */
 const POSITIONS_RESERVED = 4096;
-/** Maximum number of settled ranges in the queue's own record, over all lanes. If there are more, pages are used. */
-export const INLINE_RANGES_MAX = 256;
-
 /** A commit with more bytes than this is not delayed, because a larger batch would save little. */
 const GATHERED_BYTES_MAX = 32 * 1024;
-
-/** Shared by all logs, because it is only used within one call. */
-const writer = new VarintWriter();
 
 interface WaitingBarrier {
   readonly barrier: LogBarrier;
@@ -50,6 +43,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   private readonly listener: QueueLogListener;
   /** By lane number; null if nothing was ever stored there. */
   private readonly lanes: (QueueLane | null)[] = [];
+  private readonly sweeping = new LazySet<PositionRange>();
   private dirtyChains: Chain[] = [];
   private runningChains: Chain[] = [];
   private barriers: WaitingBarrier[] = [];
@@ -59,6 +53,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   private nextPositionStored: number;
   private lastEpoch: number;
   private isRecordChanged = false;
+  /** True if the next commit has persistent changes, so that `onStored` must follow it. */
   private isConcerned = false;
   private isRunningConcerned = false;
   private pendingBytes = 0;
@@ -238,8 +233,6 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     }
   }
 
-  private readonly sweeping = new LazySet<PositionRange>();
-
   private endSweep(chain: Chain, range: PositionRange): void {
     this.sweeping.delete(range);
     const index = chain.sweeps.indexOf(range);
@@ -340,7 +333,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       chain.writeInto(batch);
       this.runningBytes += chain.writingBytes;
       if (chain.dead.isThere) this.store.reclaimer.addSpan(chain.dead);
-      if (chain.firstLeft !== Infinity) this.leave(chain);
+      if (chain.firstLeft !== Infinity) this.continueBody(chain);
       if (chain.last === before) continue;
       this.isOnDisk = true;
       if (chain.isPersistent) this.isRecordChanged = true;
@@ -350,7 +343,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   }
 
   /** Continues a large body in the next commit. Messages from there on are not stored yet. */
-  private leave(chain: Chain): void {
+  private continueBody(chain: Chain): void {
     if (chain.hasUnfinished) this.isOnDisk = true;
     this.changed(chain);
     if (!chain.isPersistent) return;
@@ -374,45 +367,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     if (this.appended >= this.nextPositionStored) this.nextPositionStored = this.appended + 1 + POSITIONS_RESERVED;
     this.lastEpoch = Math.max(this.lastEpoch, this.epoch);
     const lanes = this.lanes.map((lane) => (lane === null ? null : lane.persistent));
-    this.choosePaging(lanes);
-    for (const chain of lanes) if (chain !== null) this.writePages(batch, chain);
-    writeQueueState(writer, this.nextPositionStored, this.lastEpoch, lanes);
-    batch.put(queueKey(this.queueId), writtenValue(batch, writer));
-  }
-
-  /** Chooses the lanes that write their settled ranges to pages, so that the others fit into the queue's record. */
-  private choosePaging(lanes: readonly (Chain | null)[]): void {
-    let ranges = 0;
-    for (const chain of lanes) ranges += chain === null ? 0 : chain.settled.rangeCount;
-    for (const chain of lanes) {
-      if (chain === null) continue;
-      const { settled } = chain;
-      if (!settled.isPaged && ranges > INLINE_RANGES_MAX && settled.rangeCount > 0) settled.startPaging();
-      else if (settled.isPaged && ranges < INLINE_RANGES_MAX / 4) settled.stopPaging();
-    }
-  }
-
-  private writePages(batch: WriteBatch, chain: Chain): void {
-    const { settled, storedPages } = chain;
-    const keys = storedPages.size > 0 || settled.isPaged ? this.pageKeys(chain) : null;
-    if (keys === null) return;
-    if (!settled.isPaged) {
-      for (const page of storedPages) batch.delete(keys.key(page));
-      storedPages.clear();
-    }
-    for (const page of settled.changedPages) this.writeOnePage(batch, chain, settled, keys, page);
-    settled.changedPages.clear();
-  }
-
-  private writeOnePage(batch: WriteBatch, chain: Chain, settled: SettledSet, keys: KeySpace, page: number): void {
-    if (writePage(writer, settled, page)) {
-      batch.put(keys.key(page), writtenValue(batch, writer));
-      chain.storedPages.add(page);
-    } else if (chain.storedPages.delete(page)) batch.delete(keys.key(page));
-  }
-
-  private pageKeys(chain: Chain): KeySpace {
-    return KeySpace.persistent(Prefix.settled, this.queueId, chain.lane);
+    putQueueState(batch, this.queueId, this.nextPositionStored, this.lastEpoch, lanes);
   }
 
   onCommitted(): void {
@@ -457,31 +412,4 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.store.forgetLog(this.queueId);
     this.store.database.markDirty(this);
   }
-}
-
-const REPLICA_PREFIXES: readonly Prefix[] = [
-  Prefix.operations,
-  Prefix.publishers,
-  Prefix.deliveryCounts,
-  Prefix.replicaRanges,
-  Prefix.uncollected,
-];
-
-/**
- * Returns all key ranges of a queue, in the order of deletion. The queue's record and the replica's head come last, so
- * that a start can find and finish an interrupted deletion.
- */
-export function queueRanges(queueId: number, generation: number): (readonly [Buffer, Buffer])[] {
-  const heads = [
-    persistentHead(Prefix.records, queueId),
-    persistentHead(Prefix.parts, queueId),
-    persistentHead(Prefix.settled, queueId),
-    persistentHead(Prefix.unfinished, queueId),
-    transientHead(Prefix.transientRecords, generation, queueId),
-    transientHead(Prefix.transientParts, generation, queueId),
-    ...REPLICA_PREFIXES.map((prefix) => persistentHead(prefix, queueId)),
-    queueKey(queueId),
-    persistentHead(Prefix.replica, queueId),
-  ];
-  return heads.map((head) => [head, keysEnd(head)] as const);
 }

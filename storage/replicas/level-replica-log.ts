@@ -8,19 +8,21 @@
  * Commits with only transient messages are not synced, and a later sync may not cover them (see CommitHistory). The
  * next synced commit therefore writes their changed rows again.
  */
+
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { type EpochStart, type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { POSITION_MAX } from '../database/message-keys.ts';
-import { type ChainEntry, chainEntry, GAP_AT } from '../messages/chain-entry.ts';
+import { type ChainEntry, chainEntry } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
 import { newChain, type ReplicaChain } from './replica-chain.ts';
-import { type FoundEntry, type ReplicaRead, readLive } from './replica-reads.ts';
+import { ReplicaReadQueue } from './replica-read-queue.ts';
 import { putHead, putRemoved } from './replica-rows.ts';
+import type { ReplicaStart } from './replica-start.ts';
 import { writeState } from './replica-state.ts';
 import type {
   DeliveryCount,
@@ -33,25 +35,6 @@ import type {
 } from './replica-store.ts';
 import { ReplicaTables } from './replica-tables.ts';
 import { ReplicaUpkeep } from './replica-upkeep.ts';
-
-/** The state of a replica at a start, as objects. */
-export interface ReplicaStart {
-  readonly recovered: RecoveredReplica;
-  readonly chains: readonly ReplicaChain[];
-  readonly lossy: RangePages;
-  readonly wanted: RangePages;
-  readonly counts: ReadonlyMap<number, number>;
-  /** Positions of the operations on disk. */
-  readonly operations: readonly number[];
-  readonly isOnDisk: boolean;
-  /** Whether it was the log of an ordinary queue until now. */
-  readonly isAdopted: boolean;
-}
-
-interface WaitingRead extends ReplicaRead {
-  /** Number of the change that must be on disk first. */
-  readonly change: number;
-}
 
 /** Number of watermarks and settles that may wait for the next commit. One more causes a commit. */
 const UNWRITTEN_MARKS_MAX = 1024;
@@ -72,6 +55,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private readonly wanted: RangePages;
   private readonly tables: ReplicaTables;
   private readonly upkeep: ReplicaUpkeep;
+  private readonly reads: ReplicaReadQueue;
   private isSyncDue = false;
   /** Number of changes that wait for the next commit without causing one. */
   private unwrittenMarks = 0;
@@ -88,14 +72,13 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private isGone = false;
   /** True while keys that this log needs are being deleted in the background. Writes wait until that has finished. */
   private isHeld = false;
+  /** Counts of changes: all so far, those up to the running commit, and those on disk. */
   private changes = 0;
   private runningChanges = 0;
   private writtenChanges = 0;
   private isRunning = false;
   private runningStored = -1;
   private isAnswering = false;
-  private readonly reads: WaitingRead[] = [];
-  private isReadUnderWay = false;
   /** Bytes of messages that are in no commit yet, and of those in the running commit. */
   private pendingBytes = 0;
   private runningBytes = 0;
@@ -125,6 +108,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     const publisherIds = recovered.publishers.map(({ publisherId }) => publisherId);
     const { counts, operations } = start;
     this.tables = new ReplicaTables(queueId, start.lossy, start.wanted, counts, operations, publisherIds);
+    this.reads = new ReplicaReadQueue(store, queueId, this.chains, this.tables, listener);
     this.isOnDisk = start.isOnDisk;
     this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, (isSyncDue) => this.changed(isSyncDue));
     this.isStateChanged = start.isAdopted;
@@ -280,7 +264,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     this.isSyncing = true;
     this.wanted.clear();
     this.wanted.addAll(wanted);
-    this.isAnswering = false; // the running commit was taken before
+    this.isAnswering = false; // the running commit began before the sync, so it must not report a position
     this.isStateChanged = true;
     this.changed(true);
   }
@@ -428,7 +412,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     const isWritten = this.runningChanges > this.writtenChanges;
     this.writtenChanges = this.runningChanges;
     if (isWritten && this.isAnswering) this.listener.onStored(this.runningStored);
-    this.startRead();
+    this.reads.resume(this.writtenChanges);
     this.upkeep.next();
   }
 
@@ -439,41 +423,16 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   }
 
   read(first: number, last: number, bytesMax: number, lane: number | null): void {
-    this.reads.push({ first, last, bytesMax, lane, change: this.changes });
+    this.reads.add({ first, last, bytesMax, lane, change: this.changes });
     if (this.changes > this.writtenChanges) this.store.database.markDirty(this);
-    else this.store.defer({ step: () => this.startRead() });
-  }
-
-  private startRead(): void {
-    const read = this.reads[0];
-    if (read === undefined || this.isReadUnderWay || read.change > this.writtenChanges || this.isRemoved) return;
-    this.isReadUnderWay = true;
-    readLive(this.store.database, this.chains, read).then(
-      ({ last, found }) => {
-        this.isReadUnderWay = false;
-        this.reads.shift();
-        if (!this.isRemoved) this.listener.onRead(read.first, last, this.answerOf(found, last));
-        this.startRead();
-      },
-      (error: unknown) => this.store.fault(this.queueId, error),
-    );
-  }
-
-  private answerOf(found: readonly FoundEntry[], until: number): StoredEntry[] {
-    const answer: StoredEntry[] = [];
-    for (const { position, chain, entry, tail } of found) {
-      if (position > until || !chain.isLive(position)) continue;
-      entry.writeUIntLE(0, GAP_AT, 6);
-      const deliveryCount = this.tables.deliveries.get(position) ?? 0;
-      answer.push({ position, isPersistent: chain.isPersistent, entry, tail, deliveryCount });
-    }
-    return answer.sort((a, b) => a.position - b.position);
+    else this.store.defer({ step: () => this.reads.resume(this.writtenChanges) });
   }
 
   remove(): void {
     if (this.isRemoved) return;
     this.isRemoved = true;
     this.upkeep.stop();
+    this.reads.stop();
     for (const chain of this.chains) chain.forgetAll();
     this.store.forgetLog(this.queueId);
     this.store.database.markDirty(this);

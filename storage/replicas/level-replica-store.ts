@@ -2,30 +2,14 @@
  * Stores the logs of replicas in the database of the message store, with the same commits and record formats.
  * Opening reads the data of each replica, except its messages.
  */
+
 import { invariant } from '../../proto/base/invariant.ts';
-import { PositionSet } from '../../proto/base/position-set.ts';
-import { RecordReader } from '../../proto/entry/entry-codec.ts';
-import { Operation, type PublisherRow } from '../../proto/entry/operation.ts';
-import { isSealed } from '../database/checksum.ts';
-import { DamageError, type KeyValueDatabase } from '../database/key-value.ts';
-import { POSITION_MAX } from '../database/message-keys.ts';
-import { lastKey, readAll } from '../database/read-all.ts';
-import { entryOf, GAP_AT } from '../messages/chain-entry.ts';
+import type { KeyValueDatabase } from '../database/key-value.ts';
 import type { LevelMessageStore } from '../messages/level-message-store.ts';
 import type { QueueState } from '../messages/queue-record.ts';
-import { RangePages } from '../messages/range-pages.ts';
-import { LevelReplicaLog, type ReplicaStart } from './level-replica-log.ts';
-import type { ReplicaChain } from './replica-chain.ts';
-import {
-  loadReplicas,
-  RangeKind,
-  type ReplicaHead,
-  type ReplicaRows,
-  readNumbers,
-  readOperationRow,
-  readPages,
-  rowNumber,
-} from './replica-rows.ts';
+import { LevelReplicaLog } from './level-replica-log.ts';
+import { loadReplicas } from './replica-rows.ts';
+import { emptyStart, type ReplicaStart, startOf } from './replica-start.ts';
 import { restoredChain } from './replica-state.ts';
 import type { ReplicaLogListener, ReplicaStore } from './replica-store.ts';
 
@@ -113,93 +97,5 @@ export class LevelReplicaStore implements ReplicaStore {
 
   keepOnly(queueIds: ReadonlySet<number>): void {
     for (const queueId of [...this.starts.keys()]) if (!queueIds.has(queueId)) this.open(queueId, NOBODY).remove();
-  }
-}
-
-function emptyStart(): ReplicaStart {
-  const recovered = {
-    last: -1,
-    history: [],
-    watermark: -1,
-    operations: [],
-    publishers: [],
-    holes: new PositionSet(),
-    sync: null,
-  };
-  const [lossy, wanted] = [new RangePages(), new RangePages()];
-  return { recovered, chains: [], lossy, wanted, counts: new Map(), operations: [], isOnDisk: false, isAdopted: false };
-}
-
-async function startOf(
-  kv: KeyValueDatabase,
-  store: LevelMessageStore,
-  queueId: number,
-  rows: ReplicaRows,
-): Promise<ReplicaStart> {
-  const { last, watermark, syncPosition, adoptedLast, history } = rows.head;
-  const chains: ReplicaChain[] = [];
-  for (const lane of store.stateOf(queueId)?.lanes ?? []) {
-    const chain = restoredChain(store, queueId, lane);
-    if (adoptedLast >= 0) chain.startSurvey(adoptedLast, false);
-    readPages(rows.uncollected, lane.lane, chain.uncollected);
-    chain.uncollectedCount = chain.uncollected.within(0, chain.last).size;
-    chains.push(chain);
-  }
-  const [lossy, wanted] = [new RangePages(), new RangePages()];
-  readPages(rows.ranges, RangeKind.lossy, lossy);
-  readPages(rows.ranges, RangeKind.wanted, wanted);
-  const counts = new Map(rows.counts.map(({ key, value }) => [rowNumber(key), readNumbers(value).number()] as const));
-  const publishers = rows.publishers.map(({ key, value }): PublisherRow => {
-    const reader = readNumbers(value);
-    return { publisherId: rowNumber(key), sequence: reader.number(), position: reader.number() };
-  });
-  const operations = new Map<number, Operation>();
-  for (const pair of rows.operations) {
-    const position = rowNumber(pair.key);
-    if (position > watermark) operations.set(position, readOperationRow(pair, epochOf(history, position)));
-  }
-  // Rows below the watermark exist after a power failure. They are deleted with the others.
-  const stored = rows.operations.map(({ key }) => rowNumber(key)).sort((a, b) => a - b);
-  for (const chain of chains) {
-    if (chain.last > watermark) await addPublishes(kv, store, chain, watermark, operations);
-  }
-  for (let at = watermark + 1; at <= last; at++) {
-    if (!operations.has(at)) operations.set(at, Operation.absent(epochOf(history, at), at));
-  }
-  const all = [...operations.values()].sort((a, b) => a.position - b.position);
-  const sync = syncPosition < 0 ? null : { position: syncPosition, wanted: wanted.within(0, POSITION_MAX) };
-  const holes = lossy.within(0, POSITION_MAX);
-  const recovered = { last, history, watermark, operations: all, publishers, holes, sync };
-  return { recovered, chains, lossy, wanted, counts, operations: stored, isOnDisk: true, isAdopted: false };
-}
-
-function epochOf(history: ReplicaHead['history'], position: number): number {
-  let epoch = 0;
-  for (const start of history) if (start.first <= position) epoch = start.epoch;
-  return epoch;
-}
-
-/** Adds the messages above the watermark, as they were published. */
-async function addPublishes(
-  kv: KeyValueDatabase,
-  store: LevelMessageStore,
-  chain: ReplicaChain,
-  watermark: number,
-  operations: Map<number, Operation>,
-): Promise<void> {
-  const { records } = chain;
-  const below = await lastKey(kv, records.key(0), records.key(watermark + 2));
-  for (const { key, value } of await readAll(kv, below ?? records.key(watermark + 1), records.end())) {
-    if (!isSealed(key, value)) throw new DamageError(`record ${key.toString('hex')} is damaged`);
-    const reader = new RecordReader(value);
-    while (reader.next()) {
-      const { position, epoch } = reader;
-      if (position <= watermark || !chain.isLive(position)) continue;
-      const { message } = reader.decode(store.addresses);
-      const entry = Buffer.from(entryOf(reader));
-      entry.writeUIntLE(0, GAP_AT, 6);
-      const { publisherId, sequence } = message ?? { publisherId: 0, sequence: 0 };
-      operations.set(position, Operation.publish(epoch, position, true, publisherId, sequence, entry));
-    }
   }
 }

@@ -12,19 +12,20 @@
  *
  *   window   [key, until)   one record, and messages that are inserted before the next one
  */
+
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
-import { RECORD_HEADER_BYTES, RecordReader, writeRecordHeader } from '../../proto/entry/entry-codec.ts';
+import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import type { KeyValue, WriteBatch } from '../database/key-value.ts';
 import { KeySpace, POSITION_MAX, Prefix } from '../database/message-keys.ts';
 import { deleteParts } from '../messages/body-parts.ts';
-import { RECORD_BYTES_MAX } from '../messages/chain.ts';
-import { type ChainEntry, copyEntry, entryOf, firstAt, putInOrder } from '../messages/chain-entry.ts';
+import { type ChainEntry, entryOf, firstAt, putInOrder } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { PositionRange } from '../messages/queue-record.ts';
 import { RangePages } from '../messages/range-pages.ts';
 import { entryAt, type RecentBudget, type RecentRecord, RecentRecords } from '../messages/recent-records.ts';
 import { DeadSpan } from '../reclaim/dead-span.ts';
+import { lastOf, putRecords } from './replica-records.ts';
 
 /** When a record is read, it is written again if at least this share of its messages is dead. */
 const REWRITE_DEAD_SHARE = 0.5;
@@ -339,7 +340,7 @@ export class ReplicaChain {
     const entries = this.pending;
     this.pending = [];
     for (const { position } of this.uncollected.isEmpty ? [] : entries) this.uncollected.remove(position, position);
-    this.putRecords(batch, entries, this.recent);
+    putRecords(batch, this.records, entries, this.recent);
     while (this.recent.isOverBudget) this.forget(this.recent.shift()!);
     this.writtenLast = Math.max(this.writtenLast, this.insertedLast, entries.at(-1)?.position ?? -1);
     this.insertedLast = -1;
@@ -365,11 +366,11 @@ export class ReplicaChain {
     this.insertedLast = Math.max(this.insertedLast, inserts.at(-1)?.position ?? -1);
     const isWorthIt = kept.length < count && count - kept.length >= count * REWRITE_DEAD_SHARE;
     const isBehind = inserts.length > 0 && inserts[0]!.position > last && !isWorthIt && this.cutAt >= last;
-    if (isBehind) this.putRecords(batch, inserts);
+    if (isBehind) putRecords(batch, this.records, inserts);
     else if (inserts.length > 0 || this.cutAt < last || isWorthIt) {
       const entries = [...kept, ...inserts].sort((a, b) => a.position - b.position);
       if (record !== null && entries[0]?.position !== key) this.deleteRecord(batch, key);
-      this.putRecords(batch, entries);
+      putRecords(batch, this.records, entries);
     }
     const end = Math.max(last, inserts.at(-1)?.position ?? -1) + 1;
     if (inserts.length > 0 && end < until && until < Infinity) this.gap = { key: end, record: null, until };
@@ -416,30 +417,6 @@ export class ReplicaChain {
     this.dead.settled(bodyBytes);
     this.isChanged = true;
   }
-
-  private putRecords(batch: WriteBatch, entries: readonly ChainEntry[], recent: RecentRecords | null = null): void {
-    let start = 0;
-    while (start < entries.length) {
-      let bytes = RECORD_HEADER_BYTES;
-      let end = start;
-      while (end < entries.length && (end === start || bytes + entries[end]!.bytes.length <= RECORD_BYTES_MAX)) {
-        bytes += entries[end++]!.bytes.length;
-      }
-      const record = batch.alloc(bytes);
-      writeRecordHeader(record, end - start);
-      let at = RECORD_HEADER_BYTES;
-      for (let i = start; i < end; i++) at = copyEntry(record, at, entries[i]!);
-      batch.put(this.records.key(entries[start]!.position), record);
-      recent?.add(start === 0 && end === entries.length ? entries : entries.slice(start, end));
-      start = end;
-    }
-  }
-}
-
-function lastOf(record: Buffer): number {
-  const reader = new RecordReader(record);
-  while (reader.next());
-  return reader.position;
 }
 
 /** Returns the window of a record in the database. */

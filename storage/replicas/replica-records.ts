@@ -1,0 +1,41 @@
+/**
+ * Packs the entries of a replica's chain into records of at most `RECORD_BYTES_MAX`. The key of a record is the
+ * position of its first entry.
+ */
+import { RECORD_HEADER_BYTES, RecordReader, writeRecordHeader } from '../../proto/entry/entry-codec.ts';
+import type { WriteBatch } from '../database/key-value.ts';
+import type { KeySpace } from '../database/message-keys.ts';
+import { RECORD_BYTES_MAX } from '../messages/chain.ts';
+import { type ChainEntry, copyEntry } from '../messages/chain-entry.ts';
+import type { RecentRecords } from '../messages/recent-records.ts';
+
+/** @param recent if given, it remembers the new records */
+export function putRecords(
+  batch: WriteBatch,
+  keys: KeySpace,
+  entries: readonly ChainEntry[],
+  recent: RecentRecords | null = null,
+): void {
+  let start = 0;
+  while (start < entries.length) {
+    let bytes = RECORD_HEADER_BYTES;
+    let end = start;
+    while (end < entries.length && (end === start || bytes + entries[end]!.bytes.length <= RECORD_BYTES_MAX)) {
+      bytes += entries[end++]!.bytes.length;
+    }
+    const record = batch.alloc(bytes);
+    writeRecordHeader(record, end - start);
+    let at = RECORD_HEADER_BYTES;
+    for (let i = start; i < end; i++) at = copyEntry(record, at, entries[i]!);
+    batch.put(keys.key(entries[start]!.position), record);
+    recent?.add(start === 0 && end === entries.length ? entries : entries.slice(start, end));
+    start = end;
+  }
+}
+
+/** Returns the position of a record's last entry. */
+export function lastOf(record: Buffer): number {
+  const reader = new RecordReader(record);
+  while (reader.next());
+  return reader.position;
+}
