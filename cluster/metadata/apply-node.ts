@@ -89,11 +89,11 @@ export function nodeDown(state: MetadataState, nodeId: string, incarnation: numb
   if (node === null) return unknownNode(nodeId);
   if (node.incarnation !== incarnation) return otherLife(node, incarnation);
   if (node.isUp === false) return { type: 'ok' };
-  return letGo(state, node);
+  return markDown(state, node);
 }
 
 /** Elects new leaders before the node is marked as down, so that listeners that see the mark find the new leaders. */
-function* letGo(state: MetadataState, node: NodeDefinition): Removal {
+function* markDown(state: MetadataState, node: NodeDefinition): Removal {
   yield* electAfterNodeDown(state, node.nodeId);
   state.put('nodes', { ...node, isUp: false });
 }

@@ -84,7 +84,7 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   const { vhost, name, id } = command.queue;
   const queue = state.get('queues', rowKey(vhost, name));
   if (queue === null || queue.id !== id) return gone(command.queue);
-  const before = queue.replication ?? lonely(queue.leader);
+  const before = queue.replication ?? singleReplicaRecord(queue.leader);
   if (before.version !== command.version)
     return refused(`version ${before.version} of the record, got ${command.version}`);
   const { minInSync, promoteOnFailure, size = before.size } = command;
@@ -214,7 +214,7 @@ function withCompared(replication: QueueReplication, added: AlterInSync['added']
 }
 
 /** Returns the record of a queue that has a single replica and no record yet. */
-export function lonely(leader: string): QueueReplication {
+export function singleReplicaRecord(leader: string): QueueReplication {
   return {
     version: 0,
     replicas: [{ nodeId: leader, assignment: 0 }],

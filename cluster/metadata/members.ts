@@ -7,7 +7,7 @@
  *
  * Source: rabbitmq-queues add_member, delete_member.
  */
-import { lonely } from './apply-replication.ts';
+import { singleReplicaRecord } from './apply-replication.ts';
 import type { MoveLeader, SetReplicas } from './commands.ts';
 import type { QueueDefinition } from './definitions.ts';
 import { floorOf, isAlive, nodeOf, type PlacementNode, type ReplicationWish } from './placement.ts';
@@ -32,7 +32,7 @@ export function memberStep(
   const members = membersOf(queue);
   if (members.includes(nodeId) === isMember) return null;
   const { vhost, name, id, epoch, leader } = queue;
-  const { version, inSync, marked, promoteOnFailure } = queue.replication ?? lonely(leader);
+  const { version, inSync, marked, promoteOnFailure } = queue.replication ?? singleReplicaRecord(leader);
   const ref = { vhost, name, id };
   if (!isMember && leader === nodeId) {
     const able = (member: string): boolean => !marked.includes(member) && isAlive(nodeOf(nodes, member));

@@ -13,7 +13,7 @@
  * Source: semantics 1.12 (RabbitMQ 3.13's mirroring); replication rules 11, 14.
  */
 import { findField } from '../../proto/amqp091/field-table.ts';
-import { lonely } from './apply-replication.ts';
+import { singleReplicaRecord } from './apply-replication.ts';
 import type { MoveLeader, Placement, QueueRef, SetReplicas } from './commands.ts';
 import type { NodeDefinition, QueueDefinition } from './definitions.ts';
 
@@ -158,7 +158,7 @@ export function nextStep(
   if (queue.replication === null && wish === null && !isLeft) return null;
   if (queue.replication === null && nodes.length < 2) return null;
   if (!isAlive(nodeOf(nodes, queue.leader))) return stepWithoutLeader(queue, wish);
-  const record = queue.replication ?? lonely(queue.leader);
+  const record = queue.replication ?? singleReplicaRecord(queue.leader);
   const present = record.replicas.map((replica) => replica.nodeId);
   const complete = present.filter((nodeId) => record.inSync.includes(nodeId));
   const byWorth = [...complete, ...present.filter((nodeId) => !complete.includes(nodeId))];

@@ -3,8 +3,8 @@
  * replica a sync and a few turns, whether it has one operation or sixteen. So operations that no client is
  * waiting for are delayed for a moment, and sent together with those that arrive meanwhile (decision 0025).
  *
- *   holds -> true: delayed -> onRested after GATHERING_MS; `hurry` ends the delay
- *         -> false: sent now -> onSent, or tried again when the followers have answered
+ *   delays -> true: delayed -> onDelayEnded after GATHERING_MS; `hurry` ends the delay
+ *          -> false: sent now -> onSent, or tried again when the followers have answered
  */
 import { GATHERED_MAX } from '../replication/follower-session.ts';
 
@@ -15,14 +15,14 @@ export class Gathering {
    * True if new operations must be sent without delay. Initially true, because clients are waiting for the new leader.
    */
   private isAwaited = true;
-  private isResting = false;
+  private isDelayRunning = false;
   /** Position up to which everything was sent. */
   private sent = -1;
-  private readonly rest: () => void;
+  private readonly startDelay: () => void;
 
-  /** @param rest arranges a call of `onRested` */
-  constructor(rest: () => void) {
-    this.rest = rest;
+  /** @param startDelay arranges a call of `onDelayEnded` */
+  constructor(startDelay: () => void) {
+    this.startDelay = startDelay;
   }
 
   /** Ends the delay, because a client may be waiting until the operations are committed. */
@@ -31,18 +31,18 @@ export class Gathering {
   }
 
   /** Returns true if new operations are delayed. @param last the end of the log */
-  holds(last: number): boolean {
+  delays(last: number): boolean {
     if (this.isAwaited || last <= this.sent || last - this.sent >= GATHERED_MAX) return false;
-    if (!this.isResting) {
-      this.isResting = true;
-      this.rest();
+    if (!this.isDelayRunning) {
+      this.isDelayRunning = true;
+      this.startDelay();
     }
     return true;
   }
 
   /** Ends the delay. @returns true if there are operations to send */
-  onRested(last: number): boolean {
-    this.isResting = false;
+  onDelayEnded(last: number): boolean {
+    this.isDelayRunning = false;
     if (last > this.sent) this.isAwaited = true;
     return this.isAwaited;
   }
@@ -57,21 +57,21 @@ export class Gathering {
  * Ends the delays of all queues on a node with one timer. A queue that is added later is delayed for a
  * shorter time.
  */
-export class Rests {
-  private resting: { onRested(): void }[] = [];
+export class DelayTimer {
+  private delayed: { onDelayEnded(): void }[] = [];
   private readonly after: (ms: number, run: () => void) => void;
 
   constructor(after: (ms: number, run: () => void) => void) {
     this.after = after;
   }
 
-  add(copy: { onRested(): void }): void {
-    if (this.resting.push(copy) === 1) this.after(GATHERING_MS, () => this.endAll());
+  add(copy: { onDelayEnded(): void }): void {
+    if (this.delayed.push(copy) === 1) this.after(GATHERING_MS, () => this.endAll());
   }
 
   private endAll(): void {
-    const { resting } = this;
-    this.resting = [];
-    for (const copy of resting) copy.onRested();
+    const { delayed } = this;
+    this.delayed = [];
+    for (const copy of delayed) copy.onDelayEnded();
   }
 }

@@ -37,7 +37,7 @@ export class InSyncProposals {
   private underWay = 0;
   private failed: Timed[] = [];
   /** Delayed changes, oldest first. */
-  private held: Timed[] = [];
+  private delayed: Timed[] = [];
 
   constructor(metadata: ReplicationMetadata, nowMs: () => number) {
     this.metadata = metadata;
@@ -46,17 +46,17 @@ export class InSyncProposals {
 
   add(copy: QueueCopy, change: InSyncChange): void {
     const { view } = this.metadata;
-    const isMissed = copy.queue.replication.inSync.some(
+    const removesLiveNode = copy.queue.replication.inSync.some(
       (nodeId) => !change.inSync.includes(nodeId) && view.get('nodes', nodeId)?.isUp !== false,
     );
-    if (isMissed) this.held.push({ copy, change, atMs: this.nowMs() + DOWN_MS });
+    if (removesLiveNode) this.delayed.push({ copy, change, atMs: this.nowMs() + DOWN_MS });
     else this.waiting.push({ copy, change });
   }
 
   /** Ends the delay of all changes. Call it when the `node-down` that they were waiting for has been applied. */
   onNodeDown(): void {
-    for (const asked of this.held) this.waiting.push(asked);
-    this.held = [];
+    for (const asked of this.delayed) this.waiting.push(asked);
+    this.delayed = [];
   }
 
   /** Sends waiting changes. Called at the end of each turn. */
@@ -81,10 +81,10 @@ export class InSyncProposals {
 
   /** Ends delays that have expired. Call this periodically. */
   tick(nowMs: number): void {
-    let ripe = 0;
-    while (ripe < this.held.length && this.held[ripe]!.atMs <= nowMs) ripe++;
-    for (const asked of this.held.splice(0, ripe)) this.waiting.push(asked);
-    if (ripe > 0) this.flush();
+    let dueCount = 0;
+    while (dueCount < this.delayed.length && this.delayed[dueCount]!.atMs <= nowMs) dueCount++;
+    for (const asked of this.delayed.splice(0, dueCount)) this.waiting.push(asked);
+    if (dueCount > 0) this.flush();
     if (this.failed.length === 0 || this.failed[0]!.atMs > nowMs) return;
     const due = this.failed.filter(({ atMs }) => atMs <= nowMs);
     this.failed = this.failed.filter(({ atMs }) => atMs > nowMs);

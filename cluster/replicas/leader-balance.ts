@@ -24,12 +24,12 @@ export function isShared(queue: QueueDefinition): queue is ReplicatedDefinition 
   return isReplicated(queue) && queue.replication.replicas.length > 1;
 }
 
-/** Returns the moves that balance the leaders. @param isMeant selects the queues to count and to move */
-export function movesToBalance(view: MetadataView, isMeant: (queue: QueueDefinition) => boolean): BalancingMove[] {
-  const counts = leaderCounts(view, isMeant);
+/** Returns the moves that balance the leaders. @param isSelected selects the queues to count and to move */
+export function movesToBalance(view: MetadataView, isSelected: (queue: QueueDefinition) => boolean): BalancingMove[] {
+  const counts = leaderCounts(view, isSelected);
   const moves: BalancingMove[] = [];
   for (const queue of view.rows('queues')) {
-    if (!isReplicated(queue) || !isMeant(queue)) continue;
+    if (!isReplicated(queue) || !isSelected(queue)) continue;
     const { leader: from, id: queueId, replication } = queue;
     const here = counts.get(from);
     if (here === undefined) continue;
@@ -48,14 +48,14 @@ export function movesToBalance(view: MetadataView, isMeant: (queue: QueueDefinit
 }
 
 /** Returns the number of leaders by node, for live disc nodes that are not drained. */
-export function leaderCounts(view: MetadataView, isMeant: (queue: QueueDefinition) => boolean): Map<string, number> {
+export function leaderCounts(view: MetadataView, isSelected: (queue: QueueDefinition) => boolean): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { nodeId, isUp, kind, drain } of view.rows('nodes')) {
     if (isUp !== false && kind === 'disc' && drain === undefined) counts.set(nodeId, 0);
   }
   for (const queue of view.rows('queues')) {
     const count = counts.get(queue.leader);
-    if (count !== undefined && queue.owner === null && isMeant(queue)) counts.set(queue.leader, count + 1);
+    if (count !== undefined && queue.owner === null && isSelected(queue)) counts.set(queue.leader, count + 1);
   }
   return counts;
 }

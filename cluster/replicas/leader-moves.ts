@@ -19,7 +19,7 @@ const ROUND_MS = 5000;
 const MOVES_MAX = 1000;
 
 interface Balancing {
-  readonly isMeant: (queue: QueueDefinition) => boolean;
+  readonly isSelected: (queue: QueueDefinition) => boolean;
   readonly done: (counts: ReadonlyMap<string, number>) => void;
   round: number;
   endMs: number;
@@ -89,15 +89,15 @@ export class LeaderMoves implements FrameHandler {
    * Balances the leaders of these queues.
    * @param done is called with the number of leaders on each node afterwards
    */
-  balance(isMeant: Balancing['isMeant'], done: Balancing['done']): void {
-    const balancing: Balancing = { isMeant, done, round: 0, endMs: 0, moves: [] };
+  balance(isSelected: Balancing['isSelected'], done: Balancing['done']): void {
+    const balancing: Balancing = { isSelected, done, round: 0, endMs: 0, moves: [] };
     this.balancing.push(balancing);
     this.nextRound(balancing);
   }
 
   private nextRound(balancing: Balancing): void {
     const { view } = this.options.metadata;
-    const moves = balancing.round < ROUNDS_MAX ? movesToBalance(view, balancing.isMeant).slice(0, MOVES_MAX) : [];
+    const moves = balancing.round < ROUNDS_MAX ? movesToBalance(view, balancing.isSelected).slice(0, MOVES_MAX) : [];
     // A round with MOVES_MAX moves has more work left, so it does not count towards ROUNDS_MAX.
     if (moves.length < MOVES_MAX) balancing.round++;
     balancing.moves = moves;
@@ -105,7 +105,7 @@ export class LeaderMoves implements FrameHandler {
     this.ask(moves);
     if (moves.length > 0) return;
     this.balancing = this.balancing.filter((other) => other !== balancing);
-    balancing.done(leaderCounts(view, balancing.isMeant));
+    balancing.done(leaderCounts(view, balancing.isSelected));
   }
 
   /** Continues the hand-overs. Call this after each turn with activity. */

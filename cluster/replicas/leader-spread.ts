@@ -105,18 +105,18 @@ export class LeaderSpread implements MetadataListener {
     for (const { isUp } of view.rows('nodes')) if (isUp === false) return;
     let count = 0;
     for (const queue of view.rows('queues')) {
-      if (!this.isMeant(queue)) continue;
+      if (!this.isSelected(queue)) continue;
       if (this.isSyncing(queue)) return;
       count++;
     }
     this.isDue = false;
-    const plan = movesToBalance(view, (queue) => this.isMeant(queue));
+    const plan = movesToBalance(view, (queue) => this.isSelected(queue));
     if (plan.length < Math.max(MOVES_MIN, count * MOVES_SHARE_MIN)) return;
     this.plan = plan;
     this.options.events.info(`nodes lead unevenly many queues: ${plan.length} of ${count} get another leader`);
   }
 
-  private isMeant(queue: QueueDefinition): queue is ReplicatedDefinition {
+  private isSelected(queue: QueueDefinition): queue is ReplicatedDefinition {
     return queue.id <= this.cameAt && isShared(queue);
   }
 

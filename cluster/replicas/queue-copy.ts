@@ -44,8 +44,8 @@ export interface CopyHost {
   propose(copy: QueueCopy, change: InSyncChange): void;
   /** Requests a call of `flush` at the end of this turn. */
   wake(copy: QueueCopy): void;
-  /** Requests a call of `onRested` a moment later. */
-  rest(copy: QueueCopy): void;
+  /** Requests a call of `onDelayEnded` a moment later. */
+  startDelay(copy: QueueCopy): void;
   /** Requests a call of `join` when there is a link to the leader. */
   wantJoin(copy: QueueCopy, wasRefused: boolean): void;
   warn(text: string): void;
@@ -70,7 +70,7 @@ export class QueueCopy implements LeaderOutput {
   /** True during a hand-over. The log continues without the broker until another node leads. */
   isHandingOver = false;
   private advancedAtMs = Number.NEGATIVE_INFINITY;
-  private readonly gathering = new Gathering(() => this.host.rest(this));
+  private readonly gathering = new Gathering(() => this.host.startDelay(this));
 
   constructor(host: CopyHost, replica: Replica, queue: ReplicatedDefinition, assignment: number, changedAt: number) {
     this.host = host;
@@ -90,8 +90,8 @@ export class QueueCopy implements LeaderOutput {
   }
 
   /** True if this replica needs no periodic calls of `advance`. */
-  get isAtRest(): boolean {
-    return this.leader === null || (this.leader.isAtRest && !this.isBeingSurveyed);
+  get isIdle(): boolean {
+    return this.leader === null || (this.leader.isIdle && !this.isBeingSurveyed);
   }
 
   /** True while the store determines the lane of each message. The broker cannot open the queue until then. */
@@ -175,15 +175,15 @@ export class QueueCopy implements LeaderOutput {
    * the commit.
    */
   private get isGathering(): boolean {
-    return this.queue.type !== 'quorum' && this.gathering.holds(this.replica.last);
+    return this.queue.type !== 'quorum' && this.gathering.delays(this.replica.last);
   }
 
   private feed(leader: LeaderLog): void {
     if (leader.flush()) this.gathering.onSent(this.replica.last);
   }
 
-  onRested(): void {
-    if (this.gathering.onRested(this.replica.last)) this.host.wake(this);
+  onDelayEnded(): void {
+    if (this.gathering.onDelayEnded(this.replica.last)) this.host.wake(this);
   }
 
   /**

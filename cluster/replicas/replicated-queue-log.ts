@@ -291,13 +291,13 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     const isWorthIt = isAlone || this.hasPublished || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
     this.hasPublished = false;
     if (this.settling.length > 0 && this.settledAt > this.leader.watermark && !isWorthIt) return;
-    this.sayWhatIsSettled();
+    this.appendSettles();
     const last = this.leader.nextPosition - 1;
     for (const waiting of this.barriers) if (waiting.position < 0) waiting.position = last;
     this.tellBarriers();
   }
 
-  private sayWhatIsSettled(): void {
+  private appendSettles(): void {
     const ranges = this.settling.length > 2 ? PositionSet.of(this.settling).toRanges() : this.settling;
     for (let i = 0; i < ranges.length; i += 2 * OPERATION_PAIRS_MAX) {
       const pairs = ranges.slice(i, i + 2 * OPERATION_PAIRS_MAX);
@@ -345,7 +345,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * hand-over, everything that was appended before is still committed.
    */
   end(): void {
-    if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) this.sayWhatIsSettled();
+    if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) this.appendSettles();
     this.isEnded = true;
     this.uncommitted.clear();
     this.uncommittedBytes = 0;

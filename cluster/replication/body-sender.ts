@@ -18,7 +18,7 @@ export class BodySender {
   private readonly reads: LogReads;
   private readonly pace: SyncPace;
   private readonly send: (session: FollowerSession, frame: Buffer) => boolean;
-  private held: FollowerSession[] = [];
+  private throttled: FollowerSession[] = [];
   private readsUnderWay = 0;
 
   /** @param send returns false if the session has ended */
@@ -30,7 +30,7 @@ export class BodySender {
 
   /** True while a transfer is throttled or a read is running. `advance` must still be called then. */
   get isOwing(): boolean {
-    return this.held.length > 0 || this.readsUnderWay > 0;
+    return this.throttled.length > 0 || this.readsUnderWay > 0;
   }
 
   /**
@@ -39,8 +39,8 @@ export class BodySender {
    */
   advance(nowMs: number, isUsed: boolean): void {
     this.pace.advance(nowMs, isUsed);
-    const sessions = this.held;
-    this.held = [];
+    const sessions = this.throttled;
+    this.throttled = [];
     for (const session of sessions) this.readNext(session);
   }
 
@@ -58,7 +58,7 @@ export class BodySender {
     const { fetches } = session;
     if (fetches.length === 0) return;
     if (!this.pace.maySend) {
-      this.held.push(session);
+      this.throttled.push(session);
       return;
     }
     const reader = {

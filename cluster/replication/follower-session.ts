@@ -72,11 +72,11 @@ export class FollowerSession implements FrameHead {
 
   /**
    * Sends operations that the follower does not have yet.
-   * @param isMarkDue if true, does not wait for the answer to the previous batch, and sends a new watermark even
+   * @param isWatermarkDue if true, does not wait for the answer to the previous batch, and sends a new watermark even
    *   without operations
    */
-  feed({ tail, watermark, last }: Replica, output: LeaderOutput, nowMs: number, isMarkDue: boolean): void {
-    if (!isMarkDue && this.isStoring(last)) return;
+  feed({ tail, watermark, last }: Replica, output: LeaderOutput, nowMs: number, isWatermarkDue: boolean): void {
+    if (!isWatermarkDue && this.isStoring(last)) return;
     for (let batch = tail.at(this.next); batch !== null; batch = tail.at(this.next)) {
       if (!output.canSend(this.nodeId)) return;
       const { epoch, first, count, bytes } = batch;
@@ -85,7 +85,7 @@ export class FollowerSession implements FrameHead {
       this.sentWatermark = watermark;
       if (this.owesSinceMs < 0) this.owesSinceMs = nowMs;
     }
-    if (!isMarkDue || this.sentWatermark >= watermark || this.next <= watermark) return;
+    if (!isWatermarkDue || this.sentWatermark >= watermark || this.next <= watermark) return;
     if (!output.canSend(this.nodeId)) return;
     this.sentWatermark = watermark;
     output.send(this.nodeId, encodeBatch(this, watermark, this.epoch, this.next, 0, NO_BYTES));

@@ -83,11 +83,11 @@ export class Followers {
   }
 
   /** Sends each follower the batches that it lacks, see `FollowerSession.feed`. */
-  feed(nowMs: number, isMarkDue: boolean): void {
+  feed(nowMs: number, isWatermarkDue: boolean): void {
     for (const session of this.sessions.values()) {
       if (session.next < this.replica.tail.first) {
         this.endSession(session.nodeId, 'the leader’s memory begins after what was sent');
-      } else session.feed(this.replica, this.output, nowMs, isMarkDue);
+      } else session.feed(this.replica, this.output, nowMs, isWatermarkDue);
     }
   }
 

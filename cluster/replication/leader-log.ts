@@ -50,14 +50,14 @@ export class LeaderLog implements ReplicaOwner {
   private role: QueueRole;
   private readonly set: InSyncSet;
   /** Joins that wait until the local disk has stored more, one per follower. */
-  private readonly held = new Map<string, JoinFrame>();
+  private readonly deferredJoins = new Map<string, JoinFrame>();
   /** Highest position that a former leader is known to have committed, according to the joins of followers. */
   private proven = -1;
   private readonly batch: BatchBuilder;
   private readonly followers: Followers;
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
-  private isMarkDue = false;
+  private isWatermarkDue = false;
   /** Last time at which commits kept up, that is, at which `advance` found `lastSeen` committed. */
   private flowedMs: number;
   private readonly reads: LogReads;
@@ -232,11 +232,11 @@ export class LeaderLog implements ReplicaOwner {
     if (this.isStopped) return true;
     this.replica.log.write();
     this.advanceWatermark();
-    if (!isUrgent && !this.isMarkDue && this.followers.areStoring) return false;
+    if (!isUrgent && !this.isWatermarkDue && this.followers.areStoring) return false;
     this.batch.close();
-    const isMarkDue = isUrgent || this.isMarkDue;
-    this.isMarkDue = false;
-    this.followers.feed(this.nowMs, isMarkDue);
+    const isWatermarkDue = isUrgent || this.isWatermarkDue;
+    this.isWatermarkDue = false;
+    this.followers.feed(this.nowMs, isWatermarkDue);
     this.replica.evict();
     return true;
   }
@@ -251,7 +251,7 @@ export class LeaderLog implements ReplicaOwner {
   onJoin(nodeId: string, join: JoinFrame): void {
     if (this.isStopped) return;
     this.followers.forget(nodeId); // every join ends the former session
-    this.held.delete(nodeId);
+    this.deferredJoins.delete(nodeId);
     const reason = whyJoinIsRefused(this.replica, this.role, nodeId, join);
     if (reason === null) this.admitFollower(nodeId, join);
     else this.followers.refuse(nodeId, join, reason);
@@ -268,7 +268,7 @@ export class LeaderLog implements ReplicaOwner {
     // The join waits until the watermark has reached `committed`. It also waits for the commit of operations that were
     // appended without followers: they are not in the tail, so they cannot be sent.
     if (committed > replica.watermark || replica.watermark + 1 < replica.tail.first) {
-      this.held.set(nodeId, join);
+      this.deferredJoins.set(nodeId, join);
       return;
     }
     this.batch.close();
@@ -276,9 +276,9 @@ export class LeaderLog implements ReplicaOwner {
     this.output.wake();
   }
 
-  private retryHeld(): void {
-    if (this.held.size === 0) return;
-    for (const [nodeId, join] of [...this.held]) this.onJoin(nodeId, join);
+  private retryDeferredJoins(): void {
+    if (this.deferredJoins.size === 0) return;
+    for (const [nodeId, join] of [...this.deferredJoins]) this.onJoin(nodeId, join);
   }
 
   onStoredAnswer(nodeId: string, frame: StoredFrame): void {
@@ -316,7 +316,7 @@ export class LeaderLog implements ReplicaOwner {
 
   onLinkDown(nodeId: string): void {
     this.followers.forget(nodeId);
-    this.held.delete(nodeId);
+    this.deferredJoins.delete(nodeId);
     if (replicaOf(this.role, nodeId) === null) return;
     this.followers.markBroken(nodeId);
     this.review();
@@ -327,7 +327,7 @@ export class LeaderLog implements ReplicaOwner {
   onStored(_position: number): void {
     if (this.isStopped) return;
     this.advanceWatermark();
-    this.retryHeld();
+    this.retryDeferredJoins();
   }
 
   /** Applies another version of the record in the same epoch. */
@@ -338,7 +338,7 @@ export class LeaderLog implements ReplicaOwner {
     this.followers.onRole(role);
     this.set.onRole(role);
     this.advanceWatermark();
-    this.retryHeld();
+    this.retryDeferredJoins();
     this.review();
   }
 
@@ -353,21 +353,21 @@ export class LeaderLog implements ReplicaOwner {
     this.nowMs = nowMs;
     if (this.isStopped) return;
     this.advanceWatermark();
-    this.retryHeld();
+    this.retryDeferredJoins();
     this.review();
     const { last, watermark } = this.replica;
     if (watermark >= this.lastSeen) this.flowedMs = nowMs;
     this.bodies.advance(nowMs, last > this.lastSeen);
     this.lastSeen = last;
     if (this.followers.isAllSent) return;
-    this.isMarkDue = true;
+    this.isWatermarkDue = true;
     this.output.wake();
   }
 
   /** True while `advance` would do nothing: no answer is due, no replica is awaited, and everything is committed. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     const isSent = this.followers.isAllSent && !this.bodies.isOwing;
-    if (this.held.size > 0 || this.replica.watermark < this.replica.last || !isSent) return false;
+    if (this.deferredJoins.size > 0 || this.replica.watermark < this.replica.last || !isSent) return false;
     return this.set.required.every((nodeId) => !this.followers.isAwaited(nodeId, this.nowMs));
   }
 
@@ -378,7 +378,7 @@ export class LeaderLog implements ReplicaOwner {
     this.isStopped = true;
     this.reads.stop();
     this.followers.forgetAll();
-    this.held.clear();
+    this.deferredJoins.clear();
     if (this.replica.owner === this) this.replica.owner = null;
   }
 

@@ -247,7 +247,7 @@ export class Replica implements ReplicaLogListener {
     const { cut, position: until, live } = answer;
     if (cut < this.last) this.truncate(cut);
     const wanted = live.copy();
-    this.removeHeld(wanted, Math.min(until, this.last));
+    this.removePresent(wanted, Math.min(until, this.last));
     this.adoptHistory(answer.history, until);
     this.publishers.replace(answer.publishers);
     for (const operation of this.tail.operationsAbove(until)) this.publishers.append(operation);
@@ -269,18 +269,18 @@ export class Replica implements ReplicaLogListener {
    * Removes messages from `wanted` that are already here. After the truncation, the same position up to
    * `until` means the same message in both logs.
    */
-  private removeHeld(wanted: PositionSet, until: number): void {
-    const held = this.held(until);
-    for (let i = 0; i < held.rangeCount; i++) wanted.remove(held.first(i), held.last(i));
+  private removePresent(wanted: PositionSet, until: number): void {
+    const present = this.present(until);
+    for (let i = 0; i < present.rangeCount; i++) wanted.remove(present.first(i), present.last(i));
   }
 
   /** Returns the live messages up to `until` that this replica has. */
-  held(until: number): PositionSet {
-    const held = this.log.live(until);
-    for (let i = 0; i < this.holes.rangeCount; i++) held.remove(this.holes.first(i), this.holes.last(i));
+  present(until: number): PositionSet {
+    const present = this.log.live(until);
+    for (let i = 0; i < this.holes.rangeCount; i++) present.remove(this.holes.first(i), this.holes.last(i));
     const missing = this.wanted;
-    for (let i = 0; missing !== null && i < missing.rangeCount; i++) held.remove(missing.first(i), missing.last(i));
-    return held;
+    for (let i = 0; missing !== null && i < missing.rangeCount; i++) present.remove(missing.first(i), missing.last(i));
+    return present;
   }
 
   private adoptHistory(starts: readonly EpochStart[], until: number): void {

@@ -16,7 +16,7 @@ const BURST_BYTES = 128 * 1024;
  * Time without use after which queues count as idle. If it were shorter, clients that wait for a slow disk
  * would look idle.
  */
-const REST_MS = 1000;
+const IDLE_MS = 1000;
 
 export class SyncPace {
   private left = BURST_BYTES;
@@ -37,7 +37,7 @@ export class SyncPace {
    */
   advance(nowMs: number, isUsed: boolean): void {
     if (isUsed) this.usedMs = nowMs;
-    const isBesideClients = nowMs - this.usedMs < REST_MS;
+    const isBesideClients = nowMs - this.usedMs < IDLE_MS;
     const more = (nowMs - this.nowMs) * BYTES_PER_MS;
     this.left = isBesideClients ? Math.min(BURST_BYTES, this.left + more) : Number.POSITIVE_INFINITY;
     this.nowMs = nowMs;

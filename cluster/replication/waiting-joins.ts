@@ -6,16 +6,16 @@
  */
 import type { JoinFrame } from '../../proto/peer/replication-frames.ts';
 
-interface Waiting {
+interface WaitingJoin {
   readonly nodeId: string;
   readonly join: JoinFrame;
 }
 
 export class WaitingJoins {
-  private readonly joins = new Map<string, Waiting>();
+  private readonly joins = new Map<string, WaitingJoin>();
 
   /** Keeps the join and returns true if `appliedIndex` is too low to answer it. */
-  hold(nodeId: string, join: JoinFrame, appliedIndex: number): boolean {
+  defer(nodeId: string, join: JoinFrame, appliedIndex: number): boolean {
     const key = `${join.queueId} ${nodeId}`;
     this.joins.delete(key);
     if (join.metadataIndex <= appliedIndex) return false;
@@ -24,8 +24,8 @@ export class WaitingJoins {
   }
 
   /** Returns and removes the joins that can be answered now, at most `countMax`. */
-  ready(appliedIndex: number, countMax = Number.POSITIVE_INFINITY): readonly Waiting[] {
-    const ready: Waiting[] = [];
+  ready(appliedIndex: number, countMax = Number.POSITIVE_INFINITY): readonly WaitingJoin[] {
+    const ready: WaitingJoin[] = [];
     for (const [key, waiting] of this.joins) {
       if (ready.length === countMax) break;
       if (waiting.join.metadataIndex > appliedIndex) continue;

@@ -22,7 +22,7 @@ const ZEROS = Buffer.alloc(2 * 1024 * 1024);
  */
 const REOPEN_BYTES_MIN = 2 * 1024 * 1024;
 
-interface Waiting {
+interface SpaceRequest {
   readonly freeBytesMin: number;
   /** Lower threshold that applies if an interrupted compaction has left files. Their size then counts as free space. */
   readonly withOrphansMin: number;
@@ -34,7 +34,7 @@ export class DiskSpaceWatch implements SpaceWatch {
   private readonly freeBytesMin: number;
   private readonly readFreeBytes: () => Promise<number>;
   private readonly readOrphanBytes: () => Promise<number>;
-  private waiting: Waiting[] = [];
+  private waiting: SpaceRequest[] = [];
   private timer: NodeJS.Timeout | null = null;
   private isStopped = false;
   /** False while the disk is full. A reserve that is being written is then abandoned. */
@@ -94,7 +94,7 @@ export class DiskSpaceWatch implements SpaceWatch {
     this.wait({ freeBytesMin: this.freeBytesMin, withOrphansMin: Infinity, back });
   }
 
-  private wait(one: Waiting): void {
+  private wait(one: SpaceRequest): void {
     if (this.isStopped) return;
     this.waiting.push(one);
     this.timer ??= setInterval(() => void this.look(), LOOK_EVERY_MS);
@@ -106,7 +106,7 @@ export class DiskSpaceWatch implements SpaceWatch {
     const freeBytes = await this.readFreeBytes().catch(() => 0); // fault: checked again in a second
     const orphans = this.waiting.some((one) => isForOrphans(one, freeBytes)) ? await this.readOrphanBytes() : 0;
     if (this.isStopped) return;
-    const isTold = (one: Waiting): boolean =>
+    const isTold = (one: SpaceRequest): boolean =>
       one.freeBytesMin <= freeBytes || (orphans > 0 && one.withOrphansMin <= freeBytes + orphans);
     const told = this.waiting.filter(isTold);
     this.waiting = this.waiting.filter((one) => !isTold(one));
@@ -172,7 +172,7 @@ export class DiskSpaceWatch implements SpaceWatch {
   }
 }
 
-function isForOrphans(one: Waiting, freeBytes: number): boolean {
+function isForOrphans(one: SpaceRequest, freeBytes: number): boolean {
   return one.withOrphansMin < Infinity && one.freeBytesMin > freeBytes;
 }
 

@@ -79,7 +79,7 @@ async function checkTables(
 ): Promise<string[]> {
   let bytesOfAll = 0;
   for (const { bytes } of manifest.tables.values()) bytesOfAll += bytes;
-  const choice = checksEverything || bytesOfAll <= (await suspectedBytes(path)) ? null : holdsOtherKeys;
+  const choice = checksEverything || bytesOfAll <= (await suspectedBytes(path)) ? null : hasOtherKeys;
   const damage: string[] = [];
   for (const [number, table] of manifest.tables) {
     const name = names.find((known) => /\.(ldb|sst)$/.test(known) && Number.parseInt(known, 10) === number);
@@ -99,7 +99,7 @@ async function checkTables(
 const SELF_CHECKED: readonly number[] = [Prefix.records, Prefix.parts, Prefix.transientParts, Prefix.transientRecords];
 
 /** Returns false if a block contains only records or only body parts. Those are checked when they are read. */
-function holdsOtherKeys(after: Buffer | null, last: Buffer): boolean {
+function hasOtherKeys(after: Buffer | null, last: Buffer): boolean {
   if (after === null || after.length === 0 || last.length === 0) return true;
   return after[0] !== last[0] || !SELF_CHECKED.includes(last[0]!);
 }

@@ -59,11 +59,11 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private isSyncDue = false;
   /** Number of changes that wait for the next commit without causing one. */
   private unwrittenMarks = 0;
-  private isResting = false;
+  private isWriteScheduled = false;
   /** True inside of `onWriting`: changes are part of the commit that begins. */
   private isBeginning = false;
   /** Arranges a later call of `writeMarks`. */
-  private readonly onRest: (log: LevelReplicaLog) => void;
+  private readonly scheduleWrite: (log: LevelReplicaLog) => void;
   private isStateChanged = false;
   private isRemoved = false;
   private isOnDisk: boolean;
@@ -71,7 +71,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private isSkipped = false;
   private isGone = false;
   /** True while keys that this log needs are being deleted in the background. Writes wait until that has finished. */
-  private isHeld = false;
+  private isBlocked = false;
   /** Counts of changes: all so far, those up to the running commit, and those on disk. */
   private changes = 0;
   private runningChanges = 0;
@@ -88,9 +88,9 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     queueId: number,
     listener: ReplicaLogListener,
     start: ReplicaStart,
-    onRest: (log: LevelReplicaLog) => void,
+    scheduleWrite: (log: LevelReplicaLog) => void,
   ) {
-    this.onRest = onRest;
+    this.scheduleWrite = scheduleWrite;
     const { recovered } = start;
     this.store = store;
     this.queueId = queueId;
@@ -144,14 +144,14 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private changedByWatermark(isSyncDue: boolean): void {
     if (isSyncDue) this.isSyncDue = true;
     if (++this.unwrittenMarks >= UNWRITTEN_MARKS_MAX) this.changed();
-    if (this.isResting) return;
-    this.isResting = true;
-    this.onRest(this);
+    if (this.isWriteScheduled) return;
+    this.isWriteScheduled = true;
+    this.scheduleWrite(this);
   }
 
   /** Writes changes that wait for a commit. Called a little after the last activity of the queue. */
   writeMarks(): void {
-    this.isResting = false;
+    this.isWriteScheduled = false;
     if (this.unwrittenMarks > 0 && !this.isRemoved) this.changed();
   }
 
@@ -344,8 +344,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
       if (this.isSkipped && this.isOnDisk) this.writeRemoved(batch);
       return;
     }
-    this.isHeld = this.store.isLeaving(this.queueId, this) || this.upkeep.isSweptOver;
-    if (this.isHeld) {
+    this.isBlocked = this.store.isLeaving(this.queueId, this) || this.upkeep.isSweptOver;
+    if (this.isBlocked) {
       this.runningChanges = this.writtenChanges;
       return;
     }
@@ -408,7 +408,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     this.runningBytes = 0;
     if (this.isSkipped) this.store.removeQueue(this.queueId, this.isOnDisk, this.storedBytes());
     this.isSkipped = false;
-    if (this.isRemoved || this.isHeld) return;
+    if (this.isRemoved || this.isBlocked) return;
     const isWritten = this.runningChanges > this.writtenChanges;
     this.writtenChanges = this.runningChanges;
     if (isWritten && this.isAnswering) this.listener.onStored(this.runningStored);

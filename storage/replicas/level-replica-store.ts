@@ -18,24 +18,24 @@ const LOOKS_MAX = 16;
 const NOBODY: ReplicaLogListener = { onWriting() {}, onStored() {}, onRead() {} };
 
 /** Maximum delay before a new watermark is written. Without this write, an idle queue would not free its disk space. */
-export const REST_MS = 100;
+export const WRITE_DELAY_MS = 100;
 
-/** Calls `run` once, after `REST_MS`. */
-export type AfterRest = (run: () => void) => void;
+/** Calls `run` once, after `WRITE_DELAY_MS`. */
+export type AfterDelay = (run: () => void) => void;
 
-const afterRest: AfterRest = (run) => {
-  setTimeout(run, REST_MS).unref();
+const afterDelay: AfterDelay = (run) => {
+  setTimeout(run, WRITE_DELAY_MS).unref();
 };
 
 export class LevelReplicaStore implements ReplicaStore {
   private readonly store: LevelMessageStore;
-  private readonly later: AfterRest;
+  private readonly later: AfterDelay;
   /** Logs with changes that no client is waiting for. */
-  private resting: LevelReplicaLog[] = [];
+  private scheduled: LevelReplicaLog[] = [];
   /** The replicas that were on disk at the start and whose log is not open yet. */
   private readonly starts: Map<number, ReplicaStart>;
 
-  private constructor(store: LevelMessageStore, starts: Map<number, ReplicaStart>, later: AfterRest) {
+  private constructor(store: LevelMessageStore, starts: Map<number, ReplicaStart>, later: AfterDelay) {
     this.store = store;
     this.starts = starts;
     this.later = later;
@@ -45,7 +45,7 @@ export class LevelReplicaStore implements ReplicaStore {
    * @param kv the database of `store`
    * @throws DamageError that names the damage
    */
-  static async open(kv: KeyValueDatabase, store: LevelMessageStore, later = afterRest): Promise<LevelReplicaStore> {
+  static async open(kv: KeyValueDatabase, store: LevelMessageStore, later = afterDelay): Promise<LevelReplicaStore> {
     const starts = new Map<number, ReplicaStart>();
     const { replicas, removed } = await loadReplicas(kv);
     const left = replicas.entries();
@@ -62,14 +62,14 @@ export class LevelReplicaStore implements ReplicaStore {
     const start = this.starts.get(queueId) ?? (state === null ? emptyStart() : this.adoptedStart(queueId, state));
     this.starts.delete(queueId);
     this.store.openReplica(queueId);
-    return new LevelReplicaLog(this.store, queueId, listener, start, (log) => this.rest(log));
+    return new LevelReplicaLog(this.store, queueId, listener, start, (log) => this.scheduleWrite(log));
   }
 
-  private rest(log: LevelReplicaLog): void {
-    if (this.resting.push(log) > 1) return;
+  private scheduleWrite(log: LevelReplicaLog): void {
+    if (this.scheduled.push(log) > 1) return;
     this.later(() => {
-      const logs = this.resting;
-      this.resting = [];
+      const logs = this.scheduled;
+      this.scheduled = [];
       for (const one of logs) one.writeMarks();
     });
   }

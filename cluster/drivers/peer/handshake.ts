@@ -57,7 +57,7 @@ export interface HandshakeListener {
   onRefused(refusal: Refusal, card: PeerCard | null, isByUs: boolean): void;
 }
 
-abstract class Handshake implements StreamSink {
+abstract class LinkHandshake implements StreamSink {
   protected readonly stream: PeerStream;
   protected readonly context: HandshakeContext;
   protected readonly own: PeerCard;
@@ -128,7 +128,7 @@ abstract class Handshake implements StreamSink {
 
 type Step<S extends LinkMessage['step']> = Extract<LinkMessage, { step: S }>;
 
-export class ListenerHandshake extends Handshake {
+export class ListenerHandshake extends LinkHandshake {
   private readonly isBulk: boolean;
   private asked: { readonly hello: Step<'hello'>; readonly challenge: Challenge } | null = null;
   private isDone = false;
@@ -182,7 +182,7 @@ export class ListenerHandshake extends Handshake {
   }
 }
 
-export class DialerHandshake extends Handshake {
+export class DialerHandshake extends LinkHandshake {
   private readonly hello: Step<'hello'>;
   private readonly helloBytes: Buffer;
   private challenge: Challenge | null = null;

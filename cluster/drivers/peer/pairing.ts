@@ -7,7 +7,7 @@ import type { PassedHandshake } from './handshake.ts';
 import type { LinkCodec } from './link-codec.ts';
 import { farewellOf } from './refusals.ts';
 
-interface Waiting {
+interface UnpairedStream {
   readonly passed: PassedHandshake;
   readonly timer: NodeJS.Timeout;
 }
@@ -16,7 +16,7 @@ export class Pairing {
   private readonly codec: LinkCodec;
   private readonly withinMs: number;
   private readonly onPair: (control: PassedHandshake, bulk: PassedHandshake) => void;
-  private readonly waiting = new Map<string, Waiting>();
+  private readonly waiting = new Map<string, UnpairedStream>();
 
   constructor(codec: LinkCodec, withinMs: number, onPair: (control: PassedHandshake, bulk: PassedHandshake) => void) {
     this.codec = codec;

@@ -8,9 +8,9 @@ import { Gathering } from '../../../cluster/replicas/gathering.ts';
 import { GATHERED_MAX } from '../../../cluster/replication/follower-session.ts';
 
 /** Starts with position 9, which was already sent. */
-function begun(): { readonly gathering: Gathering; rests: number } {
-  const made = { gathering: new Gathering(() => void made.rests++), rests: 0 };
-  assert.equal(made.gathering.holds(9), false, 'the beginning is waited for');
+function begun(): { readonly gathering: Gathering; timers: number } {
+  const made = { gathering: new Gathering(() => void made.timers++), timers: 0 };
+  assert.equal(made.gathering.delays(9), false, 'the beginning is waited for');
   made.gathering.onSent(9);
   return made;
 }
@@ -18,32 +18,32 @@ function begun(): { readonly gathering: Gathering; rests: number } {
 test('operations without a waiting client are held back once, together with later ones', () => {
   const made = begun();
   const { gathering } = made;
-  assert.deepEqual([gathering.holds(10), gathering.holds(12), made.rests], [true, true, 1]);
-  assert.equal(gathering.onRested(12), true);
-  assert.equal(gathering.holds(13), false);
+  assert.deepEqual([gathering.delays(10), gathering.delays(12), made.timers], [true, true, 1]);
+  assert.equal(gathering.onDelayEnded(12), true);
+  assert.equal(gathering.delays(13), false);
   gathering.onSent(13);
-  assert.deepEqual([gathering.holds(14), made.rests], [true, 2]);
+  assert.deepEqual([gathering.delays(14), made.timers], [true, 2]);
 });
 
 test('operations with a waiting client are sent immediately, until everything is sent', () => {
   const { gathering } = begun();
-  assert.equal(gathering.holds(10), true);
+  assert.equal(gathering.delays(10), true);
   gathering.hurry();
-  assert.equal(gathering.holds(10), false);
-  assert.equal(gathering.holds(11), false, 'followers were busy: what came since does not hold the first one back');
+  assert.equal(gathering.delays(10), false);
+  assert.equal(gathering.delays(11), false, 'followers were busy: what came since does not hold the first one back');
   gathering.onSent(11);
-  assert.equal(gathering.holds(12), true);
+  assert.equal(gathering.delays(12), true);
 });
 
 test('a large amount of data is not held back, and nothing is left for the end of the delay', () => {
   const { gathering } = begun();
-  assert.equal(gathering.holds(10), true);
-  assert.equal(gathering.holds(9 + GATHERED_MAX), false);
+  assert.equal(gathering.delays(10), true);
+  assert.equal(gathering.delays(9 + GATHERED_MAX), false);
   gathering.onSent(9 + GATHERED_MAX);
-  assert.equal(gathering.onRested(9 + GATHERED_MAX), false);
+  assert.equal(gathering.onDelayEnded(9 + GATHERED_MAX), false);
 });
 
 test('nothing is held back if there is nothing new, because a watermark may have to be sent', () => {
   const made = begun();
-  assert.deepEqual([made.gathering.holds(9), made.rests], [false, 0]);
+  assert.deepEqual([made.gathering.delays(9), made.timers], [false, 0]);
 });

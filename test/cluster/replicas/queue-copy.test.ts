@@ -36,7 +36,7 @@ function leading(
     isAway: () => true,
     isLeaseHeld,
     wake: () => {},
-    rest: () => {},
+    startDelay: () => {},
   } as unknown as CopyHost;
   let log: SimReplicaLog | null = null;
   const replica = new Replica(7, { open: (_id, listener) => (log = new SimReplicaLog(listener, state())) }, 1000);
@@ -79,13 +79,13 @@ test('the broker learns of a leadership only when the lanes of its log are known
   log.hasKnownLanes = false;
   store(log);
   copy.flush(0, 50);
-  assert.deepEqual([copy.isLeading, copy.isAtRest], [false, false]);
+  assert.deepEqual([copy.isLeading, copy.isIdle], [false, false]);
   log.hasKnownLanes = true;
   copy.flush(50, 50);
   store(log);
   copy.flush(100, 50);
   copy.advance(150);
-  assert.deepEqual([copy.isLeading, copy.isAtRest], [true, true]);
+  assert.deepEqual([copy.isLeading, copy.isIdle], [true, true]);
 });
 
 test('appends to a classic queue are delayed, those to a quorum queue are written at the end of the turn', () => {
@@ -97,7 +97,7 @@ test('appends to a classic queue are delayed, those to a quorum queue are writte
     copy.leader!.publish(true, 0, 0, Buffer.from([0, 0, 0, 0, 0]));
     copy.flush(1, 50);
     assert.equal(log.isDirty, type === 'quorum');
-    copy.onRested();
+    copy.onDelayEnded();
     copy.flush(3, 50);
     assert.equal(log.isDirty, true);
   }

@@ -245,7 +245,7 @@ export class ModelNode {
     const frame = this.world.rules.onFrame(decodeFrame(bytes));
     switch (frame.kind) {
       case ReplicationKind.join:
-        if (!this.waiting.hold(from, frame, this.applied)) this.onJoin(from, frame);
+        if (!this.waiting.defer(from, frame, this.applied)) this.onJoin(from, frame);
         return;
       case ReplicationKind.stored:
         this.leader?.onStoredAnswer(from, frame);

@@ -156,7 +156,7 @@ export class Rules {
         return;
       }
       case 'idleHw': {
-        Object.defineProperty(leader, 'isMarkDue', { get: () => false, set: () => {} });
+        Object.defineProperty(leader, 'isWatermarkDue', { get: () => false, set: () => {} });
         return;
       }
       case 'diffP':

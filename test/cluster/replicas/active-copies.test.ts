@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ADVANCED_MAX, OpenCopies } from '../../../cluster/replicas/open-copies.ts';
+import { ActiveCopies, ADVANCED_MAX } from '../../../cluster/replicas/active-copies.ts';
 
 class Copy {
-  isAtRest = false;
+  isIdle = false;
   advanced = 0;
 
   advance(): void {
@@ -14,24 +14,24 @@ class Copy {
   }
 }
 
-test('every open replica is advanced equally often, however many there are', () => {
-  const open = new OpenCopies();
+test('every active replica is advanced equally often, however many there are', () => {
+  const active = new ActiveCopies();
   const copies = Array.from({ length: 2 * ADVANCED_MAX }, () => new Copy());
-  for (const copy of copies) open.add(copy);
-  open.advance(0);
+  for (const copy of copies) active.add(copy);
+  active.advance(0);
   assert.equal(copies.filter(({ advanced }) => advanced === 1).length, ADVANCED_MAX);
-  open.advance(50);
+  active.advance(50);
   assert.ok(copies.every(({ advanced }) => advanced === 1));
 });
 
-test('an idle replica is advanced once, and again after it was opened again', () => {
-  const open = new OpenCopies();
+test('an idle replica is advanced once, and again after it was added again', () => {
+  const active = new ActiveCopies();
   const copy = new Copy();
-  copy.isAtRest = true;
-  open.add(copy);
-  for (const nowMs of [0, 50, 100]) open.advance(nowMs);
+  copy.isIdle = true;
+  active.add(copy);
+  for (const nowMs of [0, 50, 100]) active.advance(nowMs);
   assert.equal(copy.advanced, 1);
-  open.add(copy);
-  open.advance(150);
+  active.add(copy);
+  active.advance(150);
   assert.equal(copy.advanced, 2);
 });

@@ -13,15 +13,15 @@ import type { QueueCopy } from './queue-copy.ts';
  */
 export const ADVANCED_MAX = 400;
 
-export class OpenCopies {
+export class ActiveCopies {
   /** In the order in which they were last advanced. */
-  private readonly copies = new Set<Pick<QueueCopy, 'advance' | 'isAtRest'>>();
+  private readonly copies = new Set<Pick<QueueCopy, 'advance' | 'isIdle'>>();
 
-  add(copy: Pick<QueueCopy, 'advance' | 'isAtRest'>): void {
+  add(copy: Pick<QueueCopy, 'advance' | 'isIdle'>): void {
     this.copies.add(copy);
   }
 
-  remove(copy: Pick<QueueCopy, 'advance' | 'isAtRest'>): void {
+  remove(copy: Pick<QueueCopy, 'advance' | 'isIdle'>): void {
     this.copies.delete(copy);
   }
 
@@ -32,7 +32,7 @@ export class OpenCopies {
       if (left-- === 0) return;
       copy.advance(nowMs);
       this.copies.delete(copy);
-      if (!copy.isAtRest) this.copies.add(copy);
+      if (!copy.isIdle) this.copies.add(copy);
     }
   }
 }
