@@ -85,7 +85,7 @@ export class LocalCopies {
     for (const copy of this.copies.values()) copy.endRole();
   }
 
-  /** Turns the ordinary log of a queue into the log of a replica. The broker closes it first. The data stays in place. */
+  /** Turns the ordinary log of a queue into the log of a replica. The broker closes it first. No data is copied. */
   private adopt({ id, vhost, name }: QueueDefinition): void {
     const { store, metadata } = this.options;
     this.adopting.add(id);

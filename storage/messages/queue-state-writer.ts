@@ -1,6 +1,6 @@
 /**
- * Adds the state of an ordinary queue to a commit: its own record, and the changed pages of settled ranges. queue-
- * record.ts defines both formats.
+ * Adds the state of an ordinary queue to a commit: its own record, and the changed pages of settled ranges.
+ * queue-record.ts defines both formats.
  */
 import type { WriteBatch } from '../database/key-value.ts';
 import { KeySpace, Prefix, queueKey } from '../database/message-keys.ts';
