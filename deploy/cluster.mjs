@@ -158,7 +158,8 @@ function start(node, plan, cookieFile) {
     'cluster.interface=127.0.0.1',
     ...['management', 'prometheus'].flatMap((service) => [`${service}.tcp.ip=127.0.0.1`, `${service}.tcp.port=0`]),
     'log.console.level=warning',
-    ...(values.demo ? [`cluster.start_command=kill -USR2 ${process.pid}`] : []),
+    // The demo has no node to spare, so it must not mistake a busy machine for a second failure.
+    ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),
   ];
   const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', '127.0.0.1:0'];
   const words = [...flags, '--ready-file', join(folder, 'ready.json'), ...settings.flatMap((set) => ['--set', set])];

@@ -6,6 +6,8 @@ import { connect } from 'amqplib';
 import { invoiceLimit, shopDefinitions } from './definitions.mjs';
 
 const reconnectMs = 1000;
+/** Orders that the storefront sends at its start without waiting. */
+const burst = 120;
 const products = ['teapot', 'desk-lamp', 'notebook', 'backpack', 'headphones'];
 const customers = ['Ana Souza', 'Jonas Weber', '김민준', 'Olivia Brown', 'ليلى حداد'];
 
@@ -64,13 +66,16 @@ async function keepRunning(run, open) {
   }
 }
 
-/** Resolves with false if the broker rejects the message. */
+/** Resolves with false if the broker rejects the message. Throws at once if the channel is closed. */
 function publish(channel, exchange, routingKey, value, headers = {}) {
   const timestamp = Math.floor(Date.now() / 1000);
   const properties = { persistent: true, contentType: 'application/json', messageId: randomUUID(), timestamp, headers };
-  return new Promise((done) => {
-    channel.publish(exchange, routingKey, Buffer.from(JSON.stringify(value)), properties, (error) => done(!error));
+  let settle;
+  const confirmed = new Promise((resolve) => {
+    settle = resolve;
   });
+  channel.publish(exchange, routingKey, Buffer.from(JSON.stringify(value)), properties, (error) => settle(!error));
+  return confirmed;
 }
 
 async function* deliveries(channel, queue, prefetch, signal) {
@@ -90,9 +95,9 @@ async function storefront(channel) {
     const region = sent % 3 === 0 ? 'eu' : 'us';
     const items = [{ product: pick(products), quantity: randomInt(1, 4), cents: randomInt(500, 9000) }];
     const order = { id: 100_000 + sent, customer: pick(customers), region, items };
-    const headers = { region, source: pick(['web', 'app']), address_verified: sent % (sent < 120 ? 5 : 200) !== 1 };
-    await publish(channel, 'orders', `order.${region}.created`, order, headers);
-    if (sent >= 120) await pause(randomInt(60, 140) + 40 * Math.sin(Date.now() / 15_000));
+    const headers = { region, source: pick(['web', 'app']), address_verified: sent % (sent < burst ? 5 : 200) !== 1 };
+    const confirmed = publish(channel, 'orders', `order.${region}.created`, order, headers);
+    if (sent >= burst) await Promise.all([confirmed, pause(randomInt(60, 140) + 40 * Math.sin(Date.now() / 15_000))]);
   }
 }
 
@@ -147,12 +152,11 @@ function invoicing() {
   const billing = async (channel, signal) => {
     for (;;) {
       if (unsent === 0) await pause(2000);
-      if (await publish(channel, 'documents', 'invoice', { number, customer: pick(customers) })) {
-        number++;
-        unsent = Math.max(0, unsent - 1);
-      } else {
-        await once(progress, 'taken', { signal });
-      }
+      const send = () => publish(channel, 'documents', 'invoice', { number: number++, customer: pick(customers) });
+      const batchSize = unsent > invoiceLimit ? invoiceLimit : Math.min(unsent, 5) || 1;
+      const accepted = (await Promise.all(Array.from({ length: batchSize }, send))).filter(Boolean).length;
+      unsent = Math.max(0, unsent - accepted);
+      if (accepted < batchSize) await once(progress, 'taken', { signal });
     }
   };
   const renderer = async (channel, signal) => {
