@@ -30,7 +30,10 @@ test('dead letters and delayed messages may wait in a healthy cluster, but not t
   await channel.assertQueue('work');
   for (const name of ['dead', 'delay']) await fill(channel, name, ['x']);
   const { summary, longest_wait_ms } = await api.ok('GET', '/api/explain/cluster');
-  assert.deepEqual([summary, longest_wait_ms], ['Healthy: 1 node, 4 queues, no message waits longer than 1 second.', 0]);
+  assert.deepEqual(
+    [summary, longest_wait_ms],
+    ['Healthy: 1 node, 4 queues, no message waits longer than 1 second.', 0],
+  );
   await fill(channel, 'work', ['x']);
   await eventually(['no-consumers work', 'dead-letters-waiting dead'], () => outline(api));
   await eventually(true, async () => (await api.ok('GET', '/api/explain/cluster')).longest_wait_ms > 0);
@@ -76,7 +79,10 @@ test('a node is removed only when it is down and other nodes have all its messag
   await eventually(['node', 'queue'], async () => (await findingsOf(api, 'cluster')).map(({ object }) => object?.kind));
   assert.deepEqual(await actions(subject), ['start-node']);
   assert.match(await refusal(), /could lose messages of queue 'only'/);
-  assert.match(await control(a, 'explain', 'cluster'), /^Needs attention: 3 nodes, 1 queue\.\n.*Start the node: ssh localhost /s);
+  assert.match(
+    await control(a, 'explain', 'cluster'),
+    /^Needs attention: 3 nodes, 1 queue\.\n.*Start the node: ssh localhost /s,
+  );
 
   await control(c, 'start_app');
   await api.ok('PUT', '/api/policies/%2F/ha', { pattern: '', definition: { 'ha-mode': 'all' } });

@@ -28,7 +28,12 @@ test('a binding key is corrected only for a likely mistake', () => {
 
 test('an exchange keeps the eight latest unroutable keys for five minutes', () => {
   const keys = new UnroutableKeys();
-  const countsAt = (nowMs: number) => keys.recent(nowMs).map(({ routingKey, count }) => routingKey + count).sort().join();
+  const countsAt = (nowMs: number) =>
+    keys
+      .recent(nowMs)
+      .map(({ routingKey, count }) => routingKey + count)
+      .sort()
+      .join();
   for (const [nowMs, key] of [...'abbcdefghai'].entries()) keys.record(key, nowMs);
   assert.equal(countsAt(10), 'a2,c1,d1,e1,f1,g1,h1,i1');
   keys.record('a', UNROUTABLE_RECENT_MS + 9);
@@ -51,10 +56,13 @@ test('both fixes of a wrong binding end its finding, and only readers see the ro
     await api.ok('PUT', '/api/topic-permissions/%2F/restricted', { exchange: action, write: '', read: '^other' });
     for (const key of ['order.secret', 'order.b', 'other']) channel.publish(action, key, Buffer.alloc(0));
     await channel.waitForConfirms();
-    assert.deepEqual((await findingsOf(api, subject)).map(({ sentence }) => sentence), [
-      "At least 2 messages reached no queue: queue 'a/b %' is bound with 'ordre.#', but 'order.#' would match.",
-      'At least 1 message reached no queue.',
-    ]);
+    assert.deepEqual(
+      (await findingsOf(api, subject)).map(({ sentence }) => sentence),
+      [
+        "At least 2 messages reached no queue: queue 'a/b %' is bound with 'ordre.#', but 'order.#' would match.",
+        'At least 1 message reached no queue.',
+      ],
+    );
     for (const user of [stranger, restricted, reader]) {
       for (const path of [subject, 'cluster']) {
         assert.equal(JSON.stringify(await findingsOf(user, path)).includes('order.secret'), user === reader);

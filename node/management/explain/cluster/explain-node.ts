@@ -61,7 +61,7 @@ function down({ member, members, copyCount, dependent, startCommand }: NodeState
   const remaining = members.filter(({ name, kind }) => kind === 'disc' && name !== member.name);
   return problem(
     'node-down',
-    `${text} The other nodes have all messages.`,
+    `${text} No queue depends on it.`,
     [...evidence, `it has replicas of ${count(copyCount, 'queue')}`],
     'Start the node. If it will not return, remove it from the cluster.',
     [start, removeNode(member.name, copyCount, remaining.length)],

@@ -8,6 +8,7 @@ import type { UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts'
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import type { ExplainParts } from '../explain-operations.ts';
+import type { Finding } from '../finding.ts';
 import { DeadLetterStores } from '../queue/dead-letter-stores.ts';
 import { explainQueue } from '../queue/explain-queue.ts';
 import { consumerStateColumns, numberColumns, queueStateOf } from '../queue/queue-facts.ts';
@@ -21,6 +22,10 @@ const EXCHANGES_MAX = 50;
 const OMITTED: ReadonlySet<string> = new Set(['replicas-missing', 'dead-letter-cycle', 'expires', 'message-ttl']);
 /** Codes of queues whose messages wait on purpose. */
 const PARKED: ReadonlySet<string> = new Set(['dead-letters-waiting', 'delayed']);
+
+/** A busy queue pauses its clients all the time. That is reported only if messages have waited for this long. */
+const PAUSE_REPORTED_MS = 5000;
+const PAUSES: ReadonlySet<string> = new Set(['consumer-paused', 'publishers-paused']);
 
 export interface ExchangeKeys {
   readonly vhost: string;
@@ -87,13 +92,17 @@ function examine(
   const [numbers = null] = parts.rows.ofQueue('queues', queue, numberColumns);
   const consumers = [...parts.rows.ofQueue('consumers', queue, consumerStateColumns)];
   const { findings } = explainQueue(queueStateOf(parts, vhost, queue, { numbers, consumers }, stores));
-  const reported = findings.filter(({ severity, code }) =>
-    severity === 'note' ? code === 'dead-letters-waiting' : !OMITTED.has(code),
-  );
+  const waitMs = queue.status().oldestReadyMs ?? 0;
+  const reported = findings.filter((finding) => isReported(finding, waitMs));
   const object = { kind: 'queue', vhost: vhost.name, name: queue.definition.name } as const;
   for (const finding of reported) {
     if (finding.severity === reported[0]!.severity)
       groups.add(finding, object, queue.readyCount + queue.unsettledCount);
   }
-  return findings.some(({ code }) => PARKED.has(code)) ? 0 : (queue.status().oldestReadyMs ?? 0);
+  return findings.some(({ code }) => PARKED.has(code)) ? 0 : waitMs;
+}
+
+function isReported({ severity, code }: Finding, waitMs: number): boolean {
+  if (severity === 'note') return code === 'dead-letters-waiting';
+  return PAUSES.has(code) ? waitMs >= PAUSE_REPORTED_MS : !OMITTED.has(code);
 }

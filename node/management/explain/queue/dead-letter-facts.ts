@@ -4,8 +4,8 @@
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
-import type { DeadLetterTarget } from './queue-state.ts';
 import { walkRoute } from '../route/route-walk.ts';
+import type { DeadLetterTarget } from './queue-state.ts';
 
 /** Queues that are followed in search of a cycle. */
 const FOLLOWED_MAX = 100;

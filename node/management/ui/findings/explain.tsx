@@ -17,7 +17,7 @@ export function Explain({ path }: { readonly path: string }) {
 }
 
 /** @param findings in order of severity. The first one is shown in full even if it is a note. */
-export function Findings({ findings }: { readonly findings: readonly Finding[] }) {
+function Findings({ findings }: { readonly findings: readonly Finding[] }) {
   const main = findings.filter(({ severity }, i) => i === 0 || severity !== 'note');
   const notes = findings.slice(main.length);
   return (
