@@ -66,6 +66,7 @@ async function startWithSecrets(t: TestContext, outputFile: string): Promise<War
       'ssl_options.password': MARK,
       'management.oauth_enabled': 'true',
       'management.oauth_client_secret': MARK,
+      'management.oauth_resource_servers.mq.oauth_client_secret': MARK,
       'management.tcp.port': '0',
       'prometheus.tcp.port': '0',
       'log.console.level': 'debug',
@@ -114,6 +115,8 @@ test('secrets appear in no log, error, environment, report or process title', as
     ['GET', `/api/auth/hash_password/${MARK}`, undefined, /^200/],
     ['GET', '/api/auth', undefined, /"oauth_enabled":true,"oauth_resource_id":"mq"/],
     ['GET', `/api/auth/attempts/${warren.ready.nodeName}/source`, undefined, /remote_address/],
+    ['GET', '/api/login', undefined, /"id":"mq"/],
+    ['POST', '/api/login', { username: 'nobody', password: MARK }, /^401/],
     ['GET', '/api/config/effective', undefined, /default_pass = \*\*\*/],
   ];
   for (const [method, path, body, expected] of requests) {
