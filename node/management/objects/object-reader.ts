@@ -9,6 +9,8 @@ import { counterFields, historyOf } from '../statistics-json.ts';
 
 /** Figures of an Erlang process. They have no meaning here, but typed clients expect the keys. */
 export const REDUCTIONS = { reductions: 0, reductions_details: { rate: 0 } };
+/** RabbitMQ's UI draws a chart of them, and stops updating the page if there is no list of samples. */
+const REDUCTIONS_HISTORY = counterFields({ reductions: { value: 0, rate: 0, samples: [] } });
 export const GARBAGE_COLLECTION = {
   garbage_collection: { fullsweep_after: 0, max_heap_size: 0, min_bin_vheap_size: 0, min_heap_size: 0, minor_gcs: 0 },
 };
@@ -62,10 +64,11 @@ export class ObjectReader {
     const keys = rows.map(keyOf);
     const { byKey, silentNodes } = await this.statistics.objects(kind, keys, wanted.hasHistory ? this.history : null);
     for (const name of silentNodes) this.nodesWithoutStatistics.add(name);
+    const reductions = hasRates && kind !== 'exchanges' && this.history?.dataRates ? REDUCTIONS_HISTORY : {};
     return keys.map((key) => {
       const found = byKey.get(key);
-      if (found === undefined) return {};
-      const own = hasRates ? counterFields(found.counters) : {};
+      if (found === undefined) return reductions;
+      const own = hasRates ? { ...counterFields(found.counters), ...reductions } : {};
       return found.messageStats === null ? own : { message_stats: counterFields(found.messageStats), ...own };
     });
   }

@@ -32,7 +32,9 @@ export const nodeRoutes: readonly Route[] = [
       const memory = flagOf(query, 'memory')
         ? { memory: (await statistics.memory(found.name)) ?? 'not_available' }
         : {};
-      return objectAnswer({ ...nodeFields(found), ...asJson(memory) }, query, silentOf([found]));
+      // RabbitMQ's UI asks for the references to Erlang binaries.
+      const binary = flagOf(query, 'binary') ? { binary: 'not_available' } : {};
+      return objectAnswer({ ...nodeFields(found), ...asJson({ ...memory, ...binary }) }, query, silentOf([found]));
     },
   },
   {

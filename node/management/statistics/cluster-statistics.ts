@@ -60,7 +60,12 @@ export class ClusterStatistics implements StatisticsOperations {
 
   async totals(vhosts: readonly string[] | null, history: History | null): Promise<TotalStatistics> {
     const { questions, times } = this.ask(history);
-    const [measured, churn] = await Promise.all([questions.totals(vhosts), vhosts === null ? this.churn(times) : null]);
+    // As in RabbitMQ, the range of the message rates also applies to the churn.
+    const churnTimes = { ...times, nodeStats: times.nodeStats ?? times.messageRates };
+    const [measured, churn] = await Promise.all([
+      questions.totals(vhosts),
+      vhosts === null ? this.churn(churnTimes) : null,
+    ]);
     const { messageStats, counters } = this.shown(statisticsOf(layouts.vhosts, measured, times));
     return {
       messageStats: messageStats ?? {},
