@@ -125,7 +125,7 @@ class Routes {
     const isChange = !isRead && route.tag !== null && route.isUnaudited !== true;
     const bodies = route.tag === null ? this.loginBodies : this.bodies;
     if (!isRead && route.takesAnyOrigin !== true) checkOrigin(options.browserPolicy, request);
-    const user = route.tag === null ? NOBODY : await this.login(request, isRead);
+    const user = route.tag === null ? NOBODY : await this.login(route, request);
     let answer: EncodedAnswer;
     try {
       if (route.tag !== null) checkTag(user, route.tag);
@@ -167,10 +167,9 @@ class Routes {
     const { operations } = this.options;
     const client = this.clientOf(request);
     const isCompressed = client.options.isCompressed && acceptsGzip(request.headers['accept-encoding']);
-    const queryAt = request.url.indexOf('?');
     const asked: ApiRequest = {
       params: paramsOf(request),
-      query: new URLSearchParams(queryAt === -1 ? '' : request.url.slice(queryAt + 1)),
+      query: queryOf(request),
       headers: request.headers,
       body: route.takesAnyBody === true ? {} : parseBody(rawBody),
       rawBody,
@@ -197,7 +196,7 @@ class Routes {
     return this.clients.get(request.raw)!;
   }
 
-  private async login(request: FastifyRequest, isRead: boolean): Promise<ApiUser> {
+  private async login(route: Route, request: FastifyRequest): Promise<ApiUser> {
     const { login, sessions } = this.options;
     if (login === null) throw new Error('a route needs a login, but this server has none');
     const { headers } = request;
@@ -206,13 +205,16 @@ class Routes {
     // In the UI, the session takes precedence over a password that the browser has remembered.
     if (sessions !== undefined && headers.cookie !== undefined && (isFromUi || headers.authorization === undefined)) {
       const user = await sessions.userOf({ headers, address });
-      if (user !== null && (isRead || isFromUi)) return user;
+      if (user !== null && (route.method === 'GET' || isFromUi)) return user;
       if (user !== null)
         throw new ApiError(403, 'forbidden', 'a change with a session cookie: expected the header X-Warren-UI');
     }
-    return login.userOf(headers.authorization, address).catch((error: unknown) => {
-      throw isFromUi && error instanceof ApiError && error.status === 401 ? loginRequired() : error;
-    });
+    const inQuery = route.takesLoginInQuery === true ? queryOf(request).get('auth') : null;
+    return login
+      .userOf(inQuery === null ? headers.authorization : `Basic ${inQuery}`, address)
+      .catch((error: unknown) => {
+        throw isFromUi && error instanceof ApiError && error.status === 401 ? loginRequired() : error;
+      });
   }
 
   private checkVhost(user: ApiUser, vhost: string): void {
@@ -232,6 +234,11 @@ class Routes {
 function isHttps(route: Route, { protocol, headers }: FastifyRequest): boolean {
   if (protocol === 'https' || headers['x-forwarded-proto'] === 'https') return true;
   return route.takesAnyOrigin !== true && headers.origin?.startsWith('https:') === true;
+}
+
+function queryOf({ url }: FastifyRequest): URLSearchParams {
+  const queryAt = url.indexOf('?');
+  return new URLSearchParams(queryAt === -1 ? '' : url.slice(queryAt + 1));
 }
 
 function paramsOf(request: FastifyRequest): ApiRequest['params'] {

@@ -37,9 +37,14 @@ const services: readonly HttpService[] = [
     plugin: 'rabbitmq_management',
     ports: managementPorts,
     browserPolicy: managementPolicy,
-    hasSessions: () => true,
+    hasSessions: (values) => values.rabbitmqUiDir === null,
     pathPrefix: (values) => values.managementPathPrefix,
-    routes: async () => [...(await import('./routes/all.ts')).apiRoutes, ...(await import('./routes/ui.ts')).uiRoutes],
+    routes: async ({ options }) => {
+      const { values } = options.config;
+      const { apiRoutes } = await import('./routes/all.ts');
+      if (values.rabbitmqUiDir === null) return [...apiRoutes, ...(await import('./routes/ui.ts')).uiRoutes];
+      return (await import('./routes/rabbitmq-ui.ts')).withRabbitmqUi(apiRoutes, values.rabbitmqUiDir, values);
+    },
   },
   {
     plugin: 'rabbitmq_prometheus',

@@ -136,6 +136,8 @@ export interface Route {
   readonly takesAnyBody?: boolean;
   /** Accepts the forms of other sites. Only for routes without login. */
   readonly takesAnyOrigin?: boolean;
+  /** Also accepts the credentials of Basic authentication in the query parameter `auth`. */
+  readonly takesLoginInQuery?: boolean;
   /** Changes no object although its method is not GET, so it is not written to the audit log. */
   readonly isUnaudited?: boolean;
   /** Identical requests of a user get the same answer for 1 to 5 s, unless something was changed. */

@@ -12,8 +12,11 @@ export const userRoutes: readonly Route[] = [
     path: '/api/whoami',
     tag: 'management',
     summary: 'Returns the name and the tags of the user who is logged in.',
-    handle: ({ user: { name, tags } }, { records }) =>
-      json({ name, tags, is_internal_user: records.get('users', name) !== null }),
+    handle: ({ user: { name, tags } }, { records, node }) => {
+      const { rabbitmqUiDir, loginSessionMinutes } = node.config.values;
+      const forRabbitmqUi = rabbitmqUiDir !== null && { login_session_timeout: loginSessionMinutes };
+      return json({ name, tags, is_internal_user: records.get('users', name) !== null, ...forRabbitmqUi });
+    },
   },
   {
     method: 'GET',
