@@ -118,6 +118,8 @@ export class WarrenNode extends BrokerNode {
 }
 
 export class RabbitNode extends BrokerNode {
+  /** Names of the enabled plugins. Set them before the first start. */
+  plugins = [];
   #environment = {};
   #nameServer = null;
 
@@ -129,7 +131,7 @@ export class RabbitNode extends BrokerNode {
     return findRabbitServer() === null ? 'rabbitmq-server is not installed' : null;
   }
 
-  /** Uses its own node name, folders, ports and epmd; no plugins. */
+  /** Uses its own node name, folders, ports and epmd. */
   async prepare() {
     const { folder } = this;
     this.port = await findFreePort();
@@ -137,7 +139,7 @@ export class RabbitNode extends BrokerNode {
     for (const name of ['data', 'log']) mkdirSync(join(folder, name));
     const settings = [`listeners.tcp.1 = 127.0.0.1:${this.port}`, 'log.console.level = error', ...this.settings];
     writeFileSync(join(folder, 'rabbitmq.conf'), `${settings.join('\n')}\n`);
-    writeFileSync(join(folder, 'enabled_plugins'), '[].\n');
+    writeFileSync(join(folder, 'enabled_plugins'), `[${this.plugins.join(',')}].\n`);
     this.#environment = {
       HOME: folder,
       RABBITMQ_NODENAME: `bench${this.port}@localhost`,
