@@ -43,7 +43,7 @@ async function open(path: string): Promise<void> {
   const hash = JSON.stringify(`#/${path}`);
   await page.evaluate(`$('#main, #debug').empty(); $('[class^=form-popup]').remove();
     void (location.hash === ${hash} ? app.refresh() : (location.hash = ${hash}))`);
-  await page.locator('#main h1, #debug p').first().waitFor({ state: 'attached' });
+  await page.locator('#main > *, #debug p').first().waitFor({ state: 'attached' });
   await noteProblems();
 }
 
