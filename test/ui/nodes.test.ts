@@ -12,11 +12,13 @@ test('nodes', async (context) => {
   for (const group of [logPage, nodePage, clusterPage, failures]) await group(context, ui);
 });
 
-async function logPage(context: TestContext, { page, api, open, nodes: [, b] }: Ui): Promise<void> {
+async function logPage(context: TestContext, { page, open, nodes: [, b] }: Ui): Promise<void> {
   const line = (text: string) => page.getByRole('table', { name: 'Log' }).getByText(text);
   const causeWarning = async (reason: string): Promise<void> => {
     await amqpClient(b.ports.amqp, '/');
-    await api.request('DELETE', '/api/connections/username/guest', undefined, { 'x-reason': reason });
+    await new ApiClient(b.ports.management).request('DELETE', '/api/connections/username/guest', undefined, {
+      'x-reason': reason,
+    });
   };
 
   await context.test('the log of another node is followed and filtered', async () => {
@@ -152,6 +154,7 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
     await page.getByRole('region', { name: 'Explanation' }).getByText('The node is down').waitFor();
     await page.getByRole('row', { name: `${b.nodeName} Down` }).waitFor();
     await page.getByText(/^since [\d :-]+$/).waitFor();
+    await page.getByRole('region', { name: 'Replication' }).getByRole('link', { name: 'q1' }).waitFor();
     assert.equal(await resources.count(), 0);
 
     cluster.startEnded();

@@ -3,12 +3,16 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { Slices } from '../objects/slices.ts';
 import type { ReplicaStatusSource } from '../replica-rows.ts';
 
+const NAMED_QUEUES_MAX = 10;
+
 export interface ReplicaCounts {
   leaders: number;
   /** Replicas of queues that the node does not lead. */
   followers: number;
   /** Followers that may lack confirmed messages. */
   outOfSync: number;
+  /** The first of their queues. */
+  readonly outOfSyncQueues: Pick<QueueDefinition, 'vhost' | 'name'>[];
 }
 
 /** Returns the counts in the order of `nodeIds`. */
@@ -16,15 +20,18 @@ export async function countReplicas(
   queues: readonly QueueDefinition[],
   nodeIds: readonly string[],
 ): Promise<readonly ReplicaCounts[]> {
-  const byNode = new Map(nodeIds.map((nodeId) => [nodeId, { leaders: 0, followers: 0, outOfSync: 0 }]));
+  const byNode = new Map<string, ReplicaCounts>(
+    nodeIds.map((nodeId) => [nodeId, { leaders: 0, followers: 0, outOfSync: 0, outOfSyncQueues: [] }]),
+  );
   for await (const batch of new Slices().batches(queues)) {
-    for (const { leader, replication } of batch) {
+    for (const { vhost, name, leader, replication } of batch) {
       for (const { nodeId } of replication?.replicas ?? [{ nodeId: leader }]) {
         const counts = byNode.get(nodeId);
         if (counts === undefined) continue;
         if (nodeId === leader) counts.leaders++;
         else counts.followers++;
-        if (replication?.inSync.includes(nodeId) === false) counts.outOfSync++;
+        if (replication === null || replication.inSync.includes(nodeId)) continue;
+        if (++counts.outOfSync <= NAMED_QUEUES_MAX) counts.outOfSyncQueues.push({ vhost, name });
       }
     }
   }

@@ -43,11 +43,12 @@ export const inspectionRoutes: readonly Route[] = [
     isShared: true,
     handle: async (_request, { inspection }) => {
       const { items, silentNodes } = await (await inspection()).replication();
-      const nodes = items.map(({ name, leaders, followers, outOfSync, entriesBehind }) => ({
+      const nodes = items.map(({ name, leaders, followers, outOfSync, outOfSyncQueues, entriesBehind }) => ({
         node: name,
         leaders,
         followers,
         out_of_sync: outOfSync,
+        out_of_sync_queues: outOfSyncQueues,
         entries_behind: entriesBehind,
       }));
       return withSilentNodes(json(nodes), silentNodes);

@@ -15,7 +15,9 @@ test('a member of a cluster', async (context) => {
 
   await context.test('returns the log and the settings of another member', async () => {
     await clientOf(context, b);
-    await api.request('DELETE', '/api/connections/username/guest', undefined, { 'x-reason': 'maintenance' });
+    await new ApiClient(b.ports.management).request('DELETE', '/api/connections/username/guest', undefined, {
+      'x-reason': 'maintenance',
+    });
     await eventually(['warning'], async () => valuesOf(await get(`nodes/${b.nodeName}/log?text=maintenance`), 'level'));
     assert.deepEqual(await get(`nodes/${a.nodeName}/log?text=maintenance`), []);
     assert.match(await control(b, 'log_tail', '-N', '20'), /^\S+Z \[warning\] .*maintenance/m);
@@ -39,7 +41,10 @@ test('a member of a cluster', async (context) => {
       arguments: { 'x-queue-type': 'quorum' },
     });
     await api.ok('PUT', '/api/queues/%2F/stayed', { durable: false });
-    await eventually({ node: b.nodeName, leaders: 1, followers: 0, out_of_sync: 0, entries_behind: 0 }, figures);
+    await eventually(
+      { node: b.nodeName, leaders: 1, followers: 0, out_of_sync: 0, out_of_sync_queues: [], entries_behind: 0 },
+      figures,
+    );
     await eventually([0, 0, 0], async () => valuesOf(await get('replication'), 'out_of_sync'));
 
     await control(b, 'stop_app');
@@ -47,7 +52,7 @@ test('a member of a cluster', async (context) => {
     await eventually(true, async () => (await types('timeline')).includes('node_down'));
     await eventually(true, async () => (await types('queues/%2F/moved/timeline')).includes('leader_changed'));
     assert.ok(!(await types('queues/%2F/stayed/timeline')).includes('leader_changed'));
-    await eventually(1, async () => (await figures()).out_of_sync);
+    await eventually([{ vhost: '/', name: 'moved' }], async () => (await figures()).out_of_sync_queues);
     assert.equal((await api.request('GET', `/api/nodes/${b.nodeName}/log`)).status, 503);
     assert.equal((await api.request('GET', '/api/timeline?age=9')).headers.get('x-silent-nodes'), b.nodeName);
 

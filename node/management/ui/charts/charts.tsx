@@ -43,7 +43,7 @@ export function Charts({ charts, queue, node }: ChartsProps) {
           value={ageSeconds}
           onChange={(seconds) => (rangeSeconds.value = seconds)}
         />
-        {isPartial && <span class="dim">No samples before {formatTime(times[0])}</span>}
+        {isPartial && <span class="dim end">No samples before {formatTime(times[0])}</span>}
       </div>
       <div class="charts">
         {charts.map((spec) => (

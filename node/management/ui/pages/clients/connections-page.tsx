@@ -35,7 +35,7 @@ const COLUMNS: readonly Column<Connection>[] = [
       </>
     ),
   },
-  ...OWNER_COLUMNS,
+  ...OWNER_COLUMNS.map((column) => (column.sort === 'user' ? { ...column, priority: 1 as const } : column)),
   {
     title: 'Client',
     sort: 'client_properties.product',
@@ -86,7 +86,7 @@ export function ConnectionsPage() {
   );
   return (
     <Page title="Connections" api={call} command="list_connections name user state held_by channels">
-      <div class="clients">
+      <div class="clients connections">
         <List
           label="Connections"
           noun="connection"

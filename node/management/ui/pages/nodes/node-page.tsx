@@ -87,7 +87,12 @@ function DownSince({ name }: { readonly name: string }) {
 }
 
 function Replicas({ node, replication }: { readonly node: ClusterNode; readonly replication: Replication }) {
-  const { leaders, followers, out_of_sync, entries_behind } = replication;
+  const { leaders, followers, out_of_sync, out_of_sync_queues, entries_behind } = replication;
+  const links = out_of_sync_queues.map(({ vhost, name }) => (
+    <div key={`${vhost} ${name}`}>
+      <Name text={name} href={href`queues/${vhost}/${name}`} />
+    </div>
+  ));
   const lag = entries_behind === null ? 'unknown' : plural(entries_behind, 'log entry', 'log entries');
   return (
     <>
@@ -98,6 +103,7 @@ function Replicas({ node, replication }: { readonly node: ClusterNode; readonly 
           ['Followers', formatCount(followers)],
           ['Out of sync', formatCount(out_of_sync)],
           ['Behind by', out_of_sync > 0 && node.running && lag],
+          [links.length < out_of_sync ? 'For example' : 'Affected queues', links.length > 0 && links],
         ]}
       />
     </>

@@ -88,12 +88,15 @@ export function Listeners({ name }: { readonly name: string }) {
 
 function memoryFacts(memory: Memory): readonly Fact[] {
   const total = sum(MEMORY_PARTS, ([key]) => memory[key]);
-  return MEMORY_PARTS.map(([key, label]) => [
-    label,
-    <Meter key={key} value={memory[key]} max={total}>
-      {formatBytes(memory[key])}
-    </Meter>,
-  ]);
+  const parts = MEMORY_PARTS.map(
+    ([key, label]): Fact => [
+      label,
+      <Meter key={key} value={memory[key]} max={total}>
+        {formatBytes(memory[key])}
+      </Meter>,
+    ],
+  );
+  return [...parts, ['Total with mapped files', formatBytes(total)]];
 }
 
 function countMeter(used = 0, limit = 0) {

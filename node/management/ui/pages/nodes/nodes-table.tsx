@@ -7,6 +7,7 @@ import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Count, Meter, Name } from '../../components/text.tsx';
 import { formatBytes, formatDuration, plural } from '../../format.ts';
 import type { ClusterNode, Replication } from './types.ts';
+import './nodes.css';
 
 interface Member {
   readonly node: ClusterNode;
@@ -14,7 +15,14 @@ interface Member {
 }
 
 const COLUMNS: readonly Column<Member>[] = [
-  { title: 'Node', cell: ({ node }) => <NodeLink name={node.name} /> },
+  {
+    title: 'Node',
+    cell: ({ node }) => (
+      <a class="node-name" href={href`nodes/${node.name}`}>
+        {node.name}
+      </a>
+    ),
+  },
   { title: 'State', cell: (member) => <NodeState {...member} /> },
   { title: 'Memory', priority: 2, cell: ({ node }) => <MemoryMeter node={node} /> },
   { title: 'Disk free', isNumber: true, priority: 2, cell: ({ node }) => formatBytes(node.disk_free) },

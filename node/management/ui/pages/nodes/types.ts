@@ -34,5 +34,7 @@ export interface Replication {
   readonly leaders: number;
   readonly followers: number;
   readonly out_of_sync: number;
+  /** The first of these queues. */
+  readonly out_of_sync_queues: readonly { readonly vhost: string; readonly name: string }[];
   readonly entries_behind: number | null;
 }
