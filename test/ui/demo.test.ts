@@ -1,0 +1,104 @@
+/**
+ * A user who starts at the Overview finds and fixes each problem of `npm run cluster -- --demo` with three clicks on
+ * visible text. The API only confirms the effects.
+ */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { control, LocalCluster } from '../clustered/support/local-cluster.ts';
+import { addUser } from '../management/messages/support.ts';
+import { ApiClient } from '../management/support/api.ts';
+import { eventually } from '../support/wait-for.ts';
+import { startBrowser } from './support/ui.ts';
+
+const FOUND_WITHIN_MS = 30_000;
+
+const cluster = new LocalCluster({ after });
+const node = (await cluster.start('--demo'))[0]!;
+const api = new ApiClient(node.ports.management);
+const { page, open, newPage } = await startBrowser({ after }, `http://127.0.0.1:${api.port}/`);
+
+const queue = (name: string) => api.ok('GET', `/api/queues/%2F/${name}`);
+const isConsumed = async (name: string): Promise<boolean> => (await queue(name)).message_stats?.ack > 0;
+
+const problems = [
+  {
+    what: 'stuck consumer',
+    symptom: /20 of 20 messages unacknowledged/,
+    fix: 'Close the connection',
+    consequence: '20 unacknowledged messages will return to this queue',
+    isFixed: () => isConsumed('orders.eu'),
+  },
+  {
+    what: 'full queue',
+    symptom: /The queue is (nearly )?full/,
+    fix: 'Raise the limit to 200 messages',
+    consequence: "max-length of policy 'invoices' changes from 100 to 200",
+    isFixed: async () => (await queue('invoices.pdf')).messages_ready > 110,
+  },
+  {
+    what: 'wrong binding',
+    symptom: /reached no queue/,
+    fix: 'Correct the binding',
+    consequence: "New messages that match 'payment.refunded.*' go to queue 'refunds'",
+    isFixed: () => isConsumed('refunds'),
+  },
+  {
+    what: 'node that is down',
+    symptom: /The node is down/,
+    fix: 'Remove from the cluster',
+    consequence: 'No message is lost',
+    isFixed: async () => (await api.ok('GET', '/api/nodes')).length === 2,
+  },
+];
+
+test('a monitoring user sees the problems and the start command, but no fix that needs another tag', async () => {
+  await addUser(api, 'watcher', '', '', 'monitoring');
+  const own = await newPage({ user: 'watcher', password: 'secret' });
+  await open('#/', own);
+  await own.getByRole('heading', { name: 'No queue depends on it' }).getByRole('link').click();
+  await own.getByText(/^kill -USR2 \d+$/).waitFor();
+  assert.equal(await own.getByRole('button', { name: 'Remove from the cluster' }).count(), 0);
+  await own.close();
+});
+
+for (const { what, symptom, fix, consequence, isFixed } of problems) {
+  test(`the ${what} is found and fixed with three clicks`, async () => {
+    assert.equal(await isFixed(), false);
+    await page.mouse.move(0, 0);
+    await open('#/');
+    await page.getByText(symptom).getByRole('link').click({ timeout: FOUND_WITHIN_MS });
+    await page.getByRole('button', { name: `${fix}…` }).click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByText(consequence).waitFor();
+    await dialog.getByRole('button', { name: fix }).click();
+    await eventually(true, isFixed);
+    await page.getByText(symptom).waitFor({ state: 'detached' });
+  });
+}
+
+test('after the four fixes the cluster is healthy, and its dead letters are one click away', async () => {
+  await open('#/');
+  await page.getByRole('heading', { name: /^Healthy: 2 nodes, 8 queues, / }).waitFor();
+  assert.match(await control(node, 'explain', 'cluster'), /NOTE +Queue 'orders.dead' in vhost '\/': The queue holds/);
+  await page
+    .getByText(/holds \d+ dead letters/)
+    .getByRole('link')
+    .click();
+  await page.getByText('order.us.created').first().waitFor();
+});
+
+test('the Overview shows totals, listeners and churn, and leads to the definitions', async () => {
+  await open('#/');
+  await page.getByRole('link', { name: '8 queues' }).waitFor();
+  await page.getByRole('table', { name: 'Listeners' }).getByText(String(node.ports.amqp)).waitFor();
+  await page.getByRole('button', { name: 'Show churn' }).click();
+  await page.getByText('Connection churn').first().waitFor();
+  await page.getByRole('link', { name: 'Export or import' }).click();
+  await page.getByRole('heading', { name: 'Definitions', level: 1 }).waitFor();
+});
+
+test('the start command lets the removed node join again', async () => {
+  await open('#/');
+  cluster.startEnded();
+  await page.getByRole('heading', { name: /^Healthy: 3 nodes/ }).waitFor({ timeout: 90_000 });
+});
