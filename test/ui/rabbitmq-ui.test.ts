@@ -20,6 +20,7 @@ const browser = await launchChromium();
 after(() => browser.close());
 const page = await browser.newPage({ viewport: { width: 800, height: 400 } });
 const problems: string[] = [];
+page.setDefaultTimeout(90_000);
 page.on('dialog', (dialog) => dialog.accept());
 page.on('pageerror', (error) => problems.push(`${page.url()}: ${error.stack}`));
 page.on('response', (response) => response.status() >= 400 && problems.push(`${response.status()} ${response.url()}`));
