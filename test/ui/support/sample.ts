@@ -1,0 +1,77 @@
+/** Sample objects of every kind, and the addresses of all pages that show them. */
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect } from 'amqplib';
+import { publish } from '../../clustered/support/local-cluster.ts';
+import type { ApiClient } from '../../management/support/api.ts';
+import { repositoryRoot } from '../../support/repository-root.ts';
+import { eventually } from '../../support/wait-for.ts';
+import type { Lifetime, Ui } from './ui.ts';
+
+/** The address of each page, by the pattern of its route. */
+export type Addresses = ReadonlyMap<string, string>;
+
+/** Names of about 255 bytes, the limit of AMQP. */
+export const KOREAN_NAME = '주문처리중'.repeat(17);
+export const ARABIC_NAME = `${'طلبات.'.repeat(23)}eu`;
+
+/** Reads the route tables, so that a new page is tested without an entry here. */
+export function routePatterns(): readonly string[] {
+  const folder = join(repositoryRoot, 'node/management/ui/pages');
+  const patterns = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .filter((file) => /\broutes\.tsx?$/.test(file))
+    .flatMap((file) => readFileSync(join(folder, file), 'utf8').match(/(?<=\broute\(\s*')[^']+/g) ?? []);
+  assert.ok(patterns.includes('/queues/:vhost/:name'), `routes: ${patterns}`);
+  return patterns;
+}
+
+/** Creates a virtual host, user, policy, exchange, queue, connection, consumer and messages, all called `name`. */
+export async function addSample(lifetime: Lifetime, { api, nodes }: Ui, name: string): Promise<Addresses> {
+  const encoded = encodeURIComponent(name);
+  const both = `${encoded}/${encoded}`;
+  for (const [path, body] of Object.entries({
+    [`vhosts/${encoded}`]: { description: name },
+    [`users/${encoded}`]: { password: 'secret', tags: 'management' },
+    [`permissions/${both}`]: { configure: '.*', write: '.*', read: '.*' },
+    [`policies/${both}`]: { pattern: '.*', 'apply-to': 'queues', definition: { 'dead-letter-exchange': name } },
+    [`vhost-limits/${encoded}/max-queues`]: { value: 100 },
+    [`exchanges/${both}`]: { type: 'topic', arguments: { note: name } },
+    [`queues/${both}`]: { arguments: { 'x-queue-type': 'quorum' } },
+  })) {
+    await api.ok('PUT', `/api/${path}`, body);
+  }
+  const client = await connect(
+    { hostname: '127.0.0.1', port: nodes[0].ports.amqp, vhost: encoded, username: name, password: 'secret' },
+    { clientProperties: { connection_name: name } },
+  );
+  client.on('error', () => {}); // the cluster may stop first
+  lifetime.after(() => client.close().catch(() => {}));
+  const channel = await client.createConfirmChannel();
+  await channel.bindQueue(name, name, name);
+  await publish(channel, name, [name, name, JSON.stringify({ name })]);
+  await channel.prefetch(1);
+  await channel.consume(name, () => {}, { consumerTag: name });
+
+  const channels = () => api.ok('GET', `/api/vhosts/${encoded}/channels`);
+  await eventually(1, async () => (await channels()).length);
+  const [listed] = await channels();
+  const names: Record<string, string> = {
+    nodes: nodes[2].nodeName,
+    channels: listed.name,
+    connections: listed.connection_details.name,
+  };
+  const addressOf = (pattern: string) =>
+    `#${pattern.replace(/:\w+/g, encodeURIComponent(names[pattern.split('/')[1]!] ?? name))}`;
+  return new Map(routePatterns().map((pattern) => [pattern, addressOf(pattern)]));
+}
+
+/** Declares the queues `q00000`, `q00001` and so on in the virtual host `/`. */
+export async function addQueues(api: ApiClient, count: number): Promise<void> {
+  const queues = Array.from({ length: count }, (_, i) => ({
+    vhost: '/',
+    name: `q${String(i).padStart(5, '0')}`,
+    durable: true,
+  }));
+  await api.ok('POST', '/api/definitions', { queues });
+}
