@@ -5,7 +5,7 @@
  * Scripts for the browser are strings, because the tests are compiled without the types of the DOM.
  */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { after, test } from 'node:test';
 import axe from 'axe-core';
 import type { Page } from 'playwright-core';
 import { addSample } from './support/sample.ts';
@@ -14,37 +14,34 @@ import { loaded, startUi } from './support/ui.ts';
 
 const NAME = `"><i id=markup>a/b?c#d%20&amp;</i>주문처리طلبات${'W'.repeat(150)}`;
 
-test('every page is accessible, works by keyboard, fits into 360 pixels, and shows names as text', async (context) => {
-  const ui = await startUi(context);
-  const { page } = ui;
-  const addresses = await addSample(context, ui, NAME);
-  await ui.open('#/none');
-  await page.getByLabel('Refresh interval').selectOption('Paused');
-  await page.evaluate(axe.source);
+const ui = await startUi({ after });
+const { page } = ui;
+const addresses = await addSample({ after }, ui, NAME);
+await ui.open('#/none');
+await page.getByLabel('Refresh interval').selectOption('Paused');
+await page.evaluate(axe.source);
 
-  for (const [pattern, address] of addresses) {
-    await context.test(pattern, async () => {
-      await page.goto(`${ui.url}#/none`);
-      await page.getByRole('heading', { name: 'Page not found' }).waitFor();
-      await page.goto(ui.url + address);
-      await page.getByRole('contentinfo').getByRole('link', { name: '/api/' }).waitFor();
-      await loaded(page);
-      await page.emulateMedia({ colorScheme: 'light' });
-      await resize(page, 1280);
-      assert.deepEqual(await page.getByRole('alert').allTextContents(), []);
-      if (address.includes('markup'))
-        await page.getByRole('main').getByText(NAME).first().waitFor({ state: 'attached' });
-      const problems = [...(await problemsOf(page, 'html')), ...(await unreachableControls(page))];
-      await page.emulateMedia({ colorScheme: 'dark' });
-      await resize(page, 360);
-      problems.push(
-        ...(await problemsOf(page, 'html', ['color-contrast', 'scrollable-region-focusable'])),
-        ...(await dialogProblems(page)),
-      );
-      assert.deepEqual(problems, []);
-    });
-  }
-});
+for (const [pattern, address] of addresses) {
+  test(`${pattern} is accessible, works by keyboard, fits into 360 pixels, and shows names as text`, async () => {
+    await page.goto(`${ui.url}#/none`);
+    await page.getByRole('heading', { name: 'Page not found' }).waitFor();
+    await page.goto(ui.url + address);
+    await page.getByRole('contentinfo').getByRole('link', { name: '/api/' }).waitFor();
+    await loaded(page);
+    await page.emulateMedia({ colorScheme: 'light' });
+    await resize(page, 1280);
+    assert.deepEqual(await page.getByRole('alert').allTextContents(), []);
+    if (address.includes('markup')) await page.getByRole('main').getByText(NAME).first().waitFor({ state: 'attached' });
+    const problems = [...(await problemsOf(page, 'html')), ...(await unreachableControls(page))];
+    await page.emulateMedia({ colorScheme: 'dark' });
+    await resize(page, 360);
+    problems.push(
+      ...(await problemsOf(page, 'html', ['color-contrast', 'scrollable-region-focusable'])),
+      ...(await dialogProblems(page)),
+    );
+    assert.deepEqual(problems, []);
+  });
+}
 
 /** @param rules of axe; by default WCAG A and AA, and its best practices */
 function problemsOf(page: Page, selector: string, rules?: readonly string[]): Promise<string[]> {

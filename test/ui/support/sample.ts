@@ -35,6 +35,7 @@ export async function addSample(lifetime: Lifetime, { api, nodes }: Ui, name: st
     [`users/${encoded}`]: { password: 'secret', tags: 'management' },
     [`permissions/${both}`]: { configure: '.*', write: '.*', read: '.*' },
     [`policies/${both}`]: { pattern: '.*', 'apply-to': 'queues', definition: { 'dead-letter-exchange': name } },
+    [`operator-policies/${both}`]: { pattern: '.*', 'apply-to': 'queues', definition: { 'max-length': 1000 } },
     [`vhost-limits/${encoded}/max-queues`]: { value: 100 },
     [`exchanges/${both}`]: { type: 'topic', arguments: { note: name } },
     [`queues/${both}`]: { arguments: { 'x-queue-type': 'quorum' } },

@@ -27,7 +27,7 @@ const LISTS: readonly (readonly [list: string, kind: string, tag: UserTag])[] = 
   ['queues', 'queue', 'management'],
   ['exchanges', 'exchange', 'management'],
   ['connections', 'connection', 'management'],
-  ['policies', 'policy', 'policymaker'],
+  ['policies', 'policy', 'management'],
   ['users', 'user', 'administrator'],
   ['vhosts', 'virtual host', 'administrator'],
   ['nodes', 'node', 'monitoring'],

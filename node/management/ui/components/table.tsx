@@ -54,6 +54,7 @@ export function Table<T>(props: TableProps<T>) {
   const { label, columns, rows, empty = 'None', totalLabel = 'Total' } = props;
   const { shown, handlers } = useSteadyRows(rows, props.keyOf, props.view);
   if (shown.length === 0) return <div class="dim">{empty}</div>;
+  const totalPriorities = columns.filter(({ total }) => total).map(({ priority = 1 }) => priority);
   const labelColumn = columns.find(({ head }) => head === undefined);
   return (
     <Scroll>
@@ -82,8 +83,8 @@ export function Table<T>(props: TableProps<T>) {
             );
           })}
         </tbody>
-        {columns.some(({ total }) => total) && (
-          <tfoot>
+        {totalPriorities.length > 0 && (
+          <tfoot class={`p${Math.min(...totalPriorities)}`}>
             <tr>{cells(columns, (column) => column.total?.(rows) ?? (column === labelColumn && totalLabel))}</tr>
           </tfoot>
         )}
