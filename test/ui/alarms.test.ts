@@ -19,7 +19,7 @@ test('an alarm appears as the cause of a blocked connection, as the state of its
   await page.getByRole('cell', { name: /^blocked since [\d :-]+: low on disk$/ }).waitFor();
 
   await open(`#/nodes/${node.name}`);
-  await page.getByText('Disk alarm', { exact: true }).first().waitFor();
+  await page.getByText('disk alarm', { exact: true }).first().waitFor();
   alarms?.set('disk', false);
   await page.getByRole('button', { name: 'Hour', exact: true }).click();
   const mark = `disk alarm on ${node.name}; disk alarm on ${node.name} ended`;

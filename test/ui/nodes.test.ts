@@ -152,8 +152,8 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
     await page.getByText('All its replicas have every confirmed message').waitFor();
     process.kill(b.pid, 'SIGKILL');
     await page.getByRole('region', { name: 'Explanation' }).getByText('The node is down').waitFor();
-    await page.getByRole('row', { name: `${b.nodeName} Down` }).waitFor();
-    await page.getByText(/^since [\d :-]+$/).waitFor();
+    await page.getByRole('row', { name: `${b.nodeName} down` }).waitFor();
+    await page.getByText(/^down since [\d :-]+$/).waitFor();
     await page.getByRole('region', { name: 'Replication' }).getByRole('link', { name: 'q1' }).waitFor();
     assert.equal(await resources.count(), 0);
 

@@ -86,7 +86,7 @@ export function ConnectionsPage() {
   );
   return (
     <Page title="Connections" api={call} command="list_connections name user state held_by channels">
-      <div class="clients connections">
+      <div class="clients">
         <List
           label="Connections"
           noun="connection"

@@ -30,12 +30,7 @@ export function NodePage({ name }: { readonly name: string }) {
   // A link to a setting shows the settings first.
   const [isSettingWanted] = useState(() => queryValue('setting') !== '');
   const settings = isAdministered && <NodeSettings name={name} />;
-  const note = data && (
-    <>
-      <NodeState node={data} replication={replication} />
-      {!data.running && <DownSince name={name} />}
-    </>
-  );
+  const note = data && (data.running ? <NodeState node={data} replication={replication} /> : <DownSince name={name} />);
   const actions = isAdministered && (
     <>
       <a class="button" href={href`log?node=${name}`}>
@@ -83,7 +78,7 @@ export function NodePage({ name }: { readonly name: string }) {
 
 function DownSince({ name }: { readonly name: string }) {
   const last = useApi<readonly TimelineEvent[]>('timeline').data?.findLast(({ node }) => node === name);
-  return last?.type === 'node_down' ? <span>since {formatTime(last.timestamp)}</span> : null;
+  return last?.type === 'node_down' ? <span>down since {formatTime(last.timestamp)}</span> : null;
 }
 
 function Replicas({ node, replication }: { readonly node: ClusterNode; readonly replication: Replication }) {

@@ -68,13 +68,13 @@ export function NodeLink({ name }: { readonly name: string }) {
 
 /** Shows the most serious state. */
 export function NodeState({ node, replication }: Member) {
-  if (!node.running) return <Badge tone="bad">Down</Badge>;
-  if (node.uptime === undefined) return <Badge tone="warn">No statistics</Badge>;
-  if (node.mem_alarm) return <Badge tone="bad">Memory alarm</Badge>;
-  if (node.disk_free_alarm) return <Badge tone="bad">Disk alarm</Badge>;
-  if (node.being_drained) return <Badge tone="warn">In maintenance</Badge>;
+  if (!node.running) return <Badge tone="bad">down</Badge>;
+  if (node.uptime === undefined) return <Badge tone="warn">no statistics</Badge>;
+  if (node.mem_alarm) return <Badge tone="bad">memory alarm</Badge>;
+  if (node.disk_free_alarm) return <Badge tone="bad">disk alarm</Badge>;
+  if (node.being_drained) return <Badge tone="warn">in maintenance</Badge>;
   if (replication?.out_of_sync) return <Badge tone="warn">{plural(replication.out_of_sync, 'replica')} behind</Badge>;
-  return <span class="dim">Running</span>;
+  return <span class="dim">running</span>;
 }
 
 export function MemoryMeter({ node: { mem_used, mem_limit = 0, mem_alarm } }: Pick<Member, 'node'>) {
