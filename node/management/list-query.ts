@@ -1,6 +1,6 @@
 /**
  * Paging, filters, sorting and columns of lists: the parameters `page`, `page_size`, `name`, `use_regex`, `sort`,
- * `sort_reverse` and `columns`, with RabbitMQ's meaning, and Warren's `totals`.
+ * `sort_reverse` and `columns`, with RabbitMQ's meaning, and Warren's `totals` and `sort_stable`.
  *
  * A list has cheap rows, and a function that makes objects from them. Complete objects are made only for the page. To
  * sort by or sum values that the rows lack, only those keys are read for all rows.
@@ -76,7 +76,7 @@ export async function listAnswer<T>(source: ListSource<T>, query: URLSearchParam
   const matching = page === null ? all : await filtered(source, all, query);
   const summed = page === null ? null : pathsOf(query, 'totals');
   const { sortKeys, totals } = await scanned(source, matching, query.get('sort') || null, summed ?? []);
-  const found = await sorted(matching, sortKeys, flagOf(query, 'sort_reverse'));
+  const found = await sorted(matching, sortKeys, query);
   if (page === null) {
     const objects = completed(source, found, query);
     // The first batch is made before the headers: it may fail, or find a member that does not answer.
@@ -303,9 +303,17 @@ function addNumber(sum: number, value: JsonValue | undefined): number {
 }
 
 /** @param keys one for each row; empty for the default order */
-async function sorted<T>(list: readonly T[], keys: readonly JsonValue[], isReverse: boolean): Promise<readonly T[]> {
+async function sorted<T>(
+  list: readonly T[],
+  keys: readonly JsonValue[],
+  query: URLSearchParams,
+): Promise<readonly T[]> {
+  const isReverse = flagOf(query, 'sort_reverse');
+  const isStable = flagOf(query, 'sort_stable');
   if (keys.length === 0) return isReverse ? [...list].reverse() : list;
-  const indexes = await new Slices().sorted([...keys.keys()], (a, b) => compareValues(keys[a]!, keys[b]!));
+  // Equal rows that are reversed twice keep their order.
+  const unsorted = isReverse && isStable ? [...keys.keys()].reverse() : [...keys.keys()];
+  const indexes = await new Slices().sorted(unsorted, (a, b) => compareValues(keys[a]!, keys[b]!));
   const ordered = indexes.map((index) => list[index]!);
   return isReverse ? ordered.reverse() : ordered;
 }

@@ -13,6 +13,7 @@ export const LIST_PARAMETERS: Readonly<Record<string, string>> = {
   columns: 'The fields to return, separated by commas. A dot selects a nested field.',
   sort: 'The field to sort by.',
   sort_reverse: 'true reverses the order.',
+  sort_stable: 'true: sort_reverse does not reverse items with equal values.',
   page: 'Returns an object with one page, counted from 1. For queues, exchanges, connections, channels, users and virtual hosts.',
   page_size: 'Items per page, at most 500. Default: 100.',
   name: 'With page: returns only the items whose name contains this text.',

@@ -24,6 +24,8 @@ test('lists of queues', async (context) => {
       ['page=1&sort=name&sort_reverse=true', ['q599', 'q598']],
       ['page=300&sort=messages', ['q007', 'q300']],
       ['page=1&sort=message_stats.publish&sort_reverse=true', ['q300', 'q007']],
+      ['page=2&sort=messages&sort_reverse=true', ['q599', 'q598']],
+      ['page=2&sort=messages&sort_reverse=true&sort_stable=true', ['q000', 'q001']],
       ['page=1&sort=unknown', ['q000', 'q001']],
       ['page=1&name=Q12', ['q120', 'q121']],
       ['page=1&name=%5EQ.99&use_regex=true', ['q099', 'q199']],
