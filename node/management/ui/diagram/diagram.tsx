@@ -42,7 +42,7 @@ export function Diagram({ label, boxes, edges }: DiagramProps) {
 }
 
 function Item({ placed, edges }: { readonly placed: PlacedBox; readonly edges: readonly PlacedEdge[] }) {
-  const { title, href, note, tone, isCurrent } = placed.box;
+  const { title, href, note, tone, inflow, isCurrent } = placed.box;
   const incoming = edges.filter(({ target }) => target === placed);
   const name = <bdi title={title}>{title}</bdi>;
   return (
@@ -57,6 +57,7 @@ function Item({ placed, edges }: { readonly placed: PlacedBox; readonly edges: r
       >
         {href === undefined ? name : <a href={href}>{name}</a>}
         {note && <small title={note}>{note}</small>}
+        {inflow && <span class="diagram-inflow">{inflow} in</span>}
       </div>
       {edges.filter(({ source, isAtSource }) => isAtSource && source === placed).map(edgeLabel)}
     </li>
@@ -65,6 +66,7 @@ function Item({ placed, edges }: { readonly placed: PlacedBox; readonly edges: r
 
 function edgeLabel(placed: PlacedEdge) {
   const { label, rate, count, to } = placed.edge;
+  if (!label && !rate && !placed.isAtSource) return null;
   return (
     <div key={to} class="diagram-label" style={positionOf(placed)}>
       {label && <bdi title={label}>{label}</bdi>}

@@ -9,6 +9,8 @@ export interface Box {
   /** The second line. It must name the problem if the box has a tone. */
   readonly note?: string | undefined;
   readonly tone?: 'bad' | 'warn' | undefined;
+  /** The rate of all incoming edges together. */
+  readonly inflow?: string | undefined;
   /** The subject of the page. */
   readonly isCurrent?: boolean | undefined;
 }

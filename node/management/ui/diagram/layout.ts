@@ -39,9 +39,9 @@ export interface Layout {
 const ROW_HEIGHT = 60;
 const RETURN_HEIGHT = 24;
 /** The space between two columns, in widths of a box. */
-const GAP = 0.8;
+const GAP = 0.9;
 /** The share of that space in which an edge bends. The label is on the straight part. */
-const BEND = 0.3;
+const BEND = 0.25;
 
 export function layoutOf(graph: Graph): Layout {
   const grid = new Grid(graph);

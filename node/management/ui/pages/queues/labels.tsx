@@ -4,7 +4,7 @@ import { hasTag } from '../../app/user.ts';
 import { Badge, Name } from '../../components/text.tsx';
 import type { Queue, RateName } from './types.ts';
 
-const SERIOUS = ['invalid', 'down', 'minority', 'full', 'stuck'];
+const SERIOUS = ['invalid', 'down', 'minority', 'full', 'stuck', 'no consumers'];
 
 /** A leader of an older release reports no condition. */
 export function stateOf({ condition, state }: Queue): { word: string; tone: 'bad' | 'warn' | undefined } {

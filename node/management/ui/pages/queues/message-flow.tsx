@@ -1,8 +1,8 @@
 /**
  * The diagram of a queue with its exchanges, its consumers and the route of its dead letters.
  *
- * The broker counts messages per queue, not per binding or consumer. So several exchanges or consumers meet in one box,
- * and the edge between that box and the queue has the rate.
+ * The broker counts messages per queue, not per binding or consumer. So all bindings share one rate, and several
+ * consumers meet in one box whose edge has their rate.
  */
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
@@ -39,7 +39,15 @@ export function MessageFlow({ queue }: { readonly queue: QueueDetails }) {
   const parts = [sources(queue, bindings.data ?? []), consumers(queue), useDeadLetters(queue)];
   const { word, tone } = stateOf(queue);
   const note = queue.messages_ready === undefined ? word : `${word}, ${formatCount(queue.messages_ready)} ready`;
-  const own = { id: QUEUE, column: 0, title: queue.name, note, tone, isCurrent: true };
+  const own = {
+    id: QUEUE,
+    column: 0,
+    title: queue.name,
+    note,
+    tone,
+    inflow: rateText(queue, 'publish'),
+    isCurrent: true,
+  };
   return (
     <Section title="Message flow">
       <Diagram
@@ -57,14 +65,15 @@ function sources(queue: QueueDetails, all: readonly Binding[]): Part {
   const names = [...new Set(bindings.map(({ source }) => source))];
   const boxes = names.map((name) => ({
     id: `source ${name}`,
-    column: -2,
+    column: -1,
     ...objectBox(queue.vhost, 'exchange', name),
   }));
-  const edges = bindings.map(({ source, routing_key }) => ({ from: `source ${source}`, to: 'in', label: routing_key }));
-  const total = { to: QUEUE, rate: rateText(queue, 'publish') };
-  if (names.length <= 1) return { boxes, edges: edges.map((edge) => ({ ...edge, ...total })) };
-  const junction = { id: 'in', column: -1, title: plural(bindings.length, 'binding') };
-  return { boxes: [...boxes, junction], edges: [...edges, { from: 'in', ...total }] };
+  const edges = bindings.map(({ source, routing_key }) => ({
+    from: `source ${source}`,
+    to: QUEUE,
+    label: routing_key,
+  }));
+  return { boxes, edges };
 }
 
 function consumers(queue: QueueDetails): Part {

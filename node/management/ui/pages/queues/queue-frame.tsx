@@ -32,7 +32,7 @@ export function QueueFrame({ vhost, name, api, command, fields = [], query, chil
   const note = queue.data && (
     <>
       <span>
-        in <Name text={vhost} />
+        in virtual host <Name text={vhost} />
       </span>
       {[queue.data.type, ...flagsOf(queue.data)].map((word) => (
         <Badge key={word}>{word}</Badge>

@@ -27,7 +27,7 @@ export function QueuesPage() {
         label="Queues"
         noun="queue"
         path={inVhost('queues')}
-        query={sparklineQuery('msg_rates')}
+        query={{ ...sparklineQuery('msg_rates'), sort_stable: true }}
         columns={queueColumns}
         fields={['vhost', 'consumers']}
         keyOf={(queue) => path`${queue.vhost}/${queue.name}`}

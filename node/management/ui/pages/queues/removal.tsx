@@ -65,7 +65,7 @@ function Consequences({ queues, text }: { readonly queues: readonly QueueName[];
           <li key={pathOf(queue)}>
             <Name text={queue.name} />{' '}
             <span class="dim">
-              in <Name text={queue.vhost} />
+              in virtual host <Name text={queue.vhost} />
             </span>
           </li>
         ))}
