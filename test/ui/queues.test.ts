@@ -1,0 +1,192 @@
+/** The list of queues and the page of a queue, with their actions. The last test kills a node. */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import type { Locator } from 'playwright-core';
+import { bodies, publish } from '../clustered/support/local-cluster.ts';
+import { amqpClient } from '../management/objects/support.ts';
+import { eventually } from '../support/wait-for.ts';
+import { startUi } from './support/ui.ts';
+
+const { page, api, nodes, open, newPage } = await startUi({ after });
+const { channel } = await amqpClient(nodes[0].ports.amqp, '/');
+const dialog = page.getByRole('dialog');
+const QUORUM = { 'x-queue-type': 'quorum' };
+
+const region = (name: string) => page.getByRole('region', { name, exact: true });
+const row = (hasText: string | RegExp) => page.getByRole('row').filter({ hasText });
+const button = (name: string, parent: Pick<Locator, 'getByRole'> = page) =>
+  parent.getByRole('button', { name, exact: true });
+const see = (parent: Locator, text: string) => parent.getByText(text, { exact: true }).first().waitFor();
+const read = async (name: string, key: string) =>
+  (await api.request('GET', `/api/queues/%2F/${name}?columns=${key}`)).json[key];
+
+async function declare(name: string, count: number, table: object = {}, node = nodes[0]): Promise<void> {
+  await api.ok('PUT', `/api/queues/%2F/${name}`, { arguments: table, node: node.nodeName });
+  await publish(channel, name, bodies(count));
+}
+
+test('a classic and a quorum queue can be added, and an invalid argument is reported', async () => {
+  await open('#/queues');
+  await page.getByText('No queues yet').waitFor();
+  await button('Add queue…').click();
+  await dialog.getByLabel('Name').fill('new/<b>');
+  await dialog.getByLabel('Node').selectOption(nodes[1].nodeName);
+  await dialog.getByLabel('Auto-delete').check();
+  await button('Max length').click();
+  await page.keyboard.type('-1\n');
+  await dialog.getByRole('alert').getByText('x-max-length').waitFor();
+  await dialog.getByLabel('Value 1').fill('5');
+  await button('Add queue').click();
+  await page.getByRole('heading', { name: 'new/<b>' }).waitFor();
+  assert.deepEqual(await api.ok('GET', '/api/queues/%2F/new%2F%3Cb%3E?columns=node,auto_delete,arguments'), {
+    node: nodes[1].nodeName,
+    auto_delete: true,
+    arguments: { 'x-max-length': 5 },
+  });
+
+  await open('#/queues');
+  await button('Add queue…').click();
+  await dialog.getByLabel('Name').fill('new-quorum');
+  await dialog.getByLabel('Durable').uncheck();
+  await dialog.getByLabel('Type', { exact: true }).selectOption('Quorum');
+  await button('Delivery limit').click();
+  await page.keyboard.type('3\n');
+  await page.getByRole('heading', { name: 'new-quorum' }).waitFor();
+  assert.deepEqual(await read('new-quorum', 'arguments'), { ...QUORUM, 'x-delivery-limit': 3 });
+});
+
+test('the list shows problems and totals, and purges and deletes several queues', async () => {
+  await declare('list-a', 2);
+  await declare('list-b', 4, { 'x-max-length': 4 }, nodes[1]);
+  await declare('list-c', 1);
+  await open('#/queues?name=list-');
+  await see(row('list-b'), 'full');
+  await see(row('list-a'), 'no consumers');
+  await see(row('Total'), '7');
+  assert.deepEqual(await row('list-').getByRole('link').allTextContents(), ['list-b', 'list-a', 'list-c']);
+  const counts = () => Promise.all(['list-a', 'list-b', 'list-c'].map((name) => read(name, 'messages')));
+  for (const name of ['list-a', 'list-b']) await page.getByLabel(`Select ${name}`).check();
+  await button('Purge…').click();
+  await button('Purge 6 messages').click();
+  await dialog.waitFor({ state: 'hidden' });
+  assert.deepEqual(await counts(), [0, 0, 1]);
+  await button('Delete…').click();
+  await button('Delete with 0 messages').click();
+  await dialog.waitFor({ state: 'hidden' });
+  assert.deepEqual(await counts(), [undefined, undefined, 1]);
+});
+
+test('the page shows the flow of messages and the sources of the settings', async () => {
+  await declare('orders', 5, { 'x-max-length': 900, 'x-dead-letter-exchange': 'retry' });
+  await declare('failed', 0);
+  await channel.bindQueue('orders', 'amq.topic', 'order.*');
+  await channel.prefetch(2);
+  await channel.consume('orders', () => {}, { consumerTag: 'worker' });
+  await api.ok('PUT', '/api/policies/%2F/short', { pattern: '^orders$', definition: { 'max-length': 100 } });
+  await open('#/queues/%2F/orders');
+  const flow = region('Message flow');
+  for (const text of ['amq.topic', 'order.*', 'worker', '2 of 2 unacked', 'does not exist']) await see(flow, text);
+  await row(/max-length100policy short.*overrides 900, declared/).waitFor();
+  await see(region('Consumers'), 'worker');
+  await see(region('Bindings'), 'order.*');
+  await channel.assertExchange('retry', 'fanout');
+  await channel.bindQueue('failed', 'retry', '');
+  await flow.getByRole('link', { name: 'failed' }).click();
+  await page.getByRole('heading', { name: 'failed' }).waitFor();
+});
+
+test('the page publishes, purges and deletes, and asks with the number of messages', async () => {
+  await declare('work', 2);
+  await open('#/queues/%2F/work');
+  await button('Publish…').click();
+  await dialog.getByRole('button', { name: 'Publish' }).click();
+  await eventually(3, () => read('work', 'messages'));
+  await page.keyboard.press('Escape');
+  await button('Delete…').first().click();
+  await button('Delete with 3 messages').waitFor();
+  await page.keyboard.press('Enter'); // the focus is on Cancel
+  await button('Purge…').first().click();
+  await button('Purge 3 messages').click();
+  await eventually(0, () => read('work', 'messages'));
+  await button('Delete…').first().click();
+  await button('Delete with 0 messages').click();
+  await page.waitForURL(/#\/queues$/);
+  await open('#/queues/%2F/work');
+  await page.getByText('This queue does not exist').waitFor();
+});
+
+test('the synchronisation of mirrors can be cancelled and started', async () => {
+  await declare('mirrored', 0);
+  // More than the leader keeps in memory for new replicas.
+  await publish(
+    channel,
+    'mirrored',
+    bodies(300).map((text) => text.padEnd(8192)),
+  );
+  await api.ok('PUT', '/api/policies/%2F/ha', { pattern: '^mirrored$', definition: { 'ha-mode': 'all' } });
+  await eventually('unsynchronised', () => read('mirrored', 'state'));
+  // A real synchronisation would end before the click.
+  const json = { ...(await api.ok('GET', '/api/queues/%2F/mirrored')), state: 'syncing' };
+  await page.route(/api\/queues\/%2F\/mirrored\?/, (route) => route.fulfill({ json }));
+  await open('#/queues/%2F/mirrored');
+  await button('Cancel synchronisation').click();
+  await eventually(true, () => read('mirrored', 'sync_stopped'));
+  await page.unrouteAll({ behavior: 'wait' });
+  await see(region('Replicas'), 'not in sync');
+  await button('Synchronise', region('Replicas')).click();
+  await see(region('Replicas'), 'in sync');
+  await eventually('0,0,0', async () =>
+    (await read('mirrored', 'replicas')).map(({ lag }: { lag: number }) => lag).join(),
+  );
+});
+
+test('a member of a quorum queue can be removed and added', async () => {
+  await declare('members', 1, QUORUM);
+  await open('#/queues/%2F/members');
+  for (const [action, isMember] of [
+    ['Remove member', false],
+    ['Add member', true],
+  ] as const) {
+    await button(`${action}…`).click();
+    await dialog.getByLabel('Node').selectOption(nodes[1].nodeName);
+    await button(action).click();
+    await eventually(isMember, async () => (await read('members', 'members')).includes(nodes[1].nodeName));
+  }
+});
+
+test('a user with few rights sees no member actions, and learns which deletions were refused', async () => {
+  await declare('rights-own', 0);
+  await declare('rights-other', 1, QUORUM);
+  await api.ok('PUT', '/api/users/ann', { password: 'secret', tags: 'management' });
+  await api.ok('PUT', '/api/permissions/%2F/ann', { configure: 'own$', write: '', read: '' });
+  const ann = await newPage({ user: 'ann', password: 'secret' });
+  await open('#/queues/%2F/rights-other', ann);
+  const replicas = ann.getByRole('region', { name: 'Replicas' });
+  await see(replicas, 'leader');
+  assert.equal(await replicas.locator('a, button').count(), 0);
+  await open('#/queues?name=rights', ann);
+  await ann.getByLabel('Select all on this page').check();
+  await button('Delete…', ann).click();
+  await button('Delete with 1 message', ann).click();
+  await ann.getByText('Failed for 1 of 2 queues. rights-other: Access refused.').waitFor();
+  assert.equal(await read('rights-own', 'name'), undefined);
+  await ann.close();
+});
+
+test('when a leader goes down, the page shows its successor, or that the queue is down', async () => {
+  await declare('down-single', 2, {}, nodes[2]);
+  await declare('down-quorum', 3, QUORUM, nodes[2]);
+  await open('#/queues/%2F/down-quorum');
+  const replica = region('Replicas').getByRole('listitem').filter({ hasText: nodes[2].nodeName });
+  await see(replica, 'leader');
+  process.kill(nodes[2].pid, 'SIGKILL');
+  await see(replica, 'node is down');
+  await see(region('Replicas'), 'leader');
+  await region('Message flow').getByText('3 ready').waitFor();
+  await open('#/queues?name=down-');
+  await see(row('down-single'), 'down');
+  await page.getByRole('link', { name: 'down-single' }).click();
+  await see(replica, 'node is down');
+  await button('Delete…').first().click();
+  await dialog.getByText('An unknown number of messages').waitFor();
+});
