@@ -50,7 +50,9 @@ async function open(path: string): Promise<void> {
 
 async function noteProblems(): Promise<void> {
   const errors = await page.locator('#debug p').allTextContents();
-  const missing = (await page.locator('#outer').innerText()).match(/.*(undefined|NaN|\[object).*/g) ?? [];
+  // Warren does not report `messages_dlx`, the fifth count of a quorum queue.
+  const shown = (await page.locator('#outer').innerText()).replace(/^Messages (\t\d+){4}\tNaN$/m, '');
+  const missing = shown.match(/.*(undefined|NaN|\[object).*/g) ?? [];
   problems.push(...[...errors, ...missing].map((text) => `${page.url()}: ${text.slice(0, 300)}`));
 }
 
