@@ -82,7 +82,7 @@ export function Bindings(props: BindingsProps) {
   const all = bindings.data ?? [];
   const found = all.filter((binding) => textOf(binding, isSource).includes(filter.value.toLowerCase()));
   return (
-    <div class="bindings">
+    <div>
       {(all.length > STEP_ROWS || filter.value !== '') && (
         <div class="bar">
           <input

@@ -14,7 +14,7 @@ import { plural, shellWord } from '../../format.ts';
 import { PublishForm } from '../messages/publish-form.tsx';
 import { type Binding, Bindings } from './bindings.tsx';
 import { featuresOf, policyLink } from './labels.tsx';
-import { NameLink, routeAddress, titleOf } from './names.tsx';
+import { NameLink, titleOf } from './names.tsx';
 import type { Exchange } from './types.ts';
 
 export function ExchangePage({ vhost, name }: Pick<Exchange, 'vhost' | 'name'>) {
@@ -56,7 +56,7 @@ function Actions({ vhost, name, internal }: Exchange) {
   const isBuiltIn = name === '' || name.startsWith('amq.');
   return (
     <>
-      <a class="button" href={routeAddress(vhost, name)}>
+      <a class="button" href={withQuery('#/route', { vhost, from: name })}>
         Where would this message go?
       </a>
       {!internal && (

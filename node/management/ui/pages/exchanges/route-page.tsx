@@ -48,7 +48,8 @@ function QuestionForm(asked: Question) {
   const headers = useArguments();
   useLayoutEffect(() => {
     if (asked.exchange !== '') vhost.value = asked.vhost;
-    exchange.value = exchangeOf(asked);
+    // `from` only fills in the form, because an answer for an empty routing key would mostly be a false alarm.
+    exchange.value = exchangeOf(asked) || queryValue('from');
     routingKey.value = asked.routing_key;
     queue.value = asked.queue;
     headers.set(headersOf(asked));
