@@ -41,6 +41,7 @@ test('[148] users see and close their own connections; monitoring sees all; admi
 test('a connection is found by its provided name, with its consumers and the effects of closing it', async (context) => {
   const { api, node } = await startWithUsers(context);
   const { channel } = await amqpClient(node.ports.amqp, 'v');
+  await api.ok('PUT', '/api/permissions/v/plain', { configure: '', write: '', read: '^shared$' });
   const other = await amqpClient(node.ports.amqp, 'v', 'plain');
   const queues = { kept: {}, own: { exclusive: true }, alone: { autoDelete: true }, shared: { autoDelete: true } };
   for (const [name, options] of Object.entries(queues)) {
