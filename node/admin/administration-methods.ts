@@ -4,6 +4,7 @@ import type { AdminMethod } from './admin-service.ts';
 import type { DefinitionChange } from './definitions/preview.ts';
 import { type AdminOperations, AdminRefusal, type Table } from './operations.ts';
 import type { GlobalParameter, ParameterKey } from './parameters/stored-parameters.ts';
+import { summaryLines } from './previews/previewable-methods.ts';
 import type { VhostChanges } from './vhost-operations.ts';
 
 /** The reply to a dry run is one gRPC message, whose size is limited. */
@@ -50,11 +51,12 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
   PreviewDefinitions: {
     kind: 'import',
     handle: async ({ definitions }, json) => {
-      const { changes, skipped } = await definitions.preview(json);
+      const { changes, skipped, policies } = await definitions.preview(json);
       return {
         changes: changes.slice(0, PREVIEW_LINES_MAX).map(lineOf),
         notes: skipped.slice(0, PREVIEW_LINES_MAX),
         changeCount: changes.length,
+        effects: policies === undefined ? [] : summaryLines(policies),
       };
     },
   },

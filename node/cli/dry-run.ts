@@ -25,13 +25,13 @@ export function previewableCommand({ method, request, ...declaration }: Declarat
 }
 
 function printPreview({ print, say, isJson }: CommandContext, reply: Fields): void {
-  const [notes, changes] = [textsOf(reply, 'notes'), textsOf(reply, 'changes')];
+  const [effects, changes] = [textsOf(reply, 'effects'), textsOf(reply, 'changes')];
   const more = numberOf(reply, 'changeCount') - changes.length;
   if (isJson) {
-    print(`${JSON.stringify({ notes, changes, more }, null, 2)}\n`);
+    print(`${JSON.stringify({ effects, changes, more }, null, 2)}\n`);
     return;
   }
   // Names come from clients and can contain control characters.
-  for (const line of [...changes, ...(more > 0 ? [`and ${more} more`] : []), ...notes]) print(`${tableCell(line)}\n`);
+  for (const line of [...changes, ...(more > 0 ? [`and ${more} more`] : []), ...effects]) print(`${tableCell(line)}\n`);
   say('This was a dry run. Nothing was changed.');
 }

@@ -193,8 +193,9 @@ test('a change needs a confirmation if the node has no previews', async (t) => {
   assert.equal((await read('policies/%2F/old')).priority, 2);
 });
 
-test('definitions are imported after a preview, and exported', async () => {
+test('definitions are imported after a preview, and exported', async (t) => {
   await api.ok('PUT', '/api/vhosts/copy');
+  const length = await filledQueue(t, 'long', 'copy');
   await open('#/definitions');
   const upload = (text: string) =>
     page
@@ -207,7 +208,13 @@ test('definitions are imported after a preview, and exported', async () => {
   await sees('Creates 1 object and updates 0.');
   assert.equal(await statusOf('queues/copy/imported'), 404);
   await click('Import 1 change');
-  await eventually(200, () => statusOf('queues/copy/imported'));
+  await sees('Definitions imported');
+  assert.equal(await statusOf('queues/copy/imported'), 200);
+  await upload(JSON.stringify({ policies: [{ name: 'cut', pattern: '^long$', definition: { 'max-length': 4 } }] }));
+  await sees('6 messages will be dropped from 1 queue');
+  await click('Import 1 change');
+  await submit('Import and drop 6 messages');
+  await eventually(4, length);
   for (const [scope, path] of [
     ['All', 'definitions'],
     ['copy', 'definitions/copy'],

@@ -8,7 +8,10 @@ import type { Command, CommandReply } from '../../../cluster/metadata/commands.t
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import type { NewQueuePlacement } from '../../broker/session-context.ts';
+import type { ClusterSurvey } from '../objects/cluster-survey.ts';
+import { Slices } from '../objects/slices.ts';
 import { AdminRefusal } from '../operations.ts';
+import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhost-max.ts';
 import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionChange, previewChanges } from './preview.ts';
@@ -22,6 +25,8 @@ const PART_CHARS_MAX = 64 * 1024;
 export interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
   readonly skipped: readonly string[];
+  /** Present if the policies of the file change existing queues or exchanges. */
+  readonly policies?: Preview;
 }
 
 export interface DefinitionOperations {
@@ -45,15 +50,21 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
   private readonly vhostsMax: number;
   private readonly placement: NewQueuePlacement | null;
   private readonly hashPassword: (password: string) => PasswordHash;
+  private readonly survey: (() => ClusterSurvey) | null;
 
-  /** @param placement chooses the replicas of new queues; null on a single node */
+  /**
+   * @param placement chooses the replicas of new queues; null on a single node
+   * @param survey reads the lengths of queues for a preview; null while the node starts
+   */
   constructor(
     metadata: MetadataClient,
     nodeId: string,
     placement: NewQueuePlacement | null,
     hashPassword: (password: string) => PasswordHash,
     vhostsMax = Infinity,
+    survey: (() => ClusterSurvey) | null = null,
   ) {
+    this.survey = survey;
     this.vhostsMax = vhostsMax;
     this.metadata = metadata;
     this.hashPassword = hashPassword;
@@ -73,7 +84,21 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
 
   async preview(json: string, vhost?: string): Promise<ImportPreview> {
     const { items, skipped } = await runInSlices(this.plan(json, vhost ?? null));
-    return { changes: await runInSlices(previewChanges(this.metadata.view, items)), skipped };
+    const before = this.metadata.view;
+    const { changes, after } = await runInSlices(previewChanges(before, items));
+    const changed = changes.filter(({ kind }) => kind === 'policy' || kind === 'operator_policy');
+    const vhosts = new Set(
+      changed.map((policy) => policy.vhost ?? '').filter((name) => before.get('vhosts', name) !== null),
+    );
+    if (vhosts.size === 0 || this.survey === null) return { changes, skipped };
+    const { previewImportedPolicies } = await import('../previews/policy-preview.ts');
+    const policies = await previewImportedPolicies(vhosts, {
+      before,
+      after,
+      survey: this.survey(),
+      slices: new Slices(),
+    });
+    return policies.object_count === 0 ? { changes, skipped } : { changes, skipped, policies };
   }
 
   private *plan(json: string, vhost: string | null): Steps<ImportPlan> {

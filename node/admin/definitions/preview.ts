@@ -56,7 +56,7 @@ const FIELD_NAMES: Readonly<Record<string, string>> = {
 export function* previewChanges(
   view: MetadataView,
   items: readonly DefinitionItem[],
-): Steps<readonly DefinitionChange[]> {
+): Steps<{ readonly changes: readonly DefinitionChange[]; readonly after: MetadataView }> {
   const state = new MetadataState();
   for (const table of TABLE_NAMES) {
     for (const row of [...view.rows(table)]) {
@@ -73,7 +73,7 @@ export function* previewChanges(
     if (change !== undefined && !isDeepStrictEqual(change.before, change.after)) found.push(describe(change));
     yield;
   }
-  return found;
+  return { changes: found, after: state };
 }
 
 function describe({ table, before, after }: Change): DefinitionChange {

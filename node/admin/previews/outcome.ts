@@ -10,7 +10,7 @@ const WEIGHTS: Readonly<Record<Effect['severity'], number>> = { problem: 2, warn
 
 export interface Comparison {
   readonly before: MetadataView;
-  /** A copy with the change. It has no queues and exchanges. */
+  /** A copy with the change. Queues and exchanges may be missing in it. */
   readonly after: MetadataView;
   readonly survey: ClusterSurvey;
   readonly slices: Slices;

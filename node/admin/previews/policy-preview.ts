@@ -3,7 +3,7 @@
  * to which the policy applies before or after, and those that match it while another policy wins.
  */
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
-import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { alternateExchangeOf } from '../../broker/policies.ts';
 import { ExaminedPolicy } from '../../management/explain/policy/policy-verdict.ts';
@@ -15,10 +15,11 @@ import {
   droppedFrom,
   effect,
   type Outcome,
+  previewOf,
   type Settings,
   withEffect,
 } from './outcome.ts';
-import type { Effect, PreviewedObject } from './preview.ts';
+import type { Effect, Preview, PreviewedObject } from './preview.ts';
 import { CONTENT_COLUMNS, type ObjectOutcome, queueOutcome } from './queue-effects.ts';
 
 interface PolicyKey {
@@ -33,6 +34,9 @@ interface Match extends Omit<PreviewedObject, 'dropped_messages'> {
   readonly after: Settings;
 }
 
+/** Returns null for an object that the change does not concern. */
+type Matcher = (subject: PolicySubject) => Match | null;
+
 /** Sentences about all objects that have the effect with this code. */
 const TOTALS: readonly (readonly [Effect['severity'], code: string, (objects: number) => string])[] = [
   ['problem', 'unknown', (n) => `The messages of ${count(n, 'unavailable queue')} cannot be counted, and may be lost.`],
@@ -45,10 +49,28 @@ const TOTALS: readonly (readonly [Effect['severity'], code: string, (objects: nu
 ];
 
 export async function comparePolicies(key: PolicyKey, comparison: Comparison): Promise<Outcome> {
-  const { before, survey, slices } = comparison;
-  const matchOf = matcher(key, comparison);
+  return outcomeOf(await compareObjects(key.vhost, matcher(key, comparison), comparison), comparison);
+}
+
+/** Previews the policies of an import together. Lists only the objects that change. */
+export async function previewImportedPolicies(vhosts: Iterable<string>, comparison: Comparison): Promise<Preview> {
   const objects: PreviewedObject[] = [];
-  for await (const batch of slices.batches([...before.queuesOf(key.vhost)])) {
+  for (const vhost of vhosts) {
+    for (const object of await compareObjects(vhost, importMatcher(vhost, comparison), comparison)) {
+      if (object.changes.length > 0) objects.push({ ...object, vhost });
+      await comparison.slices.pause();
+    }
+  }
+  return previewOf(await outcomeOf(objects, comparison), comparison);
+}
+
+async function compareObjects(
+  vhost: string,
+  matchOf: Matcher,
+  { before, survey, slices }: Comparison,
+): Promise<readonly PreviewedObject[]> {
+  const objects: PreviewedObject[] = [];
+  for await (const batch of slices.batches([...before.queuesOf(vhost)])) {
     const matched = [];
     for (const queue of batch) {
       const match = matchOf({ kind: 'queue', type: queue.type, name: queue.name });
@@ -64,7 +86,7 @@ export async function comparePolicies(key: PolicyKey, comparison: Comparison): P
       await slices.pause();
     }
   }
-  for (const exchange of key.isOperator ? [] : [...before.exchangesOf(key.vhost)]) {
+  for (const exchange of [...before.exchangesOf(vhost)]) {
     await slices.pause();
     const match = matchOf({ kind: 'exchange', name: exchange.name });
     if (match === null) continue;
@@ -72,6 +94,10 @@ export async function comparePolicies(key: PolicyKey, comparison: Comparison): P
     const changes = differences(settings(match.before), settings(match.after));
     objects.push(combined(match, { changes, effects: [], dropped_messages: 0 }));
   }
+  return objects;
+}
+
+async function outcomeOf(objects: readonly PreviewedObject[], { slices }: Comparison): Promise<Outcome> {
   const effects = dropTotals(objects);
   for (const [severity, code, sentence] of TOTALS) {
     await slices.pause();
@@ -81,14 +107,13 @@ export async function comparePolicies(key: PolicyKey, comparison: Comparison): P
   return { summary: summaryOf(objects), effects, objects };
 }
 
-/** The returned function gives null for an object that the change does not concern. */
-function matcher({ vhost, name, isOperator }: PolicyKey, views: Comparison): (subject: PolicySubject) => Match | null {
+function matcher({ vhost, name, isOperator }: PolicyKey, views: Comparison): Matcher {
   const [current, next] = [policiesOf(views.before, vhost), policiesOf(views.after, vhost)];
   const policy = views.after.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(vhost, name));
   const examined = policy === null ? null : new ExaminedPolicy(policy);
   const field = isOperator ? 'operatorPolicy' : 'policy';
-  const setting = isOperator ? 'operator policy' : 'policy';
   return (subject) => {
+    if (isOperator && subject.kind === 'exchange') return null;
     const [before, after] = [current.effectivePolicy(subject), next.effectivePolicy(subject)];
     const winner = after[field];
     const miss = examined?.missOf(subject, winner);
@@ -97,9 +122,25 @@ function matcher({ vhost, name, isOperator }: PolicyKey, views: Comparison): (su
       const sentence = `The policy does not apply: ${examined.describe(miss, winner)}.`;
       effects.push(effect('note', miss === 'priority' ? 'overruled' : miss, sentence));
     } else if (before[field]?.name !== name && winner?.name !== name) return null;
-    const changes = differences({ [setting]: before[field]?.name }, { [setting]: winner?.name });
-    return { ...subject, changes, effects, before: before.definition, after: after.definition };
+    return { ...matchBetween(subject, before, after), effects };
   };
+}
+
+function importMatcher(vhost: string, views: Comparison): Matcher {
+  const [current, next] = [policiesOf(views.before, vhost), policiesOf(views.after, vhost)];
+  return (subject) => {
+    const match = matchBetween(subject, current.effectivePolicy(subject), next.effectivePolicy(subject));
+    return match.changes.length + differences(match.before, match.after).length > 0 ? match : null;
+  };
+}
+
+function matchBetween({ kind, name }: PolicySubject, before: EffectivePolicy, after: EffectivePolicy): Match {
+  const winners = ({ policy, operatorPolicy }: EffectivePolicy): Settings => ({
+    policy: policy?.name,
+    'operator policy': operatorPolicy?.name,
+  });
+  const changes = differences(winners(before), winners(after));
+  return { kind, name, changes, effects: [], before: before.definition, after: after.definition };
 }
 
 function policiesOf(view: MetadataView, vhost: string): PolicyMatcher {

@@ -17,6 +17,8 @@ export type SettingChange = { readonly setting: string; readonly from: string | 
 export type PreviewedObject = {
   readonly kind: 'queue' | 'exchange' | 'vhost' | 'user';
   readonly name: string;
+  /** Only in the preview of an import, which can change several virtual hosts. */
+  readonly vhost?: string;
   readonly changes: readonly SettingChange[];
   readonly effects: readonly Effect[];
   /** Ready messages that a length limit would remove immediately. */

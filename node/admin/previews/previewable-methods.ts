@@ -63,9 +63,12 @@ function policyOf(request: Fields): NewPolicy {
   };
 }
 
-function replyOf({ summary, effects, objects, object_count }: Preview): Fields {
-  const notes = [summary, ...effects.map(({ severity, sentence }) => `${severity}: ${sentence}`)];
-  return { changes: objects.map(lineOf), notes, changeCount: object_count };
+export function summaryLines({ summary, effects }: Preview): readonly string[] {
+  return [summary, ...effects.map(({ severity, sentence }) => `${severity}: ${sentence}`)];
+}
+
+function replyOf(preview: Preview): Fields {
+  return { changes: preview.objects.map(lineOf), effects: summaryLines(preview), changeCount: preview.object_count };
 }
 
 function lineOf({ kind, name, changes, effects }: PreviewedObject): string {

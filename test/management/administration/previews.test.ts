@@ -52,7 +52,7 @@ test('a policy drops as many messages as its preview says', async (t) => {
     assert.deepEqual([result.dropped_messages, result.objects.map(codes)], [dropped, [expected]], name);
     assert.equal((await channel.checkQueue(name)).messageCount, 10);
     assert.equal((await api.request('PUT', `/api/${kind}/%2F/${name}`, body)).status, 201);
-    await eventually(String(10 - dropped), async () => String((await channel.checkQueue(name)).messageCount));
+    await eventually(10 - dropped, async () => (await channel.checkQueue(name)).messageCount);
   }
 });
 
@@ -74,6 +74,31 @@ test('a preview shows which policy wins, and which takes over after a deletion',
   const deleted = await preview(api, 'policies/%2F/high', { delete: true });
   assert.deepEqual(changesOf(deleted), ['x.b, policy high>low, ha-mode all>null, max-length null>2']);
   assert.deepEqual([deleted.dropped_messages, codes(deleted)], [3, ['drops', 'unmirrored']]);
+});
+
+test('the dry run of an import counts the messages that its policies drop together', async (t) => {
+  const { api, admin, channel } = await startWithChannel(t);
+  for (const name of ['a', 'b', 'other']) {
+    await channel.assertQueue(name);
+    await fill(channel, name, numbers(10));
+  }
+  const file = JSON.stringify({
+    policies: [
+      { vhost: '/', name: 'low', pattern: '^[ab]$', definition: { 'max-length': 1 } },
+      { vhost: '/', name: 'high', pattern: '^b$', priority: 1, definition: { 'max-length': 8 } },
+    ],
+  });
+  const { policies } = await api.ok('POST', '/api/definitions?dry_run=true', file);
+  assert.deepEqual(changesOf(policies), [
+    'a, policy null>low, max-length null>1',
+    'b, policy null>high, max-length null>8',
+  ]);
+  const operations = { ...createFakeOperations(), ...admin };
+  const { out } = await run(['import_definitions', '-', '--dry-run'], { operations, stdin: file });
+  assert.match(out, /11 messages will be dropped from 2 queues/);
+  await api.ok('POST', '/api/definitions', file);
+  for (const [name, left] of Object.entries({ a: 1, b: 8, other: 10 }))
+    await eventually(left, async () => (await channel.checkQueue(name)).messageCount);
 });
 
 test('a preview lists the 100 most affected objects, and counts all', async (t) => {

@@ -81,10 +81,11 @@ async function* onePerTurn(pieces: Iterable<string>): AsyncGenerator<string> {
   }
 }
 
-async function* previewPieces({ changes, skipped }: ImportPreview): AsyncGenerator<string> {
+async function* previewPieces({ changes, skipped, policies }: ImportPreview): AsyncGenerator<string> {
   yield '{"changes":';
   yield* jsonPieces(changes);
   yield ',"skipped":';
   yield* jsonPieces(skipped);
+  if (policies !== undefined) yield `,"policies":${JSON.stringify(policies)}`;
   yield '}';
 }

@@ -1,13 +1,16 @@
 /** Exports definitions to a file, and imports a file after a preview of its changes. */
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Preview } from '../../../../admin/previews/preview.ts';
 import { api, path, request } from '../../api/client.ts';
 import { selectedVhost, vhostNames } from '../../app/preferences.ts';
+import { confirmAction } from '../../components/dialog.tsx';
 import { Form, SelectField, TextField } from '../../components/form.tsx';
 import { ErrorText, Page, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Name } from '../../components/text.tsx';
 import { formatCount, plural } from '../../format.ts';
+import { PreviewResult, reviewOf } from './preview.tsx';
 
 interface DefinitionChange {
   readonly action: 'create' | 'update';
@@ -20,6 +23,7 @@ interface DefinitionChange {
 interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
   readonly skipped: readonly string[];
+  readonly policies?: Preview;
 }
 
 interface DryRun {
@@ -88,17 +92,27 @@ function ImportForm() {
   const target = targetOf(vhost.value);
   const dryRun = useDryRun(target, file);
   const changeCount = dryRun?.preview?.changes.length ?? 0;
-  const submit = async (): Promise<void> => {
-    await api.post(target, file && asJson(file));
-    if (input.current !== null) input.current.value = '';
-    setFile(null);
+  const done = 'Definitions imported';
+  const submit = async (): Promise<unknown> => {
+    if (file === null) return false;
+    const run = async (): Promise<void> => {
+      await api.post(target, asJson(file));
+      if (input.current !== null) input.current.value = '';
+      setFile(null);
+    };
+    // Queues may have grown since the file was chosen.
+    const { policies } = await previewImport(target, file);
+    const review = policies && reviewOf(policies, 'Import');
+    if (review === undefined || review.isSafe) return run();
+    confirmAction({ ...review, title: 'Import these definitions?', run, done });
+    return false;
   };
   return (
     <Form
       submit={changeCount === 0 ? 'Import' : `Import ${plural(changeCount, 'change')}`}
       isDisabled={changeCount === 0}
       onSubmit={submit}
-      done="Definitions imported"
+      done={done}
     >
       <ScopeField value={vhost} />
       <div class="field">
@@ -113,6 +127,7 @@ function ImportForm() {
       {file !== null && dryRun === null && <p class="loading">Checking the file…</p>}
       <ErrorText error={dryRun?.error ?? null} />
       {dryRun?.preview && <ImportChanges {...dryRun.preview} />}
+      {dryRun?.preview?.policies && <PreviewResult preview={dryRun.preview.policies} />}
     </Form>
   );
 }
@@ -123,7 +138,7 @@ function useDryRun(target: string, file: File | null): DryRun | null {
   useEffect(() => {
     if (file === null) return undefined;
     let isCurrent = true;
-    api.query<ImportPreview>(`${target}?dry_run=true`, asJson(file)).then(
+    previewImport(target, file).then(
       (preview) => isCurrent && setResult({ target, file, preview, error: null }),
       (error) => isCurrent && setResult({ target, file, preview: null, error }),
     );
@@ -141,10 +156,6 @@ function ImportChanges({ changes, skipped }: ImportPreview) {
   const warnings = skipped.slice(0, SKIPPED_SHOWN_MAX).map((text) => `Skips ${text}`);
   if (skipped.length > warnings.length)
     warnings.push(`Skips ${plural(skipped.length - warnings.length, 'more item')}.`);
-  if (changes.some(({ kind }) => kind.endsWith('policy')))
-    warnings.unshift(
-      'Policies also apply to existing queues. This preview does not count the messages that their limits drop.',
-    );
   return (
     <div class="preview">
       <div role="status">
@@ -167,6 +178,10 @@ function ImportChanges({ changes, skipped }: ImportPreview) {
 
 function ScopeField({ value }: { readonly value: Signal<string> }) {
   return <SelectField label="Virtual host" value={value} options={[['', 'All'], ...vhostNames.value]} />;
+}
+
+function previewImport(target: string, file: File): Promise<ImportPreview> {
+  return api.query(`${target}?dry_run=true`, asJson(file));
 }
 
 function targetOf(vhost: string): string {

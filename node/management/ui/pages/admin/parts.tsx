@@ -14,7 +14,11 @@ export type OwnerKind = 'user' | 'vhost';
 export const OWNER_TITLES = { user: 'User', vhost: 'Virtual host' } as const;
 
 export function OwnerLink({ kind, name }: { readonly kind: OwnerKind; readonly name: string }) {
-  return <Name text={name} href={hasTag('administrator') ? href`${kind}s/${name}` : null} />;
+  return (
+    <span class="admin-owner">
+      <Name text={name} href={hasTag('administrator') ? href`${kind}s/${name}` : null} />
+    </span>
+  );
 }
 
 export function OwnerField({

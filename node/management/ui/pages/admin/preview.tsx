@@ -1,9 +1,20 @@
 /** Shows what a change of a policy, a limit or a permission would do. */
+
+import type { ComponentChildren } from 'preact';
 import type { Preview, PreviewedObject } from '../../../../admin/previews/preview.ts';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Name } from '../../components/text.tsx';
-import { formatCount } from '../../format.ts';
+import { formatCount, plural } from '../../format.ts';
 
+/** Whether a change needs a confirmation, and the contents of that dialog. */
+export interface Review {
+  readonly isSafe: boolean;
+  readonly text: ComponentChildren;
+  readonly button: string;
+}
+
+/** Rows in a confirmation, which should fit on the screen together with its buttons. */
+const CONFIRMED_OBJECTS_MAX = 3;
 const BADGES = {
   problem: { tone: 'bad', children: 'Loss' },
   warning: { tone: 'warn', children: 'Warning' },
@@ -13,10 +24,18 @@ const BADGES = {
 const COLUMNS: readonly Column<PreviewedObject>[] = [
   {
     title: 'Name',
-    cell: ({ kind, name }) => (
+    cell: ({ kind, name, vhost }) => (
       <>
         <Name text={name || '(AMQP default)'} />
-        <div class="dim">{kind}</div>
+        <div class="dim">
+          {kind}
+          {vhost && (
+            <>
+              {' '}
+              in <Name text={vhost} />
+            </>
+          )}
+        </div>
       </>
     ),
   },
@@ -39,13 +58,22 @@ export function PreviewResult({ preview }: { readonly preview: Preview }) {
         label="Affected objects"
         columns={COLUMNS}
         rows={objects}
-        keyOf={({ kind, name }) => `${kind} ${name}`}
+        keyOf={({ kind, vhost, name }) => JSON.stringify([kind, vhost, name])}
         view={preview}
         empty=""
       />
       {object_count > objects.length && <p class="dim">and {formatCount(object_count - objects.length)} more</p>}
     </div>
   );
+}
+
+export function reviewOf(preview: Preview, verb: string): Review {
+  const dropped = preview.dropped_messages;
+  return {
+    isSafe: preview.effects.every(({ severity }) => severity !== 'problem'),
+    text: <PreviewResult preview={{ ...preview, objects: preview.objects.slice(0, CONFIRMED_OBJECTS_MAX) }} />,
+    button: dropped === 0 ? verb : `${verb} and drop ${plural(dropped, 'message')}`,
+  };
 }
 
 function Changes({ changes, effects }: PreviewedObject) {

@@ -12,13 +12,10 @@ import { confirmAction } from '../../components/dialog.tsx';
 import { CloseDialog, Form } from '../../components/form.tsx';
 import { ErrorText } from '../../components/page.tsx';
 import { Name } from '../../components/text.tsx';
-import { plural } from '../../format.ts';
-import { PreviewResult } from './preview.tsx';
+import { PreviewResult, type Review, reviewOf } from './preview.tsx';
 
 /** The pause in typing after which the preview is requested. */
 const TYPING_PAUSE_MS = 250;
-/** Rows in a confirmation, which should fit on the screen together with its buttons. */
-const CONFIRMED_OBJECTS_MAX = 3;
 
 /** A PUT request. */
 export interface Change {
@@ -111,19 +108,10 @@ function PolledPreview({ wanted }: { readonly wanted: string }) {
   );
 }
 
-/** Returns the contents of a confirmation. @throws ApiError if the change would be refused */
-async function review(
-  change: Change,
-  verb: string,
-): Promise<{ isSafe: boolean; text: ComponentChildren; button: string }> {
+/** @throws ApiError if the change would be refused */
+async function review(change: Change, verb: string): Promise<Review> {
   try {
-    const preview = await api.get<Preview>(previewPath(change));
-    const dropped = preview.dropped_messages;
-    return {
-      isSafe: preview.effects.every(({ severity }) => severity !== 'problem'),
-      text: <PreviewResult preview={{ ...preview, objects: preview.objects.slice(0, CONFIRMED_OBJECTS_MAX) }} />,
-      button: dropped === 0 ? verb : `${verb} and drop ${plural(dropped, 'message')}`,
-    };
+    return reviewOf(await api.get<Preview>(previewPath(change)), verb);
   } catch (error) {
     if (error instanceof ApiError && (error.status === 400 || error.status === 401)) throw error;
     // Expected: the request reached a node of an older release, or the values are too long for a URL.
