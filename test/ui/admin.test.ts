@@ -1,14 +1,23 @@
 /** The Admin pages. Each test acts in the browser on its own objects, and checks the effect through the API. */
 import assert from 'node:assert/strict';
 import { json } from 'node:stream/consumers';
-import { after, type TestContext, test } from 'node:test';
+import { after, before, type TestContext, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { bodies, clientOf, publish } from '../clustered/support/local-cluster.ts';
 import { eventually } from '../support/wait-for.ts';
-import { startUi } from './support/ui.ts';
+import { startUi, type Ui } from './support/ui.ts';
 
-const { page, api, nodes, open, newPage } = await startUi({ after });
-const dialog = page.getByRole('dialog').last();
+const cleanUps: (() => Promise<void>)[] = [];
+let page: Page, dialog: Locator, api: Ui['api'], nodes: Ui['nodes'], open: Ui['open'], newPage: Ui['newPage'];
+
+before(async () => {
+  ({ page, api, nodes, open, newPage } = await startUi({ after: (cleanUp) => cleanUps.push(cleanUp) }));
+  dialog = page.getByRole('dialog').last();
+});
+after(async () => {
+  for (const cleanUp of cleanUps) await cleanUp();
+});
+
 const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
 const click = (name: string, within: Page | Locator = page) =>
   within.getByRole('button', { name, exact: true }).click();
