@@ -58,14 +58,9 @@ const COLUMNS: readonly Column<Vhost>[] = [
   figure('Ready', 'messages_ready', (vhost) => vhost.messages_ready),
   figure('Unacked', 'messages_unacknowledged', (vhost) => vhost.messages_unacknowledged),
   { ...figure('Total', 'messages', (vhost) => vhost.messages), priority: 1 },
+  figure('In', 'message_stats.publish_details.rate', (vhost) => vhost.message_stats?.publish_details?.rate, formatRate),
   figure(
-    'Publish',
-    'message_stats.publish_details.rate',
-    (vhost) => vhost.message_stats?.publish_details?.rate,
-    formatRate,
-  ),
-  figure(
-    'Deliver',
+    'Out',
     'message_stats.deliver_get_details.rate',
     (vhost) => vhost.message_stats?.deliver_get_details?.rate,
     formatRate,
