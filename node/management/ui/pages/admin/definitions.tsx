@@ -1,8 +1,10 @@
 /** Exports definitions to a file, and imports a file after a preview of its changes. */
+
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Preview } from '../../../../admin/previews/preview.ts';
 import { api, path, request } from '../../api/client.ts';
+import { saveFile } from '../../api/save-file.ts';
 import { selectedVhost, vhostNames } from '../../app/preferences.ts';
 import { confirmAction } from '../../components/dialog.tsx';
 import { Form, SelectField, TextField } from '../../components/form.tsx';
@@ -73,9 +75,8 @@ function ExportForm() {
   const vhost = useSignal(selectedVhost.value);
   const fileName = useSignal(`definitions-${new Date().toISOString().slice(0, 10)}.json`);
   const download = async (): Promise<void> => {
-    const href = URL.createObjectURL(await (await request('GET', targetOf(vhost.value))).blob());
-    Object.assign(document.createElement('a'), { href, download: fileName.value }).click();
-    setTimeout(() => URL.revokeObjectURL(href));
+    const response = await request('GET', targetOf(vhost.value));
+    saveFile(await response.blob(), fileName.value);
   };
   return (
     <Form submit="Download definitions" kind="plain" onSubmit={download}>

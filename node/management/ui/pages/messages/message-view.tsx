@@ -1,6 +1,8 @@
 /** One message in full: its body as JSON, text, hex or Base64, its properties, and its history as a dead letter. */
+
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
+import { saveFile } from '../../api/save-file.ts';
 import { ActionButton, Choice, CopyButton } from '../../components/buttons.tsx';
 import { type Fact, Facts, Name, Pairs } from '../../components/text.tsx';
 import { formatBytes, formatTime, plural } from '../../format.ts';
@@ -12,8 +14,6 @@ import './messages.css';
 
 /** Longer bodies are shown in part, and can be downloaded. */
 export const SHOWN_BYTES_MAX = 64 * 1024;
-/** The time that the browser gets to start a download. */
-const DOWNLOAD_MS = 60_000;
 
 interface MessageViewProps {
   readonly vhost: string;
@@ -61,7 +61,7 @@ function Body({ message, fileName, readBody }: MessageViewProps) {
   const isPartial = shown.length < message.payload_bytes;
   const download = async (): Promise<void> => {
     const body = isPartial && readBody ? await readBody() : new Blob([bytes]);
-    save(body, `${fileName}.${message.payload_encoding === 'string' ? 'txt' : 'bin'}`);
+    saveFile(body, `${fileName}.${message.payload_encoding === 'string' ? 'txt' : 'bin'}`);
   };
   return (
     <div>
@@ -116,10 +116,4 @@ function History({ vhost, deaths }: { readonly vhost: string; readonly deaths: r
       ))}
     </ol>
   );
-}
-
-function save(content: Blob, fileName: string): void {
-  const href = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
-  Object.assign(document.createElement('a'), { href, download: fileName }).click();
-  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
 }
