@@ -40,7 +40,7 @@ export function PreviewedForm({ read, check, done, children }: PreviewedFormProp
     const { isSafe, ...question } = await review(change, 'Apply');
     const put = () => api.put(change.target, change.body);
     if (isSafe) return put();
-    confirmAction({ ...question, title: 'Apply this change?', run: () => put().then(close), done });
+    confirmAction({ ...question, title: 'Apply this change?', run: () => put().then(() => void close?.()), done });
     return false;
   };
   return (
