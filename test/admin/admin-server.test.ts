@@ -75,13 +75,14 @@ test('without a valid token, every method except the two for authentication is U
   const callsBefore = operations.calls.length;
   let checked = 0;
   for (const metadata of [new Metadata(), madeUp]) {
-    const client = new Client(address, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
     for (const [name, definition] of methods) {
       if (name === 'Challenge' || name === 'Authenticate') continue;
+      // The server closes a connection after too many calls without a token.
+      const client = new Client(address, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 });
       assert.equal(await codeWithout(definition, client, metadata), status.UNAUTHENTICATED, name);
       checked++;
+      client.close();
     }
-    client.close();
   }
   assert.equal(checked, (methods.size - 2) * 2);
   assert.equal(operations.calls.length, callsBefore, 'nothing was done');
