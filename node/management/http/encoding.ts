@@ -13,6 +13,8 @@ export interface EncodedAnswer extends Omit<CompleteAnswer, 'body'> {
 
 /** Smaller answers are not compressed. */
 const COMPRESSED_BYTES_MIN = 1024;
+/** Larger answers are compressed while they are made. Keeping megabytes of buffers causes full garbage collections. */
+const UNCOMPRESSED_BYTES_MAX = 256 * 1024;
 const GZIP = { level: constants.Z_BEST_SPEED };
 const compress = promisify<Buffer, { level: number }, Buffer>(gzip);
 
@@ -25,17 +27,38 @@ export async function complete(answer: Answer, isCompressed: boolean): Promise<C
   const { status, headers, body: empty } = withoutBody(answer);
   if (answer.body === undefined) return { status, headers, body: empty };
   const pieces = piecesOf(answer.body);
+  const mayCompress = isCompressed && headers['content-encoding'] === undefined;
+  const compressed = (body: Buffer) => ({ status, headers: { ...headers, 'content-encoding': 'gzip' }, body });
+  const rest = limited(isWhole(pieces) ? [pieces] : pieces);
   const parts: Buffer[] = [];
   let bytes = 0;
-  for await (const piece of isWhole(pieces) ? [pieces] : pieces) {
-    if (bytes > SHARED_BYTES_MAX) throw new TooLargeToShare();
-    bytes += Buffer.byteLength(piece);
-    parts.push(Buffer.from(piece));
+  for await (const part of rest) {
+    parts.push(part);
+    bytes += part.length;
+    if (mayCompress && bytes > UNCOMPRESSED_BYTES_MAX) return compressed(await compressAsMade(parts, rest));
   }
   const body = parts.length === 1 ? parts[0]! : await new Slices().concat(parts);
-  if (!isCompressed || headers?.['content-encoding'] !== undefined || body.length < COMPRESSED_BYTES_MIN)
-    return { status, headers, body };
-  return { status, headers: { ...headers, 'content-encoding': 'gzip' }, body: await compress(body, GZIP) };
+  return mayCompress && bytes >= COMPRESSED_BYTES_MIN
+    ? compressed(await compress(body, GZIP))
+    : { status, headers, body };
+}
+
+/** @throws TooLargeToShare */
+async function* limited(pieces: Iterable<string | Buffer> | AsyncIterable<string | Buffer>): AsyncGenerator<Buffer> {
+  let bytes = 0;
+  for await (const piece of pieces) {
+    if (bytes > SHARED_BYTES_MAX) throw new TooLargeToShare();
+    const part = Buffer.from(piece);
+    bytes += part.length;
+    yield part;
+  }
+}
+
+async function compressAsMade(first: readonly Buffer[], rest: AsyncIterable<Buffer>): Promise<Buffer> {
+  const stream = createGzip(GZIP);
+  for (const part of first) stream.write(part);
+  // `toArray` gets the errors.
+  return new Slices().concat(await pipeline(rest, stream, () => {}).toArray());
 }
 
 /** Returns a stream if the answer is produced in pieces. The pieces are produced as fast as the client reads. */
