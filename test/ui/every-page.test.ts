@@ -43,6 +43,13 @@ for (const [pattern, address] of addresses) {
   });
 }
 
+test('the checks notice a page that breaks the rules', async () => {
+  const content = `<h1>${NAME}</h1><canvas width="2000"></canvas><button tabindex="-1"></button>`;
+  await page.evaluate(`document.querySelector('main').innerHTML = ${JSON.stringify(content)}`);
+  const problems = [...(await problemsOf(page, 'html')), ...(await unreachableControls(page))];
+  assert.match(problems.join(), /button-name.*pixels in.*became markup.*not reached by Tab/);
+});
+
 /** @param rules of axe; by default WCAG A and AA, and its best practices */
 function problemsOf(page: Page, selector: string, rules?: readonly string[]): Promise<string[]> {
   return page.evaluate(`(async () => {

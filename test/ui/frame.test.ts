@@ -152,14 +152,16 @@ test('the UI works below a path prefix', async (context) => {
   await other.close();
 });
 
-test('a page names a silent node, keeps its data while its own node is down, and recovers', async () => {
+test('a page names a silent member, and keeps its data while its own node does not respond', async () => {
+  const outdated = page.getByText(/The node does not respond. This data is from [\d: -]+, \d+ s ago/);
   await ui.open('#/connections');
+  await page.context().setOffline(true);
+  await outdated.waitFor();
+  await page.context().setOffline(false);
+  await outdated.waitFor({ state: 'detached' });
   process.kill(ui.nodes[2].pid, 'SIGKILL');
   await page.getByText(`No data from ${ui.nodes[2].nodeName}`).waitFor();
   process.kill(ui.nodes[0].pid, 'SIGKILL');
-  await page.getByText(/The node does not respond. This data is from [\d: -]+, \d+ s ago/).waitFor();
+  await outdated.waitFor();
   assert.match(await page.getByRole('table').innerText(), /shop/);
-  ui.cluster.startEnded();
-  await page.getByText(/This data is from|No data from/).waitFor({ state: 'detached' });
-  await page.getByRole('heading', { name: 'Connections', exact: true }).waitFor();
 });
