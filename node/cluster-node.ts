@@ -19,7 +19,7 @@ import { CLUSTER_KEY } from '../cluster/metadata/keys.ts';
 import type { RunningTime } from '../cluster/time/running-time.ts';
 import type { TurnQueue } from '../proto/base/turn-queue.ts';
 import type { ClusterPeers } from './admin/peers/cluster-operations.ts';
-import { PeerReports } from './admin/peers/peer-reports.ts';
+import { PeerQuestions } from './admin/peers/peer-questions.ts';
 import type { Warnings } from './alarms/warnings.ts';
 import { type ClusterSettings, mergeAddresses } from './cluster-settings.ts';
 import { searchNodes } from './discovery/dns-search.ts';
@@ -154,9 +154,9 @@ export class ClusterNode {
   /** Connects to the other nodes and waits until this node is registered. @throws StartError, Error if that fails */
   async begin(): Promise<void> {
     const { settings, options } = this.parts;
-    const { door, giveUp } = options;
+    const { adminEndpoint, giveUp } = options;
     this.links.setPeers(mergeAddresses(settings.known, settings.configured));
-    if (settings.listen !== null) await door?.makeWay(settings.listen.port);
+    if (settings.listen !== null) await adminEndpoint?.makeWay(settings.listen.port);
     try {
       await this.links.start();
     } catch (error) {
@@ -165,7 +165,7 @@ export class ClusterNode {
       throw new StartError(`no port for other nodes: ${text}; set another one with cluster.port`, error);
     }
     // The wait for other nodes can be long. Open the admin service first, so that operators can query or abort it.
-    await door?.open(options.config.values.tcpListeners[0]?.port ?? null);
+    await adminEndpoint?.open(options.config.values.tcpListeners[0]?.port ?? null);
     giveUp?.addEventListener('abort', () => void this.member.stop());
     if (giveUp?.aborted === true) throw new StartError('the start was given up');
     if (settings.searchedHost !== null) this.search(settings.searchedHost);
@@ -202,7 +202,7 @@ export class ClusterNode {
   peers(): ClusterPeers {
     const { membership } = this.member;
     return {
-      reports: new PeerReports(this.network),
+      questions: new PeerQuestions(this.network),
       replicas: this.replication.driver,
       placement: this.replication.placement,
       forget: (name, done) => membership.forget(name, done),

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../proto/base/clock.ts';
 import type { KeyValueDatabase } from '../storage/database/key-value.ts';
-import type { AdminDoor } from './admin/admin-door.ts';
+import type { AdminEndpoint } from './admin/admin-endpoint.ts';
 import type { RecentLog } from './admin/inspection/recent-log.ts';
 import type { BrokerOperations } from './admin/operations.ts';
 import type { AlarmSetter } from './alarms/alarm-setter.ts';
@@ -37,7 +37,7 @@ export interface NodeOptions {
   /** This machine's name, short: the default node name is rabbit@ and this. */
   readonly hostName: string;
   /** By which operators reach this node and its process; null leaves the admin service (and grpc-js) out. */
-  readonly door: AdminDoor | null;
+  readonly adminEndpoint: AdminEndpoint | null;
   /** Aborted: a start that waits for other nodes is given up. */
   readonly giveUp: AbortSignal | null;
   /** Configuration files that were read, for `status`. */

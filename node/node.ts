@@ -97,13 +97,13 @@ export class WarrenNode implements RunningNode {
 
       const definitions = await readBootDefinitions(values);
 
-      const { door } = options;
-      door?.prepare(tls);
+      const { adminEndpoint } = options;
+      adminEndpoint?.prepare(tls);
       const stores = await openStores(options, turn);
       stopParts.push(() => stores.close());
       const { name, warning } = nameOf(options, stores);
       if (warning !== null) log.warn(warning);
-      if (door !== null) door.nodeName = name;
+      if (adminEndpoint !== null) adminEndpoint.nodeName = name;
 
       const time = new RunningTime(clock, stores.timeNotes);
       const stopTime = referencedTimers.every(TIME_TICK_MS, () => time.tick());
@@ -236,10 +236,10 @@ export class WarrenNode implements RunningNode {
       frontEnds.httpListeners = () => http.status();
       ports.management = http.portOf('rabbitmq_management');
       ports.prometheus = http.portOf('rabbitmq_prometheus');
-      if (door !== null) {
-        const admin = await door.open(frontEnds.amqpPort);
-        door.serve(operations);
-        stopParts.push(() => door.serve(null));
+      if (adminEndpoint !== null) {
+        const admin = await adminEndpoint.open(frontEnds.amqpPort);
+        adminEndpoint.serve(operations);
+        stopParts.push(() => adminEndpoint.serve(null));
         ports.admin = admin.port;
         cookieFile = admin.cookieFile;
         frontEnds.adminListeners = () => admin.status();

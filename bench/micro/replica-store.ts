@@ -72,7 +72,7 @@ abstract class Writer implements QueueLogListener {
   protected abstract settle(items: readonly QueuedMessage[]): void;
 }
 
-class QueueWriter extends Writer {
+class QueueLogWriter extends Writer {
   log!: QueueLog;
 
   protected committed(): void {}
@@ -127,7 +127,7 @@ async function run(name: string, isReplica: boolean): Promise<void> {
       const writer = new ReplicaWriter(resolve);
       writer.log = replicas.open(7, writer);
     } else {
-      const writer = new QueueWriter(resolve);
+      const writer = new QueueLogWriter(resolve);
       writer.log = store.open(7, 1, writer);
       writer.next();
     }

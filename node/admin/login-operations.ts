@@ -12,7 +12,7 @@ import { isLoginOf, sessionIdsOf } from '../access/user-names.ts';
 import type { BrokerConnectionRegistry } from '../broker/connection-registry.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal } from './operations.ts';
-import type { PeerReports, Report } from './peers/peer-reports.ts';
+import type { PeerQuestions, Report } from './peers/peer-questions.ts';
 
 export interface Revocation {
   readonly closedConnections: number;
@@ -43,7 +43,7 @@ export interface LoginParts {
   readonly access: OpenAccess;
   readonly connections: Pick<BrokerConnectionRegistry, 'all'>;
   /** Null if this node is not part of a cluster. */
-  readonly reports: PeerReports | null;
+  readonly questions: PeerQuestions | null;
 }
 
 export class NodeLoginOperations implements LoginOperations {
@@ -123,7 +123,7 @@ export class NodeLoginOperations implements LoginOperations {
 
   private async ask(nodeId: string, question: Report): Promise<Report | null> {
     if (nodeId === this.parts.nodeId) return this.answer(question);
-    return this.parts.reports?.ask(nodeId, { about: 'logins', ...question }) ?? null;
+    return this.parts.questions?.ask(nodeId, { about: 'logins', ...question }) ?? null;
   }
 }
 

@@ -19,7 +19,7 @@ import {
   type QuorumMember,
 } from './operations.ts';
 import { type ClusterPeers, isRunning } from './peers/cluster-operations.ts';
-import type { Report } from './peers/peer-reports.ts';
+import type { Report } from './peers/peer-questions.ts';
 import { patternOf } from './replica-operations.ts';
 
 export type MemberPlacement = Pick<QueuePlacement, 'memberStep'>;
@@ -67,7 +67,7 @@ export class NodeMemberOperations implements MemberOperations {
     if (peers === null) return null;
     if (queue.leader === this.nodeId) return positionsOf(peers, queue);
     const { vhost, name } = queue;
-    const answer = await peers.reports.ask(queue.leader, { about: 'positions', vhost, name });
+    const answer = await peers.questions.ask(queue.leader, { about: 'positions', vhost, name });
     if (answer === null || typeof answer['committed'] !== 'number') return null;
     return { committed: answer['committed'], ends: answer['ends'] as Report };
   }
@@ -112,7 +112,7 @@ export class NodeMemberOperations implements MemberOperations {
   }
 
   private isRunning(node: NodeDefinition): boolean {
-    return isRunning(node, this.nodeId, this.peers?.reports ?? null);
+    return isRunning(node, this.nodeId, this.peers?.questions ?? null);
   }
 
   /** @throws AdminRefusal no-queue, unavailable for a classic queue */

@@ -11,7 +11,7 @@ import { Address } from '../../proto/entry/address.ts';
 import { Message, NO_KEYS } from '../../proto/entry/message.ts';
 import type { Exchange } from './exchange/exchange.ts';
 import type { Router } from './exchange/router.ts';
-import { Feeder, type FeederContext } from './feeder.ts';
+import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 import type { PublisherSink } from './session.ts';
 import type { Topology } from './topology.ts';
 import type { Vhost } from './vhost.ts';
@@ -42,16 +42,16 @@ export class Announcer implements PublisherSink, Flushable {
   /** Drops are logged when their count reaches 1, 10, 100 and so on. */
   private nextLoggedCount = 1;
   private readonly onNote: (text: string) => void;
-  private readonly context: FeederContext;
+  private readonly context: QueueWriterContext;
   private readonly topology: Pick<Topology, 'vhosts'>;
   private readonly router: Router;
-  private readonly feeder: Feeder;
+  private readonly writer: QueueWriter;
   private readonly waiting = new RingQueue<Announcement>();
   private lastToken = 0;
   private isOpen = true;
 
   constructor(
-    context: FeederContext,
+    context: QueueWriterContext,
     topology: Pick<Topology, 'vhosts'>,
     router: Router,
     onNote: (text: string) => void,
@@ -60,7 +60,7 @@ export class Announcer implements PublisherSink, Flushable {
     this.context = context;
     this.topology = topology;
     this.router = router;
-    this.feeder = new Feeder(context, this);
+    this.writer = new QueueWriter(context, this);
   }
 
   /** Returns whether the exchange exists and anything is bound to it. */
@@ -112,10 +112,10 @@ export class Announcer implements PublisherSink, Flushable {
     }
     const message = messageOf(new Address(exchange.definition.name, routingKey), properties, body);
     const matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, message);
-    const lanes = matches.queues.map((queue) => this.feeder.lane(queue));
+    const targets = matches.queues.map((queue) => this.writer.target(queue));
     exchange.counters.publishIn++;
-    exchange.counters.publishOut += lanes.length;
-    if (lanes.length > 0) this.feeder.feed(lanes, message, ++this.lastToken);
+    exchange.counters.publishOut += targets.length;
+    if (targets.length > 0) this.writer.write(targets, message, ++this.lastToken);
   }
 }
 

@@ -31,16 +31,16 @@ import { LedQueues } from './led/led-queues.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
 import { Policies, type PolicySource } from './policies.ts';
-import { ClassicQueue } from './queue/classic-queue.ts';
 import type { QueueContext, QueueMemoryLimits } from './queue/context.ts';
 import { FirstReads } from './queue/first-reads.ts';
 import type { EffectivePolicy, LiveQueue } from './queue/live-queue.ts';
+import { LocalQueue } from './queue/local-queue.ts';
 import type { HolderId } from './queue/queue.ts';
 import { queueTypes } from './queue/registry.ts';
 import { MetadataQueueOwner } from './queue-owner.ts';
 import { Refusal } from './refusal.ts';
+import { QueueClient } from './remote/queue-client.ts';
 import type { RemotePeers } from './remote/remote-peers.ts';
-import { RemoteQueue } from './remote/remote-queue.ts';
 import { ReplyDirectory } from './reply-to.ts';
 import { type MessageSource, Republishing } from './republishing.ts';
 import type { Identity, Session } from './session.ts';
@@ -164,7 +164,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       queues,
       find: (queueId) => {
         const queue = this.topology.queuesById.get(queueId)?.queue;
-        return queue instanceof RemoteQueue && queue.definition.replication !== null ? queue : null;
+        return queue instanceof QueueClient && queue.definition.replication !== null ? queue : null;
       },
       policyOf: (definition) => policies.ofQueue(definition),
       liveNodes: () => {
@@ -206,14 +206,14 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (remote === null || (definition.replication === null && definition.leader === this.parts.nodeId)) {
       return this.parts.createQueue(definition, policy, context);
     }
-    return new RemoteQueue(definition, policy, remote.leader);
+    return new QueueClient(definition, policy, remote.leader);
   }
 
   private successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null {
     const { remote } = this.parts;
-    if (definition.replication === null || remote === null || !(queue instanceof ClassicQueue)) return null;
+    if (definition.replication === null || remote === null || !(queue instanceof LocalQueue)) return null;
     this.led?.retire(queue);
-    return new RemoteQueue(definition, policy, remote.leader);
+    return new QueueClient(definition, policy, remote.leader);
   }
 
   /**

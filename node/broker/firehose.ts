@@ -14,7 +14,7 @@ import { Address } from '../../proto/entry/address.ts';
 import { Message, NO_KEYS } from '../../proto/entry/message.ts';
 import type { Matches } from './exchange/matches.ts';
 import type { Router } from './exchange/router.ts';
-import { Feeder, type FeederContext } from './feeder.ts';
+import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 import { isReadable } from './readable-properties.ts';
 import type { Identity, PublisherSink } from './session.ts';
 import type { Vhost } from './vhost.ts';
@@ -60,14 +60,14 @@ export interface FirehoseTap {
 
 export class Firehose implements PublisherSink {
   private readonly router: Router;
-  private readonly feeder: Feeder;
+  private readonly writer: QueueWriter;
   private readonly nodeName: string;
   private lastToken = 0;
   private isTracing = false;
 
-  constructor(context: FeederContext, router: Router, nodeName: string) {
+  constructor(context: QueueWriterContext, router: Router, nodeName: string) {
     this.router = router;
-    this.feeder = new Feeder(context, this);
+    this.writer = new QueueWriter(context, this);
     this.nodeName = nodeName;
   }
 
@@ -121,8 +121,8 @@ export class Firehose implements PublisherSink {
     this.isTracing = true;
     const copy = this.copyOf(message, routingKey, extra);
     const matches: Matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, copy);
-    const lanes = matches.queues.map((queue) => this.feeder.lane(queue));
-    if (lanes.length > 0) this.feeder.feed(lanes, copy, ++this.lastToken);
+    const targets = matches.queues.map((queue) => this.writer.target(queue));
+    if (targets.length > 0) this.writer.write(targets, copy, ++this.lastToken);
     this.isTracing = false;
   }
 

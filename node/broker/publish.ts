@@ -2,7 +2,7 @@
  * Implements `Publisher` for one channel, independent of the protocol.
  *
  *   route (cold path)   checks permissions, follows the bindings, and returns a Route that the protocol caches
- *   publish (hot path)  gives the message to the queues of the route, through the Feeder
+ *   publish (hot path)  gives the message to the queues of the route, through the QueueWriter
  *
  * Routing is repeated for each message if the result depends on the message (headers exchange, CC and BCC, reply
  * addresses), and in a traced vhost.
@@ -18,17 +18,17 @@ import type { Matches } from './exchange/matches.ts';
 import type { Router } from './exchange/router.ts';
 import { unknownTypeRefusal } from './exchange/unknown-type.ts';
 import { UnroutableKeys } from './exchange/unroutable-keys.ts';
-import { Feeder, type FeederContext } from './feeder.ts';
 import type { Firehose } from './firehose.ts';
 import type { BrokerMeters } from './meters/broker-meters.ts';
-import type { PublishLane } from './publish-lane.ts';
+import type { PublishTarget } from './publish-target.ts';
+import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 import { Refusal } from './refusal.ts';
 import type { Identity, Publisher, PublisherSink, Route } from './session.ts';
 import { PublishResult } from './session.ts';
 import type { Topology } from './topology.ts';
 import type { Vhost } from './vhost.ts';
 
-export interface PublisherContext extends FeederContext {
+export interface PublisherContext extends QueueWriterContext {
   readonly topology: Topology;
   readonly router: Router;
   readonly firehose: Firehose;
@@ -41,7 +41,7 @@ class PublisherRoute implements Route {
   readonly vhost: Vhost;
   readonly exchange: Exchange;
   /** Empty when `isPerMessage`. */
-  readonly lanes: readonly PublishLane[];
+  readonly targets: readonly PublishTarget[];
   readonly isPerMessage: boolean;
 
   constructor(
@@ -49,14 +49,14 @@ class PublisherRoute implements Route {
     address: Address,
     vhost: Vhost,
     exchange: Exchange,
-    lanes: readonly PublishLane[],
+    targets: readonly PublishTarget[],
     isPerMessage: boolean,
   ) {
     this.generation = generation;
     this.address = address;
     this.vhost = vhost;
     this.exchange = exchange;
-    this.lanes = lanes;
+    this.targets = targets;
     this.isPerMessage = isPerMessage;
   }
 }
@@ -68,8 +68,8 @@ export class BrokerPublisher implements Publisher {
   private readonly publisherId: number;
   /** For the firehose; 0 if the protocol has no channels. */
   private readonly channelNumber: number;
-  private readonly feeder: Feeder;
-  private readonly laneBuffer: PublishLane[] = [];
+  private readonly writer: QueueWriter;
+  private readonly targetBuffer: PublishTarget[] = [];
 
   constructor(
     context: PublisherContext,
@@ -82,7 +82,7 @@ export class BrokerPublisher implements Publisher {
     this.identity = identity;
     this.publisherId = publisherId;
     this.channelNumber = channelNumber;
-    this.feeder = new Feeder(context, sink);
+    this.writer = new QueueWriter(context, sink);
   }
 
   route(exchangeName: string, routingKey: string): Route | Refusal {
@@ -107,9 +107,9 @@ export class BrokerPublisher implements Publisher {
     const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null);
     // Starting or stopping a trace increases the generation, so this flag is never stale.
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
-    const lanes = isPerMessage ? [] : matches.queues.map((queue) => this.feeder.lane(queue));
-    const address = addressOf(lanes, exchangeName, routingKey);
-    return new PublisherRoute(topology.generation, address, vhost, exchange, lanes, isPerMessage);
+    const targets = isPerMessage ? [] : matches.queues.map((queue) => this.writer.target(queue));
+    const address = addressOf(targets, exchangeName, routingKey);
+    return new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage);
   }
 
   isCurrent(route: Route): boolean {
@@ -123,16 +123,16 @@ export class BrokerPublisher implements Publisher {
     const counters = route.exchange.counters;
     counters.publishIn++;
     if (route.isPerMessage || message.extraRoutingKeys.length > 0) return this.publishByMessage(route, message, token);
-    const lanes = route.lanes;
-    if (lanes.length > 1) message.lentParts = NO_PARTS;
-    counters.publishOut += lanes.length;
-    this.context.meters.onPublish(this.identity.vhost, message, lanes.length);
-    return lanes.length === 0 ? this.unroutable(route) : this.feeder.feed(lanes, message, token);
+    const targets = route.targets;
+    if (targets.length > 1) message.lentParts = NO_PARTS;
+    counters.publishOut += targets.length;
+    this.context.meters.onPublish(this.identity.vhost, message, targets.length);
+    return targets.length === 0 ? this.unroutable(route) : this.writer.write(targets, message, token);
   }
 
   wouldRoute(route: Route, message: Message): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
-    if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.lanes.length > 0;
+    if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.targets.length > 0;
     const matches = this.walk(route, message);
     return matches.queues.length + matches.replies.length > 0;
   }
@@ -140,7 +140,7 @@ export class BrokerPublisher implements Publisher {
   mayStore(route: Route, message: Message): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
     if (route.isPerMessage || message.extraRoutingKeys.length > 0 || !this.isCurrent(route)) return true;
-    for (const { destination } of route.lanes) {
+    for (const { destination } of route.targets) {
       const { isDurable, type } = destination.queue.definition;
       if (isDurable && (message.isPersistent || type !== 'classic')) return true;
     }
@@ -148,22 +148,22 @@ export class BrokerPublisher implements Publisher {
   }
 
   close(): void {
-    this.feeder.close();
+    this.writer.close();
   }
 
   private publishByMessage(route: PublisherRoute, message: Message, token: number): PublishResult {
     message.lentParts = NO_PARTS; // reply consumers and the firehose may have it too
     const matches = this.walk(route, message);
     // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
-    const lanes = this.laneBuffer;
-    lanes.length = 0;
-    for (let i = 0; i < matches.queues.length; i++) lanes.push(this.feeder.lane(matches.queues[i]!));
+    const targets = this.targetBuffer;
+    targets.length = 0;
+    for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
     const replies = matches.replies.length;
-    route.exchange.counters.publishOut += lanes.length + replies;
-    this.context.meters.onPublish(this.identity.vhost, message, lanes.length + replies);
+    route.exchange.counters.publishOut += targets.length + replies;
+    this.context.meters.onPublish(this.identity.vhost, message, targets.length + replies);
     for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
-    if (route.vhost.isTraced) this.trace(route.vhost, message, lanes);
-    if (lanes.length > 0) return this.feeder.feed(lanes, message, token);
+    if (route.vhost.isTraced) this.trace(route.vhost, message, targets);
+    if (targets.length > 0) return this.writer.write(targets, message, token);
     return replies > 0 ? PublishResult.accepted : this.unroutable(route);
   }
 
@@ -173,8 +173,8 @@ export class BrokerPublisher implements Publisher {
     return PublishResult.unroutable;
   }
 
-  private trace(vhost: Vhost, message: Message, lanes: readonly PublishLane[]): void {
-    const names = lanes.map((lane) => lane.destination.queue.definition.name);
+  private trace(vhost: Vhost, message: Message, targets: readonly PublishTarget[]): void {
+    const names = targets.map((target) => target.destination.queue.definition.name);
     this.context.firehose.onPublished(this.identity, this.channelNumber, vhost, message, names);
   }
 
@@ -188,8 +188,8 @@ export class BrokerPublisher implements Publisher {
  * Returns the Address for a route. Routes to a single queue with the same exchange and key share one object, because
  * consumers cache their encoded delivery method by it.
  */
-function addressOf(lanes: readonly PublishLane[], exchange: string, routingKey: string): Address {
-  const only = lanes.length === 1 ? lanes[0]!.destination : null;
+function addressOf(targets: readonly PublishTarget[], exchange: string, routingKey: string): Address {
+  const only = targets.length === 1 ? targets[0]!.destination : null;
   const last = only === null ? null : only.lastAddress;
   if (last !== null && last.routingKey === routingKey && last.exchange === exchange) return last;
   const address = new Address(exchange, routingKey);

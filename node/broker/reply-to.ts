@@ -64,7 +64,7 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
 
   deliver(message: Message): void {
     if (this.isOpen) this.hand(message);
-    else this.hold(message);
+    else this.buffer(message);
   }
 
   setFlow(isOpen: boolean): void {
@@ -87,7 +87,7 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
     this.consumer.onDelivery(this.holder, 0, ++this.position, message, false, 0);
   }
 
-  private hold(message: Message): void {
+  private buffer(message: Message): void {
     const bytes = message.memoryBytes;
     if (this.held.length >= HELD_REPLIES_MAX || this.heldBytes + bytes > HELD_REPLY_BYTES_MAX) {
       this.dropped++;

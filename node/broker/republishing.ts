@@ -11,7 +11,7 @@ import { LaneReading, type ReadableLog } from '../../cluster/replicas/lane-readi
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import { AddressCache } from '../../proto/entry/address-cache.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
-import { Feeder, type FeederContext } from './feeder.ts';
+import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 import { Refusal } from './refusal.ts';
 import { type PublisherSink, PublishResult } from './session.ts';
 import type { QueueDestination } from './vhost.ts';
@@ -28,7 +28,7 @@ export class Republishing implements PublisherSink {
   private readonly destination: QueueDestination;
   private readonly source: MessageSource;
   private readonly positions: PositionSet;
-  private readonly feeder: Feeder;
+  private readonly writer: QueueWriter;
   private readonly addresses = new AddressCache();
   private readonly done: (count: number) => void;
   private readonly fail: (error: Refusal) => void;
@@ -42,7 +42,7 @@ export class Republishing implements PublisherSink {
 
   /** @param done with the number of messages that were published */
   constructor(
-    context: FeederContext,
+    context: QueueWriterContext,
     destination: QueueDestination,
     source: MessageSource,
     done: (count: number) => void,
@@ -52,7 +52,7 @@ export class Republishing implements PublisherSink {
     this.source = source;
     this.positions = source.disputedMessages.copy();
     this.next = this.positions.isEmpty ? 0 : this.positions.first(0);
-    this.feeder = new Feeder(context, this, true);
+    this.writer = new QueueWriter(context, this, true);
     this.done = done;
     this.fail = fail;
   }
@@ -71,7 +71,7 @@ export class Republishing implements PublisherSink {
   private publish(items: readonly QueuedMessage[], isEnd: boolean): void {
     this.isEnd = isEnd || items.length === 0;
     this.pending = 1; // until the loop is over
-    const lanes = [this.feeder.lane(this.destination)];
+    const targets = [this.writer.target(this.destination)];
     for (const { position, message } of items) {
       this.next = position + 1;
       if (message === null || !this.positions.has(position)) continue;
@@ -79,7 +79,7 @@ export class Republishing implements PublisherSink {
       message.publisherId = 0;
       message.sequence = 0;
       this.count++;
-      const result = this.feeder.feed(lanes, message, ++this.lastToken);
+      const result = this.writer.write(targets, message, ++this.lastToken);
       if (result === PublishResult.pending) this.pending++;
       else if (result === PublishResult.rejected) this.isRefused = true;
     }

@@ -106,7 +106,7 @@ export interface Publisher {
   /**
    * Gives a message to the queues of a route. Hot path.
    * @param route must be current
-   * @param message from `MessageDoor`, with the address of the route (a moved message may keep its former one)
+   * @param message from `MessageValidator`, with the address of the route (a moved message may keep its former one)
    * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
    */
   publish(route: Route, message: Message, token: number): PublishResult;
@@ -160,7 +160,7 @@ export interface Session {
 
   /** Call it before creating a long-lived object. @throws Refusal unavailable if memory is critically low */
   checkRoom(what: string): void;
-  /** The message interceptors, for `MessageDoor`. Null if none is configured. */
+  /** The message interceptors, for `MessageValidator`. Null if none is configured. */
   readonly stamp: MessageStamp | null;
   /** The protocol reports its channels and consumers here, for the event exchange. */
   readonly events: ClientEvents;

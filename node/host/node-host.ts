@@ -8,14 +8,14 @@
  *
  * Source: rabbitmqctl stop_app, start_app, reset, join_cluster and related commands.
  */
-import { AdminDoor } from '../admin/admin-door.ts';
+import { AdminEndpoint } from '../admin/admin-endpoint.ts';
 import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
 import { RecentLog } from '../admin/inspection/recent-log.ts';
 import { AdminRefusal, type AppState, type ProcessOperations } from '../admin/operations.ts';
 import { WarrenNode } from '../node.ts';
 import type { NodeOptions, RunningNode } from '../node-options.ts';
 
-export interface HostOptions extends Omit<NodeOptions, 'door' | 'giveUp' | 'recentLog'> {
+export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp' | 'recentLog'> {
   /** False leaves the admin service (and grpc-js) out. */
   readonly isAdminOn: boolean;
   /** Called when the admin service starts to listen on `port` of 127.0.0.1. */
@@ -35,7 +35,7 @@ interface Start {
 
 export class NodeHost implements ProcessOperations {
   private readonly options: HostOptions & Pick<NodeOptions, 'recentLog'>;
-  private readonly door: AdminDoor | null;
+  private readonly adminEndpoint: AdminEndpoint | null;
   private node: WarrenNode | null = null;
   private starting: Start | null = null;
   private stopping: Promise<void> | null = null;
@@ -44,11 +44,11 @@ export class NodeHost implements ProcessOperations {
   constructor(options: HostOptions) {
     const recentLog = new RecentLog(options.log, options.config.values.logLevel, options.clock);
     this.options = { ...options, log: recentLog, recentLog };
-    this.door = options.isAdminOn ? new AdminDoor(this.options, this, options) : null;
+    this.adminEndpoint = options.isAdminOn ? new AdminEndpoint(this.options, this, options) : null;
   }
 
   get name(): string {
-    return this.door?.nodeName ?? '';
+    return this.adminEndpoint?.nodeName ?? '';
   }
 
   get plugins(): ProcessOperations['plugins'] {
@@ -80,7 +80,7 @@ export class NodeHost implements ProcessOperations {
   /** Stops the broker and the admin service. The process may exit afterwards. */
   async stop(): Promise<void> {
     await this.end();
-    await this.door?.close();
+    await this.adminEndpoint?.close();
   }
 
   requestStop(): void {
@@ -134,9 +134,9 @@ export class NodeHost implements ProcessOperations {
 
   private begin(): Start {
     const giveUp = new AbortController();
-    const { door } = this;
+    const { adminEndpoint } = this;
     const sinceMs = this.options.clock.monotonicMs();
-    const done = WarrenNode.start({ ...this.options, door, giveUp: giveUp.signal }).then(
+    const done = WarrenNode.start({ ...this.options, adminEndpoint, giveUp: giveUp.signal }).then(
       (node) => {
         this.node = node;
         this.starting = null;
@@ -171,7 +171,7 @@ export class NodeHost implements ProcessOperations {
     this.isCommandRunning = true;
     try {
       const { OfflineCommands } = await import('./offline-commands.ts');
-      return await run(new OfflineCommands({ ...this.options, door: null, giveUp: null }));
+      return await run(new OfflineCommands({ ...this.options, adminEndpoint: null, giveUp: null }));
     } finally {
       this.isCommandRunning = false;
     }

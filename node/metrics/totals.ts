@@ -122,7 +122,7 @@ export class TotalsReader {
   private isReachable(nodeId: string): boolean {
     const { metadata, stores, peers } = this.sources;
     const node = metadata.view.get('nodes', nodeId);
-    return node !== null && isRunning(node, stores.nodeId, peers?.reports ?? null);
+    return node !== null && isRunning(node, stores.nodeId, peers?.questions ?? null);
   }
 }
 

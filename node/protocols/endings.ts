@@ -22,7 +22,7 @@ export interface Ending {
   releaseSome(countMax: number): number;
 }
 
-interface Waiting {
+interface WaitingEnding {
   readonly ending: Ending;
   readonly onReleased: () => void;
 }
@@ -31,8 +31,8 @@ export class Endings implements Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   private readonly turn: TurnQueue;
-  private readonly stopping: Waiting[] = [];
-  private readonly releasing: Waiting[] = [];
+  private readonly stopping: WaitingEnding[] = [];
+  private readonly releasing: WaitingEnding[] = [];
   private left = ENDED_PER_TURN_MAX;
 
   constructor(turn: TurnQueue) {

@@ -44,7 +44,7 @@ test('revoking a login closes the connections of every spelling, except for user
     metadata: { catchUp: () => null } as MetadataClient,
     access: { revoke: (_user) => {} } as OpenAccess,
     connections,
-    reports: null,
+    questions: null,
   });
   for (const user of [...SPELLINGS, OTHER_USER]) {
     const login = await access.authenticate(user, 'secret', '127.0.0.1');

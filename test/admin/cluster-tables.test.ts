@@ -9,7 +9,7 @@ import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { FrameHandler, PeerListener, PeerNetwork } from '../../cluster/peer-network.ts';
 import type { Cell, QueueScope } from '../../node/admin/operations.ts';
 import { ClusterTables } from '../../node/admin/peers/cluster-tables.ts';
-import { PeerReports, REPORT_TIMEOUT_MS, type Report } from '../../node/admin/peers/peer-reports.ts';
+import { PeerQuestions, REPORT_TIMEOUT_MS, type Report } from '../../node/admin/peers/peer-questions.ts';
 import type { LocalTables } from '../../node/admin/table-operations.ts';
 
 const OWN = 'own';
@@ -64,8 +64,8 @@ class TwoNodes {
   constructor(queues: readonly QueueDefinition[], answer: (question: Report) => string | null) {
     this.network.other = this.otherNetwork;
     this.otherNetwork.other = this.network;
-    const reports = new PeerReports(this.network);
-    new PeerReports(this.otherNetwork).serve((question) => {
+    const questions = new PeerQuestions(this.network);
+    new PeerQuestions(this.otherNetwork).serve((question) => {
       this.questions.push(question);
       return answer(question);
     });
@@ -84,7 +84,7 @@ class TwoNodes {
       ofDownQueue: ({ name }, _columns, nodeName) => [[`down ${name} ${nodeName}`]],
     };
     const find = (_vhost: string, name: string) => ({ definition: { name } }) as never; // only its name is read
-    this.tables = new ClusterTables(local, view, OWN, { find }, reports);
+    this.tables = new ClusterTables(local, view, OWN, { find }, questions);
   }
 
   async list(kind: 'queues' | 'connections', scope: QueueScope = 'all'): Promise<{ rows: Cell[]; notes: string[] }> {

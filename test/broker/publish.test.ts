@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PENDING_COUNT_MAX } from '../../node/broker/feeder.ts';
 import { PublishOutcome } from '../../node/broker/queue/queue.ts';
+import { PENDING_COUNT_MAX } from '../../node/broker/queue-writer.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
 import { type Publisher, PublishResult, type Route, type Session } from '../../node/broker/session.ts';
 import type { Message } from '../../proto/entry/message.ts';

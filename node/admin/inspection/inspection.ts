@@ -8,7 +8,7 @@ import type { ResolvedConfig } from '../../config/config.ts';
 import { type EffectiveSetting, effectiveSettings } from '../../config/effective-settings.ts';
 import { AdminRefusal } from '../operations.ts';
 import { type ClusterPeers, isRunning } from '../peers/cluster-operations.ts';
-import type { Report } from '../peers/peer-reports.ts';
+import type { Report } from '../peers/peer-questions.ts';
 import { LINE_LEVELS, LINES_MAX, type LogFilter, type LogLine, type RecentLog } from './recent-log.ts';
 import { countReplicas, entriesBehind, type ReplicaCounts } from './replica-counts.ts';
 import type { Timeline, TimelineEvent, TimelineReport } from './timeline.ts';
@@ -20,7 +20,7 @@ export interface InspectionParts {
   readonly recentLog: RecentLog;
   readonly timeline: Timeline;
   /** Null on a single node. */
-  readonly peers: Pick<ClusterPeers, 'reports' | 'replicas'> | null;
+  readonly peers: Pick<ClusterPeers, 'questions' | 'replicas'> | null;
   nowMs(): number;
 }
 
@@ -123,11 +123,11 @@ export class Inspection {
     values: Report,
   ): Promise<Answers[K] | null> {
     const { nodeId, peers } = this.parts;
-    if (!isRunning(member, nodeId, peers?.reports ?? null)) return null;
+    if (!isRunning(member, nodeId, peers?.questions ?? null)) return null;
     const question = { ...values, about: 'inspection', of };
     const answer = await (member.nodeId === nodeId
       ? this.answer(question)
-      : peers?.reports.ask(member.nodeId, question));
+      : peers?.questions.ask(member.nodeId, question));
     return (answer ?? null) as Answers[K] | null; // made by `answer`, on either node
   }
 }

@@ -6,9 +6,9 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/browser.ts';
-import { ClassicQueue } from '../../broker/queue/classic-queue.ts';
+import { LocalQueue } from '../../broker/queue/local-queue.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
-import { RemoteQueue } from '../../broker/remote/remote-queue.ts';
+import { QueueClient } from '../../broker/remote/queue-client.ts';
 import type { Topology } from '../../broker/topology.ts';
 import { Slices } from '../objects/slices.ts';
 import { bodyRange } from './content.ts';
@@ -63,14 +63,14 @@ export class LeaderReads {
 
   async answer(queueId: number, question: LeaderQuestion): Promise<LeaderAnswers[keyof LeaderAnswers] | null> {
     const live = this.topology.queuesById.get(queueId)?.queue;
-    const queue = live instanceof RemoteQueue ? live.led : live;
-    if (!(queue instanceof ClassicQueue) || queue.isOpening) return null;
+    const queue = live instanceof QueueClient ? live.led : live;
+    if (!(queue instanceof LocalQueue) || queue.isOpening) return null;
     if (question.type === 'scan') return scan(queue, question);
     if (question.type === 'chunk') return this.chunk(queue, question.id, question.start);
     return question.type === 'remove' ? remove(queue, question.ids) : null;
   }
 
-  private async chunk(queue: ClassicQueue, id: string, start: number): Promise<LeaderAnswers['chunk'] | null> {
+  private async chunk(queue: LocalQueue, id: string, start: number): Promise<LeaderAnswers['chunk'] | null> {
     const key = `${queue.id} ${id}`;
     let message = this.cached.get(key)?.message;
     if (message === undefined) {
@@ -89,7 +89,7 @@ export class LeaderReads {
   }
 }
 
-async function scan(queue: ClassicQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
+async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
   const { selection, skipCount, countMax } = question;
   const until = question.until ?? queue.contents.nextPosition;
   const ids = selection.ids === null ? null : new Set(selection.ids);
@@ -118,7 +118,7 @@ async function scan(queue: ClassicQueue, question: ScanQuestion): Promise<ScanAn
 }
 
 /** Removes those of the messages that are still ready, and answers when that is stored. */
-async function remove(queue: ClassicQueue, ids: readonly string[]): Promise<LeaderAnswers['remove'] | null> {
+async function remove(queue: LocalQueue, ids: readonly string[]): Promise<LeaderAnswers['remove'] | null> {
   const left = new Set(ids);
   const places = ids.map(placeOf).sort(inDeliveryOrder);
   const until = Math.max(...places.map(({ position }) => position)) + 1;
@@ -145,7 +145,7 @@ function firstFrom(places: readonly Place[] | null, from: Place | null): Place |
 }
 
 function browse(
-  queue: ClassicQueue,
+  queue: LocalQueue,
   range: Pick<BrowseRequest, 'from' | 'until' | 'countMax'>,
   shouldRemove: BrowseRequest['shouldRemove'] = () => false,
 ): Promise<Slice | null> {

@@ -13,7 +13,7 @@ import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
 import type { Log } from '../../log.ts';
 import type { ActingUser } from '../objects/user-declarations.ts';
-import type { PeerReports, Report } from '../peers/peer-reports.ts';
+import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
 import { Getter } from './getter.ts';
 import { type LeaderQuestion, LeaderReads } from './leader-reads.ts';
 import type {
@@ -54,7 +54,7 @@ export interface MessageParts {
   readonly view: MetadataView;
   readonly broker: Broker;
   /** Null if this node is alone. */
-  readonly reports: PeerReports | null;
+  readonly questions: PeerQuestions | null;
   readonly maxMessageBytes: number;
   readonly log: Log;
 }
@@ -198,7 +198,7 @@ export class MessageService implements MessageOperations {
 
   private async ask(nodeId: string, question: NodeQuestion): Promise<object | null> {
     if (nodeId === this.parts.nodeId) return this.answer(question);
-    return this.parts.reports?.ask(nodeId, { about: 'messages', ...question }) ?? null;
+    return this.parts.questions?.ask(nodeId, { about: 'messages', ...question }) ?? null;
   }
 }
 

@@ -1,5 +1,5 @@
 /** Loads the operations on messages at their first use, so that an idle node does not keep their code in memory. */
-import type { Report } from '../peers/peer-reports.ts';
+import type { Report } from '../peers/peer-questions.ts';
 import type { MessageParts, MessageService } from './message-service.ts';
 
 export class OnDemandMessages {

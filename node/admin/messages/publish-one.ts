@@ -2,7 +2,7 @@
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { hasParts } from '../../../proto/entry/entry-codec.ts';
 import { whenDecided } from '../../access/access.ts';
-import { MessageDoor } from '../../broker/message-door.ts';
+import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { PublishResult, type Session } from '../../broker/session.ts';
 import { ConfirmedPublisher } from './confirmed-publisher.ts';
@@ -18,9 +18,19 @@ export async function publishOne(session: Session, request: PublishRequest, budg
   const { body } = request;
   const properties = encodeProperties(request.properties);
   const [bytes, tail] = hasParts(body.length) ? [properties, [body]] : [Buffer.concat([properties, body]), []];
-  const door = new MessageDoor(session.identity.user, session.identity.tags, session.stamp);
+  const validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
   const bodyStart = properties.length;
-  const message = door.admit(route.address, bytes, 0, bodyStart, bodyStart, bytes.length, tail, body.length, false);
+  const message = validator.admit(
+    route.address,
+    bytes,
+    0,
+    bodyStart,
+    bodyStart,
+    bytes.length,
+    tail,
+    body.length,
+    false,
+  );
   if (message instanceof Refusal) throw message;
   const { memoryBytes } = message;
   budget.bytes += memoryBytes;

@@ -30,7 +30,7 @@ export class ClusterSurvey {
     this.parts = parts;
     this.members = [...parts.metadata.view.rows('nodes')];
     for (const member of this.members) {
-      if (!isRunning(member, parts.nodeId, parts.reports)) this.silentNodes.add(member.name);
+      if (!isRunning(member, parts.nodeId, parts.questions)) this.silentNodes.add(member.name);
     }
   }
 
@@ -125,9 +125,9 @@ export class ClusterSurvey {
     columns: readonly string[],
     ask: (listing: Listing, member: NodeDefinition) => Promise<void>,
   ): Promise<void> {
-    const { metadata, reports, nodeId } = this.parts;
-    if (reports === null) return;
-    const listing = new Listing(metadata.view, reports, kind, columns);
+    const { metadata, questions, nodeId } = this.parts;
+    if (questions === null) return;
+    const listing = new Listing(metadata.view, questions, kind, columns);
     const others = this.members.filter((member) => member.nodeId !== nodeId && !this.silentNodes.has(member.name));
     await Promise.all(others.map((member) => ask(listing, member)));
     for (const member of others) if (listing.isSilent(member.nodeId)) this.silentNodes.add(member.name);

@@ -5,7 +5,7 @@
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Broker } from '../../broker/broker.ts';
-import type { PeerReports } from '../peers/peer-reports.ts';
+import type { PeerQuestions } from '../peers/peer-questions.ts';
 import type { QueueFinder } from '../queue-operations.ts';
 import type { LocalTables, PolicyNames } from '../table-operations.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
@@ -32,7 +32,7 @@ export interface ObjectParts {
   readonly rows: LocalTables;
   readonly policies: PolicyNames;
   /** Null if the node is not part of a cluster. */
-  readonly reports: PeerReports | null;
+  readonly questions: PeerQuestions | null;
 }
 
 export class NodeObjectOperations implements ObjectOperations {

@@ -79,9 +79,9 @@ export class UserDeclarations {
   }
 
   private runningMember(name: string): NodeDefinition {
-    const { metadata, nodeId, reports } = this.parts;
+    const { metadata, nodeId, questions } = this.parts;
     for (const member of metadata.view.rows('nodes')) {
-      if (member.name === name && isRunning(member, nodeId, reports)) return member;
+      if (member.name === name && isRunning(member, nodeId, questions)) return member;
     }
     throw preconditionFailed(`Node ${name} could not be contacted`);
   }

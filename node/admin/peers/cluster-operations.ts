@@ -17,13 +17,13 @@ import {
   type MemberStatus,
 } from '../operations.ts';
 import type { ReplicaControl } from '../replica-operations.ts';
-import type { PeerReports, Report } from './peer-reports.ts';
+import type { PeerQuestions, Report } from './peer-questions.ts';
 
 const notAMember = "{:not_a_cluster_node, 'The node selected is not in the cluster.'}";
 
 /** The parts of a cluster member that admin operations use. */
 export interface ClusterPeers {
-  readonly reports: PeerReports;
+  readonly questions: PeerQuestions;
   readonly replicas: ReplicaControl;
   readonly placement: MemberPlacement;
   /** Removes a member. Calls `done` with null, or with the reason for the failure. */
@@ -83,7 +83,7 @@ export class NodeClusterOperations implements ClusterOperations {
   }
 
   private isRunning(node: NodeDefinition): boolean {
-    return isRunning(node, this.nodeId, this.peers?.reports ?? null);
+    return isRunning(node, this.nodeId, this.peers?.questions ?? null);
   }
 
   private async memberStatus(node: NodeDefinition): Promise<MemberStatus> {
@@ -91,14 +91,14 @@ export class NodeClusterOperations implements ClusterOperations {
     const member = { name, kind, isRunning: true, isDrained: drain !== undefined };
     if (nodeId === this.nodeId) return { ...member, report: this.own() };
     if (!this.isRunning(node)) return { ...member, isRunning: false, report: null };
-    const answer = (await this.peers?.reports.ask(nodeId, { about: 'node' })) ?? null;
+    const answer = (await this.peers?.questions.ask(nodeId, { about: 'node' })) ?? null;
     return { ...member, report: answer === null ? null : reportOf(answer) };
   }
 }
 
 /** Returns true if a member is running as seen from the node `self`: it is considered alive, and has a link. */
-export function isRunning({ nodeId, isUp }: NodeDefinition, self: string, reports: PeerReports | null): boolean {
-  return nodeId === self || (isUp !== false && reports?.isLinked(nodeId) === true);
+export function isRunning({ nodeId, isUp }: NodeDefinition, self: string, questions: PeerQuestions | null): boolean {
+  return nodeId === self || (isUp !== false && questions?.isLinked(nodeId) === true);
 }
 
 function runningText(name: string): string {

@@ -13,7 +13,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Cell, QueueScope, Table, TableKind, TableOperations } from '../operations.ts';
 import type { QueueFinder } from '../queue-operations.ts';
 import type { LocalTables } from '../table-operations.ts';
-import { type PeerReports, REPORT_TIMEOUT_MS, type Report } from './peer-reports.ts';
+import { type PeerQuestions, REPORT_TIMEOUT_MS, type Report } from './peer-questions.ts';
 
 type Cells = readonly Cell[];
 
@@ -25,9 +25,9 @@ export class ClusterTables implements TableOperations {
   private readonly view: MetadataView;
   private readonly nodeId: string;
   private readonly queues: QueueFinder;
-  private readonly peers: PeerReports;
+  private readonly peers: PeerQuestions;
 
-  constructor(local: LocalTables, view: MetadataView, nodeId: string, queues: QueueFinder, peers: PeerReports) {
+  constructor(local: LocalTables, view: MetadataView, nodeId: string, queues: QueueFinder, peers: PeerQuestions) {
     this.local = local;
     this.view = view;
     this.nodeId = nodeId;
@@ -103,11 +103,11 @@ export class Listing {
   readonly notes: string[] = [];
   readonly columns: readonly string[];
   private readonly view: MetadataView;
-  private readonly peers: PeerReports;
+  private readonly peers: PeerQuestions;
   private readonly about: string;
   private readonly silent = new Set<string>();
 
-  constructor(view: MetadataView, peers: PeerReports, about: string, columns: readonly string[]) {
+  constructor(view: MetadataView, peers: PeerQuestions, about: string, columns: readonly string[]) {
     this.view = view;
     this.peers = peers;
     this.about = about;

@@ -16,9 +16,9 @@ import { Address } from '../../../proto/entry/address.ts';
 import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { Router } from '../exchange/router.ts';
 import { unknownTypeRefusal } from '../exchange/unknown-type.ts';
-import { Feeder, type FeederContext } from '../feeder.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from '../queue/context.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
+import { QueueWriter, type QueueWriterContext } from '../queue-writer.ts';
 import { type PublisherSink, PublishResult } from '../session.ts';
 import type { Topology } from '../topology.ts';
 import { countDeaths, DEATH_BYTES_MAX, DEATHS_MAX, isAutomaticCycle, withDeath } from './death-headers.ts';
@@ -47,21 +47,21 @@ interface DeadCopy {
   readonly ownCount: number;
 }
 
-interface Waiting {
+interface WaitingLetter {
   readonly queue: Queue;
   readonly sink: DeadLetterSink;
   readonly token: number;
 }
 
 export class DeadLetterPublisher implements DeadLetters, PublisherSink {
-  private readonly clock: FeederContext['clock'];
+  private readonly clock: QueueWriterContext['clock'];
   private readonly topology: Topology;
   private readonly router: Router;
-  private readonly feeder: Feeder;
+  private readonly writer: QueueWriter;
   private readonly patient: PatientLetters;
   private readonly line = new RingQueue<DeadMessage>();
-  private readonly waitingByToken = new Map<number, Waiting>();
-  private isFeederOpen = true;
+  private readonly waitingByToken = new Map<number, WaitingLetter>();
+  private isWriterOpen = true;
   private readonly sources = new Set<DeadLetterSink>();
   private isWorking = false;
   private lastToken = 0;
@@ -69,22 +69,27 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   private readonly told = new Set<string>();
 
   /** @param onNote logs a text for operators */
-  constructor(context: FeederContext, topology: Topology, router: Router, onNote: (text: string) => void = () => {}) {
+  constructor(
+    context: QueueWriterContext,
+    topology: Topology,
+    router: Router,
+    onNote: (text: string) => void = () => {},
+  ) {
     this.onNote = onNote;
     this.clock = context.clock;
     this.topology = topology;
     this.router = router;
-    this.feeder = new Feeder(context, this, true);
+    this.writer = new QueueWriter(context, this, true);
     this.patient = new PatientLetters(context, () => this.tellRoom());
   }
 
   get isOpen(): boolean {
-    return this.isFeederOpen && this.patient.isOpen;
+    return this.isWriterOpen && this.patient.isOpen;
   }
 
   /** Dead letters that some target has still to answer. */
   get pendingCount(): number {
-    return this.feeder.pendingCount + this.patient.pendingCount;
+    return this.writer.pendingCount + this.patient.pendingCount;
   }
 
   publish(
@@ -112,7 +117,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
 
   /** During back-pressure, the sources keep their messages and send no more. */
   onPublisherFlow(isOpen: boolean): void {
-    this.isFeederOpen = isOpen;
+    this.isWriterOpen = isOpen;
     this.tellRoom();
   }
 
@@ -128,7 +133,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   }
 
   isOwn(sink: PublishSink): boolean {
-    return sink === this.feeder || this.patient.isOwn(sink);
+    return sink === this.writer || this.patient.isOwn(sink);
   }
 
   private send(dead: DeadMessage): void {
@@ -172,19 +177,19 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     const matches = this.router.route(vhost, exchange, address.routingKey, copy.message.extraRoutingKeys, copy.message);
     const isAutomatic = dead.reason !== 'rejected';
     const { ownCount } = copy;
-    const targets = matches.queues.filter(
+    const destinations = matches.queues.filter(
       (target) => !isAutomatic || !isAutomaticCycle(target.queue.definition.name, copy.headers, ownCount),
     );
     for (const reply of matches.replies) reply.deliver(copy.message);
-    if (targets.length === 0) {
+    if (destinations.length === 0) {
       if (matches.replies.length > 0) return 'done';
       return this.lose(dead.queue, matches.queues.length > 0 ? 'they go round in a circle' : null);
     }
     if (settings.isDeadLetterKept && dead.sink !== null) {
-      return this.patient.send(targets, copy.message, dead.sink, dead.token) ? 'patient' : 'done';
+      return this.patient.send(destinations, copy.message, dead.sink, dead.token) ? 'patient' : 'done';
     }
-    const lanes = targets.map((target) => this.feeder.lane(target));
-    const result = this.feeder.feed(lanes, copy.message, token);
+    const targets = destinations.map((destination) => this.writer.target(destination));
+    const result = this.writer.write(targets, copy.message, token);
     if (result === PublishResult.rejected) return this.lose(dead.queue, REFUSED);
     return result === PublishResult.pending ? 'pending' : 'done';
   }

@@ -5,10 +5,10 @@
  * Retried copies are marked as repeated. Above a limit of refused bytes, the sources are paused.
  */
 import type { Message } from '../../../proto/entry/message.ts';
-import { Feeder, type FeederContext } from '../feeder.ts';
-import type { PublishLane } from '../publish-lane.ts';
+import type { PublishTarget } from '../publish-target.ts';
 import type { DeadLetterSink, DeadlineItem } from '../queue/context.ts';
 import type { PublishSink } from '../queue/queue.ts';
+import { QueueWriter, type QueueWriterContext } from '../queue-writer.ts';
 import { type PublisherSink, PublishResult } from '../session.ts';
 import type { QueueDestination } from '../vhost.ts';
 
@@ -24,15 +24,15 @@ interface Letter {
 
 interface Copy {
   readonly letter: Letter;
-  readonly lane: PublishLane;
+  readonly target: PublishTarget;
   readonly message: Message;
 }
 
 export class PatientLetters implements PublisherSink, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = 0;
-  private readonly context: FeederContext;
-  private readonly feeder: Feeder;
+  private readonly context: QueueWriterContext;
+  private readonly writer: QueueWriter;
   private readonly onRoom: () => void;
   private readonly underWay = new Map<number, Copy>();
   private refused: Copy[] = [];
@@ -42,9 +42,9 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
   private lastToken = 0;
 
   /** @param onRoom `isOpen` is true again */
-  constructor(context: FeederContext, onRoom: () => void) {
+  constructor(context: QueueWriterContext, onRoom: () => void) {
     this.context = context;
-    this.feeder = new Feeder(context, this);
+    this.writer = new QueueWriter(context, this);
     this.onRoom = onRoom;
   }
 
@@ -57,14 +57,14 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
   }
 
   isOwn(sink: PublishSink): boolean {
-    return sink === this.feeder;
+    return sink === this.writer;
   }
 
   /** Publishes to all targets. Returns false if all accepted immediately; otherwise, `sink` is notified later. */
-  send(targets: readonly QueueDestination[], message: Message, sink: DeadLetterSink, token: number): boolean {
+  send(destinations: readonly QueueDestination[], message: Message, sink: DeadLetterSink, token: number): boolean {
     // The extra count keeps an answer inside the loop from completing the letter.
-    const letter: Letter = { sink, token, missing: targets.length + 1 };
-    for (const target of targets) this.give({ letter, lane: this.feeder.lane(target), message });
+    const letter: Letter = { sink, token, missing: destinations.length + 1 };
+    for (const destination of destinations) this.give({ letter, target: this.writer.target(destination), message });
     return --letter.missing > 0;
   }
 
@@ -96,7 +96,7 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
   private give(copy: Copy): void {
     const token = ++this.lastToken;
     this.underWay.set(token, copy);
-    const result = this.feeder.feed([copy.lane], copy.message, token);
+    const result = this.writer.write([copy.target], copy.message, token);
     if (result === PublishResult.pending) return;
     this.underWay.delete(token);
     this.answered(copy, result !== PublishResult.rejected);

@@ -15,8 +15,8 @@ import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
-import type { ClassicQueue } from '../queue/classic-queue.ts';
 import type { DeadlineItem, Deadlines } from '../queue/context.ts';
+import type { LocalQueue } from '../queue/local-queue.ts';
 import type { HolderId } from '../queue/queue.ts';
 
 /** Time for the nodes to report their claims. A healthy node needs a few milliseconds. */
@@ -32,7 +32,7 @@ interface Claim {
 export class LedQueue implements DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
-  readonly queue: ClassicQueue;
+  readonly queue: LocalQueue;
   readonly epoch: number;
   private readonly leader: LeaderLog;
   private readonly log: ReplicatedQueueLog;
@@ -48,7 +48,7 @@ export class LedQueue implements DeadlineItem {
 
   /** @param nodes that may have clients of the queue, this one included */
   constructor(
-    queue: ClassicQueue,
+    queue: LocalQueue,
     leader: LeaderLog,
     log: ReplicatedQueueLog,
     deadlines: Deadlines,
@@ -154,7 +154,7 @@ export class LedQueue implements DeadlineItem {
       if (claim !== undefined && claim.epoch === item.epoch) this.queue.claim(claim.holder, item);
     }
     this.claims.clear();
-    this.queue.open();
+    this.queue.startServing();
     const runs = this.deferred;
     this.deferred = [];
     for (const run of runs) run();
@@ -166,6 +166,6 @@ export class LedQueue implements DeadlineItem {
     this.deadlines.set(this, Number.POSITIVE_INFINITY);
     this.deferred = [];
     this.log.end();
-    this.queue.leave();
+    this.queue.stopLeading();
   }
 }

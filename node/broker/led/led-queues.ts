@@ -8,12 +8,12 @@ import type { CommitListener, LeadershipListener } from '../../../cluster/replic
 import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
-import type { ClassicQueue } from '../queue/classic-queue.ts';
 import type { QueueContext } from '../queue/context.ts';
 import type { EffectivePolicy } from '../queue/live-queue.ts';
+import type { LocalQueue } from '../queue/local-queue.ts';
 import type { QueueReply } from '../queue/queue.ts';
 import { queueTypes } from '../queue/registry.ts';
-import type { RemoteQueue } from '../remote/remote-queue.ts';
+import type { QueueClient } from '../remote/queue-client.ts';
 import { LedQueue } from './led-queue.ts';
 
 export interface LedQueuesContext {
@@ -21,7 +21,7 @@ export interface LedQueuesContext {
   /** The context of queues without replicas. Replicated queues replace `store` and `positions`. */
   readonly queues: QueueContext;
   /** Returns the clients' side of a replicated queue, or null. */
-  find(queueId: number): RemoteQueue | null;
+  find(queueId: number): QueueClient | null;
   policyOf(definition: QueueDefinition): EffectivePolicy;
   /** Returns the ids of the nodes that are not considered dead. */
   liveNodes(): Iterable<string>;
@@ -47,7 +47,7 @@ export class LedQueues implements LeadershipListener {
   private readonly context: LedQueuesContext;
   private readonly queues = new Map<number, LedQueue>();
   /** Queues that are being converted to replicated queues. */
-  private readonly retiring = new Map<number, ClassicQueue>();
+  private readonly retiring = new Map<number, LocalQueue>();
   /** Waiting `lead` requests, by queue id. */
   private readonly asks = new Map<number, Ask[]>();
   private readonly addresses = new AddressCache();
@@ -61,7 +61,7 @@ export class LedQueues implements LeadershipListener {
   }
 
   /** Registers a queue that gets replicas. `release` ends it. */
-  retire(queue: ClassicQueue): void {
+  retire(queue: LocalQueue): void {
     this.retiring.set(queue.id, queue);
   }
 
@@ -69,7 +69,7 @@ export class LedQueues implements LeadershipListener {
     const queue = this.retiring.get(queueId);
     this.retiring.delete(queueId);
     if (queue === undefined) done();
-    else queue.retire(done);
+    else queue.closeForReplication(done);
   }
 
   onLeading(queueId: number, leader: LeaderLog): CommitListener {

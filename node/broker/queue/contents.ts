@@ -121,7 +121,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   // Publishing
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
-    if (this.flow.isFull) this.hold(sink);
+    if (this.flow.isFull) this.pausePublisher(sink);
     if (
       this.eviction.limits.isSet &&
       this.settings.overflow !== 'drop-head' &&
@@ -139,8 +139,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   /** Pauses a publisher. Dead letters are not paused because of other dead letters, which could deadlock. */
-  private hold(sink: PublishSink): void {
-    if (!this.flow.isHeldForDeaths || !this.context.deadLetters.isOwn(sink)) this.flow.hold(this.queue, sink);
+  private pausePublisher(sink: PublishSink): void {
+    if (!this.flow.isHeldForDeaths || !this.context.deadLetters.isOwn(sink)) this.flow.pausePublisher(this.queue, sink);
   }
 
   private enter(message: Message): QueuedMessage {
@@ -320,12 +320,12 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** Answers the publishers and removes the log of a deleted queue. */
   remove(): void {
     this.awaiting.endAll();
-    this.leave();
+    this.stopLeading();
     this.log.remove();
   }
 
   /** Forgets all messages without answering their publishers. The next leader answers them. */
-  leave(): void {
+  stopLeading(): void {
     this.awaiting.clear();
     this.uncommitted?.clear();
     this.flow.letGo(this.queue);
@@ -342,13 +342,13 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.awaiting.onStored(position);
     this.queue.onStored(position);
     this.dying.onStored();
-    this.lanes.leave();
+    this.lanes.freePaged();
     if (this.flow.isFull || this.lanes.isOverWindow) this.queue.wake();
   }
 
   onPaged(items: readonly QueuedMessage[]): void {
     this.queue.counters.diskWrites += items.length;
-    this.lanes.leave();
+    this.lanes.freePaged();
     this.queue.wake();
   }
 

@@ -11,7 +11,7 @@ import type { QueueContext } from './context.ts';
 import type { HolderId, Queue, QueueCounters, QueueReplySink } from './queue.ts';
 import type { Returning } from './returning.ts';
 import type { ReturnRule } from './returns.ts';
-import type { Consumer, Scheduler } from './scheduler.ts';
+import type { QueueConsumer, Scheduler } from './scheduler.ts';
 import type { Holder, Unsettled } from './unsettled.ts';
 import type { Upkeep } from './upkeep.ts';
 import type { Waiters } from './waiters.ts';
@@ -86,21 +86,21 @@ export class Dispatcher {
   }
 
   /** Delivers as much as possible, and then removes expired messages (behaviour 129). */
-  offer(): void {
-    if (this.contents.lanes.restsUntilMs > 0) this.look();
+  dispatchAndExpire(): void {
+    if (this.contents.lanes.restsUntilMs > 0) this.readNow();
     if (!this.dispatch()) return;
     this.contents.eviction.offered();
     this.contents.eviction.expire();
   }
 
   /** Ends the delay before the first read of a recovered queue, see `FirstReads`. */
-  private look(): void {
+  private readNow(): void {
     this.contents.lanes.restsUntilMs = 0;
     this.queue.wake();
   }
 
   private takeForGet(): QueuedMessage | null {
-    this.offer();
+    this.dispatchAndExpire();
     const item = this.contents.eviction.nextReady();
     return item === null ? null : this.contents.lanes.shift();
   }
@@ -130,7 +130,7 @@ export class Dispatcher {
     return count < DELIVERIES_PER_TURN_MAX;
   }
 
-  private deliver(consumer: Consumer, item: QueuedMessage): void {
+  private deliver(consumer: QueueConsumer, item: QueuedMessage): void {
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
     const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;

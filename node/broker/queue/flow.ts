@@ -53,7 +53,7 @@ export class QueueFlow {
   }
 
   /** Pauses a sink that has published to the full queue, unless it is already paused. */
-  hold(queue: Queue, sink: PublishSink): void {
+  pausePublisher(queue: Queue, sink: PublishSink): void {
     if (this.held.has(sink)) return;
     this.held.add(sink);
     sink.onFlow(queue, false);

@@ -2,8 +2,8 @@
  * The calls that a queue accepts. They are the same whether its leader is on this node or on another one.
  *
  * Implementations:
- *   ClassicQueue    contains the messages of a classic or quorum queue, on the leader's node
- *   RemoteQueue     sends each call to the leader; there, ServedPeer makes the same call on the ClassicQueue
+ *   LocalQueue      contains the messages of a classic or quorum queue, on the leader's node
+ *   QueueClient     sends each call to the leader; there, ServedPeer makes the same call on the LocalQueue
  *   UnusableQueue   refuses calls, because this release does not support the queue's type
  *
  * Rules:
@@ -212,7 +212,7 @@ export interface Queue {
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;
-  /** Asks for a commit without delay, because a publisher may be waiting. Only RemoteQueue needs this call. */
+  /** Asks for a commit without delay, because a publisher may be waiting. Only QueueClient needs this call. */
   hurry?(): void;
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void;

@@ -281,7 +281,7 @@ export class ReadyLane {
 
   /**
    * Starts to page out `bytes`: first the oldest messages of the tail, then requeued ones. Without a gap, the newer
-   * part of the head first becomes the tail. `leave` frees the memory when the messages are on disk.
+   * part of the head first becomes the tail. `freePaged` frees the memory when the messages are on disk.
    * @returns false if it must be called again in the next turn
    */
   page(log: QueueLog, bytes: number, headBytesMax: number): boolean {
@@ -330,7 +330,7 @@ export class ReadyLane {
   }
 
   /** Moves leaving messages that are on disk from the tail into the gap. */
-  leave(): void {
+  freePaged(): void {
     this.requeuedPaging?.onStored();
     while (this.leavingCount > 0) {
       const item = this.tail.peek()!;

@@ -135,7 +135,7 @@ export class ReadyLanes {
     }
     const isStuck = !isMore && excess === excessBefore && this.totals.memoryBytes === before;
     this.stuckBytes = isStuck ? before : 0;
-    this.leave();
+    this.freePaged();
     return isMore || (this.isOverWindow && this.totals.memoryBytes < before);
   }
 
@@ -145,8 +145,8 @@ export class ReadyLanes {
   }
 
   /** Frees the paged messages that the log has stored. */
-  leave(): void {
-    for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.leave();
+  freePaged(): void {
+    for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.freePaged();
   }
 
   /** Empties all lanes, see `ReadyLane.purge`. */

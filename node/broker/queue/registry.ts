@@ -1,27 +1,27 @@
 /** The table of queue types. docs/architecture.md lists the other places that a new type touches. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { ClassicQueue } from './classic-queue.ts';
 import type { QueueContext } from './context.ts';
 import type { EffectivePolicy, LiveQueue } from './live-queue.ts';
+import { LocalQueue } from './local-queue.ts';
 import { classicReturns, quorumReturns } from './returns.ts';
 
 export interface QueueType {
   readonly name: QueueDefinition['type'];
   /** True if deliveries carry the header x-delivery-count (behaviour 137). */
   readonly showsDeliveryCount: boolean;
-  create(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): ClassicQueue;
+  create(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): LocalQueue;
 }
 
 export const queueTypes: Readonly<Record<QueueDefinition['type'], QueueType>> = {
   classic: {
     name: 'classic',
     showsDeliveryCount: false,
-    create: (definition, policy, context) => new ClassicQueue(definition, policy, context, classicReturns),
+    create: (definition, policy, context) => new LocalQueue(definition, policy, context, classicReturns),
   },
   quorum: {
     name: 'quorum',
     showsDeliveryCount: true,
-    create: (definition, policy, context) => new ClassicQueue(definition, policy, context, quorumReturns),
+    create: (definition, policy, context) => new LocalQueue(definition, policy, context, quorumReturns),
   },
 };
 

@@ -8,7 +8,7 @@
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { ConsumerSink, SubscribeRequest } from './queue.ts';
 
-export class Consumer {
+export class QueueConsumer {
   readonly request: SubscribeRequest;
   readonly sink: ConsumerSink;
   /** False while the channel has paused this consumer. */
@@ -16,8 +16,8 @@ export class Consumer {
   /** Deliveries not settled yet; kept by the holder. */
   unsettledCount = 0;
   /** Its neighbours in the ring; null while it is in none. */
-  next: Consumer | null = null;
-  previous: Consumer | null = null;
+  next: QueueConsumer | null = null;
+  previous: QueueConsumer | null = null;
   readonly unsettledMax: number;
   /** Whether the consumer could take a message at the last `update`. */
   isFree = false;
@@ -36,14 +36,14 @@ export class Consumer {
 /** The ring of consumers with the same priority. `first` gets the next message. */
 class Level {
   readonly priority: number;
-  first: Consumer | null = null;
+  first: QueueConsumer | null = null;
 
   constructor(priority: number) {
     this.priority = priority;
   }
 
   /** Adds a consumer at the end of the ring. */
-  add(consumer: Consumer): void {
+  add(consumer: QueueConsumer): void {
     const first = this.first;
     if (first === null) {
       consumer.next = consumer;
@@ -58,7 +58,7 @@ class Level {
     first.previous = consumer;
   }
 
-  remove(consumer: Consumer): void {
+  remove(consumer: QueueConsumer): void {
     if (consumer.next === consumer) {
       this.first = null;
     } else {
@@ -74,14 +74,14 @@ class Level {
 export class Scheduler {
   private readonly isSingleActive: boolean;
   /** All subscriptions, oldest first. */
-  private readonly consumers = new LazyMap<number, Consumer>();
+  private readonly consumers = new LazyMap<number, QueueConsumer>();
   /** Highest priority first. */
   private readonly levels: Level[] = [];
   /** All levels before this index are empty. */
   private top = 0;
   private freeCount = 0;
-  private active: Consumer | null = null;
-  private exclusive: Consumer | null = null;
+  private active: QueueConsumer | null = null;
+  private exclusive: QueueConsumer | null = null;
 
   constructor(isSingleActive: boolean) {
     this.isSingleActive = isSingleActive;
@@ -97,24 +97,24 @@ export class Scheduler {
   }
 
   /** The consumer that subscribed with the exclusive flag, if any. */
-  get exclusiveConsumer(): Consumer | null {
+  get exclusiveConsumer(): QueueConsumer | null {
     return this.exclusive;
   }
 
   /** The single active consumer, if the queue has one. */
-  get activeConsumer(): Consumer | null {
+  get activeConsumer(): QueueConsumer | null {
     return this.active;
   }
 
-  get(holder: number): Consumer | null {
+  get(holder: number): QueueConsumer | null {
     return this.consumers.get(holder) ?? null;
   }
 
-  all(): Iterable<Consumer> {
+  all(): Iterable<QueueConsumer> {
     return this.consumers.values();
   }
 
-  isActive(consumer: Consumer): boolean {
+  isActive(consumer: QueueConsumer): boolean {
     return !this.isSingleActive || consumer === this.active;
   }
 
@@ -124,7 +124,7 @@ export class Scheduler {
     return !isExclusive || (this.consumers.size === 0 && !this.isSingleActive);
   }
 
-  add(consumer: Consumer): void {
+  add(consumer: QueueConsumer): void {
     this.consumers.set(consumer.request.holder, consumer);
     if (consumer.request.isExclusive) this.exclusive = consumer;
     if (this.isSingleActive && this.active === null) this.active = consumer;
@@ -132,7 +132,7 @@ export class Scheduler {
   }
 
   /** Ends a subscription; null when the holder has none. */
-  remove(holder: number): Consumer | null {
+  remove(holder: number): QueueConsumer | null {
     const consumer = this.consumers.get(holder);
     if (consumer === undefined) return null;
     this.consumers.delete(holder);
@@ -144,7 +144,7 @@ export class Scheduler {
   }
 
   /** Returns the next free consumer, or null. Removes the blocked consumers before it from their ring. */
-  peek(): Consumer | null {
+  peek(): QueueConsumer | null {
     const levels = this.levels;
     while (this.top < levels.length) {
       const level = levels[this.top]!;
@@ -158,13 +158,13 @@ export class Scheduler {
   }
 
   /** Moves the consumer that `peek` returned to the end of its ring. */
-  onDelivered(consumer: Consumer): void {
+  onDelivered(consumer: QueueConsumer): void {
     this.levels[this.top]!.first = consumer.next;
     if (!consumer.canTake) this.update(consumer);
   }
 
   /** Updates `isFree` after a change of the consumer. Returns true if it has become free. */
-  update(consumer: Consumer): boolean {
+  update(consumer: QueueConsumer): boolean {
     const isFree = consumer.canTake && this.isActive(consumer);
     if (isFree === consumer.isFree) return false;
     consumer.isFree = isFree;
@@ -175,7 +175,7 @@ export class Scheduler {
 
   /** Activates the oldest of the consumers with the highest priority. */
   private activateNext(): void {
-    let next: Consumer | null = null;
+    let next: QueueConsumer | null = null;
     for (const consumer of this.consumers.values()) {
       if (next === null || consumer.request.priority > next.request.priority) next = consumer;
     }

@@ -30,10 +30,10 @@ interface WaitingBarrier {
   readonly sink: QueueReplySink;
   readonly token: number;
   /** Null for a plain barrier. */
-  readonly question: Question | null;
+  readonly question: DeferredQuestion | null;
 }
 
-interface Question {
+interface DeferredQuestion {
   readonly ask: () => void;
   /** The holder for which the request was made, if any. */
   readonly holder: HolderId | null;
@@ -48,7 +48,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   private readonly barriers = new LazyMap<number, WaitingBarrier>();
   private nextBarrier = 1;
   /** Questions that came while the queue was being deleted. */
-  private atEnd: { readonly sink: QueueReplySink; readonly question: Question }[] = [];
+  private atEnd: { readonly sink: QueueReplySink; readonly question: DeferredQuestion }[] = [];
   /** True while a waiting question is answered. It does not wait again for later publishes. */
   isAnswering = false;
 
@@ -97,7 +97,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     log: QueueLog,
     sink: QueueReplySink,
     token: number,
-    question: Omit<Question, 'untilMs'>,
+    question: Omit<DeferredQuestion, 'untilMs'>,
     nowMs: number,
   ): void {
     const untilMs = nowMs + QUESTION_MS_MAX;
@@ -106,7 +106,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   }
 
   /** Calls `question.ask` when the running deletion has succeeded or failed, or after the time limit. */
-  addAtEnd(sink: QueueReplySink, question: Omit<Question, 'untilMs'>, nowMs: number): void {
+  addAtEnd(sink: QueueReplySink, question: Omit<DeferredQuestion, 'untilMs'>, nowMs: number): void {
     const untilMs = nowMs + QUESTION_MS_MAX;
     this.atEnd.push({ sink, question: { ...question, untilMs } });
     if (this.deadlineIndex === -1) this.deadlines.set(this, untilMs);
@@ -157,7 +157,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   }
 
   /** Drops all requests without an answer. The next leader answers them. */
-  leave(): void {
+  stopLeading(): void {
     this.clear();
     this.atEnd = [];
   }

@@ -1,5 +1,5 @@
 /**
- * The consumers and basic.get channels of this node in one RemoteQueue, with the
+ * The consumers and basic.get channels of this node in one QueueClient, with the
  * messages that they hold and the settles that the leader has not confirmed.
  *
  * This state outlives a link and a leader: `repeat` sends all of it again
@@ -8,18 +8,18 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { CancelReason, HolderId, SettleOutcome } from '../queue/queue.ts';
+import type { QueueClient } from './queue-client.ts';
 import type { QueueRequests } from './queue-session.ts';
 import { RemoteHolder } from './remote-holder.ts';
 import type { RemoteAsker } from './remote-leader.ts';
-import type { RemoteQueue } from './remote-queue.ts';
 import { RemoteSettles } from './remote-settles.ts';
 
 export class RemoteHolders {
-  private readonly queue: RemoteQueue;
+  private readonly queue: QueueClient;
   private readonly holders = new Map<HolderId, RemoteHolder>();
   private readonly settles: RemoteSettles;
 
-  constructor(queue: RemoteQueue) {
+  constructor(queue: QueueClient) {
     this.queue = queue;
     this.settles = new RemoteSettles(queue.id);
   }

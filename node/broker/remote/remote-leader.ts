@@ -1,7 +1,7 @@
-/** The interface through which a RemoteQueue reaches the node of its leader. */
+/** The interface through which a QueueClient reaches the node of its leader. */
 import type { HolderId, QueueReply } from '../queue/queue.ts';
+import type { QueueClient } from './queue-client.ts';
 import type { QueueSession } from './queue-session.ts';
-import type { RemoteQueue } from './remote-queue.ts';
 
 export interface RemoteLeader {
   /** The node's name, for error texts. */
@@ -13,16 +13,16 @@ export interface RemoteLeader {
   /** The node is considered dead. */
   readonly isDown: boolean;
   /** Registers a request and returns its number. `asker` gets the answer. */
-  ask(queue: RemoteQueue, asker: RemoteAsker): number;
+  ask(queue: QueueClient, asker: RemoteAsker): number;
   /** Routes the deliveries for this holder to `queue`. */
-  addHolder(holder: HolderId, queue: RemoteQueue): void;
+  addHolder(holder: HolderId, queue: QueueClient): void;
   removeHolder(holder: HolderId): void;
-  addQueue(queue: RemoteQueue): void;
-  removeQueue(queue: RemoteQueue): void;
+  addQueue(queue: QueueClient): void;
+  removeQueue(queue: QueueClient): void;
   /** Calls `onLink` again after a short delay, because the node was not ready. */
-  askAgain(queue: RemoteQueue): void;
+  askAgain(queue: QueueClient): void;
   /** Questions about `queue` that are under way are answered `moved`. */
-  endAsks(queue: RemoteQueue): void;
+  endAsks(queue: QueueClient): void;
 }
 
 /** Receives the answer to a request. */

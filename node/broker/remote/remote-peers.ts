@@ -18,9 +18,9 @@ import type { DistantReplies } from '../reply-to.ts';
 import { Loopback } from './loopback.ts';
 import { PeerSession } from './peer-session.ts';
 import { decodeReply } from './questions.ts';
+import type { QueueClient } from './queue-client.ts';
 import type { QueueSession } from './queue-session.ts';
 import type { RemoteAsker, RemoteLeader } from './remote-leader.ts';
-import type { RemoteQueue } from './remote-queue.ts';
 import { RepliesOut } from './replies-out.ts';
 import { ServedPeer, type ServedPeerContext } from './served-peer.ts';
 
@@ -45,11 +45,11 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   session: QueueSession | null = null;
   isServing = false;
   private readonly context: () => RemotePeersContext | null;
-  private readonly queues = new Map<number, RemoteQueue>();
-  private readonly holders = new Map<HolderId, RemoteQueue>();
-  private readonly askers = new Map<number, { readonly queue: RemoteQueue | null; readonly asker: RemoteAsker }>();
+  private readonly queues = new Map<number, QueueClient>();
+  private readonly holders = new Map<HolderId, QueueClient>();
+  private readonly askers = new Map<number, { readonly queue: QueueClient | null; readonly asker: RemoteAsker }>();
   /** Queues to ask about again. Null stands for the question whether the node serves. */
-  private readonly again = new Set<RemoteQueue | null>();
+  private readonly again = new Set<QueueClient | null>();
   private lastRequest = 0;
 
   constructor(context: () => RemotePeersContext | null, nodeId: string) {
@@ -104,13 +104,13 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     for (const queue of this.queues.values()) queue.letGo();
   }
 
-  ask(queue: RemoteQueue | null, asker: RemoteAsker): number {
+  ask(queue: QueueClient | null, asker: RemoteAsker): number {
     const request = ++this.lastRequest;
     this.askers.set(request, { queue, asker });
     return request;
   }
 
-  endAsks(queue: RemoteQueue): void {
+  endAsks(queue: QueueClient): void {
     for (const [request, asked] of this.askers) {
       if (asked.queue !== queue) continue;
       this.askers.delete(request);
@@ -118,7 +118,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     }
   }
 
-  askAgain(queue: RemoteQueue | null): void {
+  askAgain(queue: QueueClient | null): void {
     const context = this.context();
     if (context === null) return;
     if (this.again.size === 0) context.deadlines.set(this, context.monotonicMs() + ASK_AGAIN_MS);
@@ -135,7 +135,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     }
   }
 
-  addHolder(holder: HolderId, queue: RemoteQueue): void {
+  addHolder(holder: HolderId, queue: QueueClient): void {
     this.holders.set(holder, queue);
   }
 
@@ -143,11 +143,11 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.holders.delete(holder);
   }
 
-  addQueue(queue: RemoteQueue): void {
+  addQueue(queue: QueueClient): void {
     this.queues.set(queue.id, queue);
   }
 
-  removeQueue(queue: RemoteQueue): void {
+  removeQueue(queue: QueueClient): void {
     this.queues.delete(queue.id);
   }
 

@@ -1,5 +1,5 @@
 /**
- * The leader's side of RemoteQueue: performs the requests of one node's clients on the queues that this node leads.
+ * The leader's side of QueueClient: performs the requests of one node's clients on the queues that this node leads.
  * For replicated queues, that node can be this one.
  *
  * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep

@@ -7,14 +7,14 @@
  */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, type AdminRefusalKind } from '../../admin/operations.ts';
-import type { PeerReports, Report } from '../../admin/peers/peer-reports.ts';
+import type { PeerQuestions, Report } from '../../admin/peers/peer-questions.ts';
 import type { LocalTraces, TraceParts } from './local-traces.ts';
 import { checkTrace, type NodeTraces, TRACING_PLUGIN, type TraceOperations } from './trace.ts';
 
 export interface ClusterTraceParts extends TraceParts {
   readonly view: MetadataView;
   /** Null on a single node. */
-  readonly reports: Pick<PeerReports, 'ask'> | null;
+  readonly questions: Pick<PeerQuestions, 'ask'> | null;
 }
 
 export class ClusterTraces implements TraceOperations {
@@ -27,11 +27,11 @@ export class ClusterTraces implements TraceOperations {
   }
 
   async of(nodeName: string | null): Promise<NodeTraces> {
-    const { view, reports } = this.parts;
+    const { view, questions } = this.parts;
     if (nodeName === null || nodeName === this.parts.nodeName) return this.loadLocal();
     const node = [...view.rows('nodes')].find(({ name }) => name === nodeName);
-    if (node === undefined || reports === null) throw new AdminRefusal('no-node', `${nodeName} is not a member`);
-    return remoteTraces(nodeName, (question) => reports.ask(node.nodeId, question));
+    if (node === undefined || questions === null) throw new AdminRefusal('no-node', `${nodeName} is not a member`);
+    return remoteTraces(nodeName, (question) => questions.ask(node.nodeId, question));
   }
 
   /** Answers the question of another node. Never rejects. */

@@ -16,7 +16,7 @@ import type { Clock } from '../../../proto/base/clock.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal, type Cell, type ClusterOperations, noVhost } from '../../admin/operations.ts';
-import type { PeerReports, Report } from '../../admin/peers/peer-reports.ts';
+import type { PeerQuestions, Report } from '../../admin/peers/peer-questions.ts';
 import { oneConnection } from '../../admin/peers/report-answers.ts';
 import { fieldTable, plainTable } from '../../admin/plain-table.ts';
 import type { ReplicaRows } from '../../admin/replica-rows.ts';
@@ -24,7 +24,7 @@ import type { LocalRows, PolicyNames } from '../../admin/table-operations.ts';
 import { policyProblem } from '../../broker/definition-problems.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import type { ConnectionRegistry } from '../../broker/front-end.ts';
-import { MessageDoor } from '../../broker/message-door.ts';
+import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
@@ -64,7 +64,7 @@ export interface ExplainParts {
   readonly policies: PolicyNames;
   /** Null: this node is alone. */
   readonly replicas: ReplicaRows | null;
-  readonly peers: PeerReports | null;
+  readonly peers: PeerQuestions | null;
   readonly cluster: Pick<ClusterOperations, 'status'>;
   readonly clock: Clock;
   /** The setting `cluster.start_command`. */
@@ -273,7 +273,7 @@ function messageWith(exchange: string, routingKey: string, headers: Readonly<Rec
   try {
     const bytes = encodeProperties({ headers: fieldTable(headers) });
     const end = bytes.length;
-    const message = new MessageDoor('', []).admit(
+    const message = new MessageValidator('', []).admit(
       new Address(exchange, routingKey),
       bytes,
       0,

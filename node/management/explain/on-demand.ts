@@ -1,5 +1,5 @@
 /** Loads the code of `explain` at its first use, so that an idle node does not keep it in memory. */
-import type { Report } from '../../admin/peers/peer-reports.ts';
+import type { Report } from '../../admin/peers/peer-questions.ts';
 import type { ExplainParts, NodeExplainOperations } from './explain-operations.ts';
 import type { ExplainOperations } from './finding.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import type { PeerReports, Report } from '../../admin/peers/peer-reports.ts';
+import type { PeerQuestions, Report } from '../../admin/peers/peer-questions.ts';
 import type { HistoryTimes } from './history-times.ts';
 import { type Layout, layouts } from './layouts.ts';
 import { allKeys, type ClientKind, type NamedKind } from './local-statistics.ts';
@@ -15,7 +15,7 @@ export interface AskedCluster {
   readonly nodeId: string;
   readonly view: MetadataView;
   /** Null: this node is alone. */
-  readonly reports: Pick<PeerReports, 'ask' | 'isLinked'> | null;
+  readonly questions: Pick<PeerQuestions, 'ask' | 'isLinked'> | null;
   /** This node's own answer. */
   answer(question: StatisticsQuestion): object;
 }
@@ -91,7 +91,7 @@ export class ClusterQuestions {
 
   isRunning({ nodeId, isUp }: NodeDefinition): boolean {
     const { cluster } = this;
-    return nodeId === cluster.nodeId || (isUp !== false && cluster.reports?.isLinked(nodeId) === true);
+    return nodeId === cluster.nodeId || (isUp !== false && cluster.questions?.isLinked(nodeId) === true);
   }
 
   /** The plain answer of a member; null if there is none. */
@@ -101,8 +101,8 @@ export class ClusterQuestions {
       await new Promise<void>((resolve) => setImmediate(resolve)); // a long list is made over many turns
       return cluster.answer(question) as Report;
     }
-    if (cluster.reports === null || !this.isRunning(member)) return null;
-    return await cluster.reports.ask(member.nodeId, { about: 'statistics', ...question });
+    if (cluster.questions === null || !this.isRunning(member)) return null;
+    return await cluster.questions.ask(member.nodeId, { about: 'statistics', ...question });
   }
 
   private async ofMembers(ask: (member: NodeDefinition) => Promise<boolean>): Promise<void> {

@@ -30,8 +30,8 @@ export interface AlarmHoldOwner {
   readonly timers: Timers;
   sendHeartbeat(): void;
   sendMethod(method: Method): void;
-  hold(reason: string, what: string): void;
-  release(reason: string): void;
+  pauseReading(reason: string, what: string): void;
+  resumeReading(reason: string): void;
   /** `isMemoryCritical` has changed. */
   onMemory(): void;
 }
@@ -88,7 +88,7 @@ export class AlarmHold implements AlarmListener {
 
   /** Like `onPublishing`, for a part of a large body. The part is still accepted. */
   onBody(): void {
-    if (this.isAlarmed && !this.isBlocked) this.hold(null);
+    if (this.isAlarmed && !this.isBlocked) this.startBlocking(null);
   }
 
   /** Called with input of a blocked client. The parser keeps the chunk. */
@@ -105,7 +105,7 @@ export class AlarmHold implements AlarmListener {
     this.isAlarmed = false;
     this.isBlocked = false;
     this.probe?.cancel();
-    this.owner.release('alarm');
+    this.owner.resumeReading('alarm');
   }
 
   /** Returns false, without blocking, if the client has already sent `connection.close`. */
@@ -113,15 +113,15 @@ export class AlarmHold implements AlarmListener {
     const search = new CloseSearch();
     for (const bytes of this.owner.parser.unparsed) search.push(bytes);
     this.isAlarmed = !search.isFound || this.isMemoryCritical;
-    if (this.isAlarmed) this.hold(search);
+    if (this.isAlarmed) this.startBlocking(search);
     return this.isAlarmed;
   }
 
-  private hold(search: CloseSearch | null): void {
+  private startBlocking(search: CloseSearch | null): void {
     const reason = this.board.reason ?? '';
     this.isBlocked = true;
     this.search = search;
-    this.owner.hold('alarm', reason);
+    this.owner.pauseReading('alarm', reason);
     if (search !== null && search.bytes <= LOOK_AHEAD_BYTES_MAX) this.owner.socket.resume();
     if (this.owner.heartbeatSeconds === 0) this.probe = this.owner.timers.after(BLOCKED_PROBE_MS, this.onProbe);
     if (!this.owner.capabilities.connectionBlocked) return;
@@ -137,7 +137,7 @@ export class AlarmHold implements AlarmListener {
   private unblock(): void {
     this.isBlocked = false;
     this.probe?.cancel();
-    this.owner.release('alarm');
+    this.owner.resumeReading('alarm');
     if (this.isBlockedSaid) this.owner.sendMethod({ name: 'connection.unblocked' });
     this.isBlockedSaid = false;
   }

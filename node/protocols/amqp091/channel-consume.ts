@@ -19,7 +19,7 @@ import { writeCountedDelivery, writeDelivery } from './content-writer.ts';
 import { GetHolding } from './get-holding.ts';
 import type { Holding } from './holding.ts';
 import { preconditionFailed } from './method-errors.ts';
-import { Unsettled, type UnsettledEntry } from './unsettled.ts';
+import { ChannelUnsettled, type UnsettledEntry } from './unsettled.ts';
 
 class HeldDelivery {
   readonly consumer: Consumer;
@@ -65,7 +65,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** Consumers that were cancelled and still hold unsettled deliveries. */
   private readonly lingering = new LazySet<Consumer>();
   private readonly getsByQueueId = new LazyMap<number, GetHolding>();
-  private readonly unsettled = new Unsettled();
+  private readonly unsettled = new ChannelUnsettled();
   private readonly held = new RingQueue<HeldDelivery>();
   private deferredCancels: Consumer[] = [];
   /** Unsettled deliveries that count against the limit. */

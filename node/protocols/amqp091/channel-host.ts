@@ -40,8 +40,8 @@ export interface ChannelHost {
   /** Notified of publishes, so that it can pause the connection during an alarm. */
   readonly alarmHold: Pick<AlarmHold, 'onPublishing' | 'onBody'>;
   /** Stops reading the client's socket until every reason is released. `what` is shown to operators. */
-  hold(reason: string, what: string): void;
-  release(reason: string): void;
+  pauseReading(reason: string, what: string): void;
+  resumeReading(reason: string): void;
   /** Closes the connection with this error. */
   fail(error: AmqpError): void;
   /** Closes the socket without sending anything. */

@@ -3,7 +3,7 @@
  * to the transaction. It reports the result with a return or a confirm.
  *
  *   publish unit (hot) ----------------------\
- *   method, header, bodies -> assembler ------> route cache -> door -> publisher -> return / confirm
+ *   method, header, bodies -> assembler ------> route cache -> validator -> publisher -> return / confirm
  *
  * Hot path: a publish with the same exchange and routing key as the previous one allocates only the Message.
  */
@@ -14,7 +14,7 @@ import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import type { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { Undecided } from '../../access/access.ts';
-import { MessageDoor } from '../../broker/message-door.ts';
+import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult } from '../../broker/session.ts';
 import type { Channel } from './channel.ts';
@@ -41,7 +41,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   /** Null before tx.select. */
   transaction: Transaction | null = null;
   /** Rewrites reply_to, checks user id and the like. */
-  readonly door: MessageDoor;
+  readonly validator: MessageValidator;
   private readonly channel: Channel;
   private readonly publisher: Publisher;
   private readonly routes: RouteCache;
@@ -60,7 +60,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   constructor(channel: Channel) {
     const { session, routeBudget } = channel.host;
     this.channel = channel;
-    this.door = new MessageDoor(session.identity.user, session.identity.tags, session.stamp);
+    this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
     this.publisher = session.createPublisher(this, channel.number);
     this.routes = new RouteCache(routeBudget);
   }
@@ -138,7 +138,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   private publishContent({ head, propertiesEnd, tail, lent }: Content, args: Buffer, bodyBytes: number): void {
     const cached = this.findRoute(args, 0, args.length);
     const { address } = cached.route;
-    const message = this.door.admit(
+    const message = this.validator.admit(
       address,
       head,
       0,
@@ -169,7 +169,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     const bodyBytes = bodyEnd - bodyStart;
     if (bodyBytes > this.channel.host.maxMessageBytes) throw this.tooLarge(bodyBytes);
     const cached = this.findRoute(bytes, argsStart, argsEnd);
-    const message = this.door.admit(
+    const message = this.validator.admit(
       cached.route.address,
       bytes,
       headerStart + CONTENT_HEADER_BYTES,
@@ -241,14 +241,14 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   onPublisherFlow(isOpen: boolean): void {
     this.isFlowOpen = isOpen;
     const { host, number } = this.channel;
-    if (isOpen) host.release(`flow:${number}`);
-    else host.hold(`flow:${number}`, `a queue that channel ${number} publishes to`);
+    if (isOpen) host.resumeReading(`flow:${number}`);
+    else host.pauseReading(`flow:${number}`, `a queue that channel ${number} publishes to`);
   }
 
   onConfirmsSent(): void {
     if (!this.isConfirmHeld || this.confirms === null || this.confirms.span > UNCONFIRMED_SPAN_MAX / 2) return;
     this.isConfirmHeld = false;
-    this.channel.host.release(`confirms:${this.channel.number}`);
+    this.channel.host.resumeReading(`confirms:${this.channel.number}`);
   }
 
   private onUnroutable(message: Message, isMandatory: boolean): void {
@@ -264,7 +264,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     const { exchange, routingKey } = message.address;
     channel.send({ name: 'basic.return', replyCode: ReplyCode.noRoute, replyText: 'NO_ROUTE', exchange, routingKey });
     writeMessage(host.outbox, channel.number, host.frameMax, message);
-    if (!host.outbox.isFlowOpen) host.hold('output', 'the client does not read what is returned to it');
+    if (!host.outbox.isFlowOpen) host.pauseReading('output', 'the client does not read what is returned to it');
   }
 
   // Modes.
@@ -351,14 +351,14 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     this.routes.clear();
     this.content?.release();
     this.letGoUnfinished();
-    if (!this.isFlowOpen) host.release(`flow:${number}`);
-    if (this.isConfirmHeld) host.release(`confirms:${number}`);
+    if (!this.isFlowOpen) host.resumeReading(`flow:${number}`);
+    if (this.isConfirmHeld) host.resumeReading(`confirms:${number}`);
   }
 
   private holdForConfirms(): void {
     this.isConfirmHeld = true;
     const { host, number } = this.channel;
-    host.hold(`confirms:${number}`, `${UNCONFIRMED_SPAN_MAX} unconfirmed publishes on channel ${number}`);
+    host.pauseReading(`confirms:${number}`, `${UNCONFIRMED_SPAN_MAX} unconfirmed publishes on channel ${number}`);
   }
 
   private tooLarge(bodyBytes: number) {

@@ -340,7 +340,7 @@ export class Channel implements QueueReplySink {
     const isMuch = this.keptBytes > KEPT_BYTES_MAX || this.host.keptBudget.bytes > KEPT_BYTES_OF_CONNECTION_MAX;
     if (!isMuch || this.isHeld) return;
     this.isHeld = true;
-    this.host.hold(`kept:${this.number}`, `channel ${this.number} waits for an answer`);
+    this.host.pauseReading(`kept:${this.number}`, `channel ${this.number} waits for an answer`);
   }
 
   private countKept(bytes: number): void {
@@ -388,7 +388,7 @@ export class Channel implements QueueReplySink {
 
   private releaseHold(): void {
     this.isHeld = false;
-    this.host.release(`kept:${this.number}`);
+    this.host.resumeReading(`kept:${this.number}`);
   }
 
   private endPromise(run: () => void): void {

@@ -199,10 +199,10 @@ export class Channels implements Ending {
     const pauseMs = this.pace.open(this.mostOpen);
     if (pauseMs === 0 || this.isPausing) return;
     this.isPausing = true;
-    host.hold('pace', `it opens channels by the thousand, ${this.mostOpen} so far`);
+    host.pauseReading('pace', `it opens channels by the thousand, ${this.mostOpen} so far`);
     host.timers.after(pauseMs, () => {
       this.isPausing = false;
-      host.release('pace');
+      host.resumeReading('pace');
     });
   }
 }

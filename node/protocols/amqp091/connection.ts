@@ -223,12 +223,12 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     this.channelSet.onMemory();
   }
 
-  hold(reason: string, what: string): void {
-    this.gate.hold(reason, what, this.context.broker.clock.wallMs());
+  pauseReading(reason: string, what: string): void {
+    this.gate.pauseReading(reason, what, this.context.broker.clock.wallMs());
   }
 
-  release(reason: string): void {
-    this.gate.release(reason);
+  resumeReading(reason: string): void {
+    this.gate.resumeReading(reason);
   }
 
   stopReading(): void {
@@ -245,16 +245,16 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   }
 
   onOutputFlow(isOpen: boolean): void {
-    if (isOpen) this.release('output');
+    if (isOpen) this.resumeReading('output');
     this.channelSet.onOutputFlow(isOpen);
   }
 
   onAnswerFlow(isOpen: boolean): void {
     if (!isOpen) {
-      this.hold('answers', 'the client does not read the answers to what it asks');
+      this.pauseReading('answers', 'the client does not read the answers to what it asks');
       return;
     }
-    this.release('answers');
+    this.resumeReading('answers');
     this.channelSet.onAnswerRoom();
   }
 

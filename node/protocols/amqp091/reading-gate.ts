@@ -74,12 +74,12 @@ export class ReadingGate implements Flushable, InputWaiter {
     return false;
   }
 
-  hold(reason: string, what: string, nowMs: number): void {
+  pauseReading(reason: string, what: string, nowMs: number): void {
     if (!this.reasons.has(reason)) this.reasons.set(reason, { what, sinceMs: nowMs });
     this.stop();
   }
 
-  release(reason: string): void {
+  resumeReading(reason: string): void {
     if (this.reasons.delete(reason) && this.reasons.size === 0) this.turn.markDirty(this);
   }
 

@@ -11,9 +11,9 @@ import type { Connection } from './connection.ts';
 import { connectionError } from './method-errors.ts';
 
 export async function renewSecret(connection: Connection, secret: string): Promise<void> {
-  connection.hold('secret', 'its new token is being checked');
+  connection.pauseReading('secret', 'its new token is being checked');
   const reason = (await connection.identity.rights.renew(secret)) ?? (await lostPermission(connection));
-  connection.release('secret');
+  connection.resumeReading('secret');
   if (connection.state !== 'running') return;
   if (reason === null) {
     connection.sendMethod({ name: 'connection.update-secret-ok' });

@@ -66,7 +66,7 @@ class Page {
 /** The empty ring that all channels share before their first delivery. */
 const NO_SLOTS = new Page(0);
 
-export class Unsettled {
+export class ChannelUnsettled {
   /** How many deliveries are unsettled. */
   count = 0;
   /** The tags from `base` on: all of them, or those below `pagesFrom`. */

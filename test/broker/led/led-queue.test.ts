@@ -4,15 +4,15 @@ import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { LedQueue } from '../../../node/broker/led/led-queue.ts';
-import type { ClassicQueue } from '../../../node/broker/queue/classic-queue.ts';
+import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 /** Returns a leader whose log has a message of epoch 2 at position 5. */
 function led(claimed: string[]): LedQueue {
   const queue = {
     claim: (holder: number, { epoch, position }: QueuedMessage) => claimed.push(`${holder}: ${epoch}/${position}`),
-    open: () => {},
-  } as unknown as ClassicQueue;
+    startServing: () => {},
+  } as unknown as LocalQueue;
   const leader = { epoch: 4, isCurrent: (epoch: number) => epoch === 2 } as unknown as LeaderLog;
   const log = {
     claim: (_positions: unknown, done: (items: unknown[]) => void) => done([{ epoch: 2, position: 5 }]),

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { LedQueue } from '../../../node/broker/led/led-queue.ts';
-import type { ClassicQueue } from '../../../node/broker/queue/classic-queue.ts';
+import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import type { QueueSession } from '../../../node/broker/remote/queue-session.ts';
 import type { ServedHolder } from '../../../node/broker/remote/served-holder.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
@@ -37,14 +37,14 @@ class Opening {
     const queue = {
       id: 1,
       claim: (holder: number, { position }: QueuedMessage) => this.calls.push(`claim ${holder} ${position}`),
-      open: () => {
+      startServing: () => {
         this.calls.push('open');
         this.onOpen();
       },
       settle: note('settle'),
       get: note('get'),
       release: note('release'),
-    } as unknown as ClassicQueue;
+    } as unknown as LocalQueue;
     const log = {
       recovered: { lanes: [{}] },
       claim: (positions: PositionSet, done: (items: readonly QueuedMessage[]) => void) => {

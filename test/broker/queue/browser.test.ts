@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type BrowseRequest, type Place, SLICE_BYTES_MAX, type Slice } from '../../../node/broker/queue/browser.ts';
-import { ClassicQueue } from '../../../node/broker/queue/classic-queue.ts';
+import { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { bodyOf, TestBench } from '../../support/queues/test-bench.ts';
 
@@ -10,7 +10,7 @@ const HEAD: Place = { lane: 255, position: 0 };
 
 /** Returns a list that receives the answer. */
 function ask(bench: TestBench, request: Partial<BrowseRequest>): (Slice | null)[] {
-  assert.ok(bench.queue instanceof ClassicQueue);
+  assert.ok(bench.queue instanceof LocalQueue);
   const answers: (Slice | null)[] = [];
   const defaults = { from: HEAD, until: 1e9, countMax: 7, shouldRemove: () => false };
   bench.queue.browse({ ...defaults, done: (slice) => answers.push(slice), ...request });
@@ -71,7 +71,7 @@ test('a browser sees exactly the ready messages in order, and removes exactly th
       assert.deepEqual([bench.queue.status().ready, bench.queue.status().readyBytes], [ready.size, 7 * ready.size]);
     }
     assert.deepEqual(bench.drain(), [...ready].sort(), `seed ${seed}`);
-    assert.ok(bench.queue instanceof ClassicQueue);
+    assert.ok(bench.queue instanceof LocalQueue);
     assert.deepEqual(bench.queue.contents.lanes.totals, { count: 0, bytes: 0, memoryCount: 0, memoryBytes: 0 });
   }
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
-import { Consumer, Scheduler } from '../../../node/broker/queue/scheduler.ts';
+import { QueueConsumer, Scheduler } from '../../../node/broker/queue/scheduler.ts';
 import { FakeConsumer, TestBench } from '../../support/queues/test-bench.ts';
 
 interface Case {
@@ -119,7 +119,7 @@ test('hundreds of blocked consumers are not looked at for each message', () => {
   const scheduler = new Scheduler(false);
   let looks = 0;
   const subscribe = (holder: number, prefetch: number) => {
-    const consumer = new Consumer({ ...REQUEST, holder, prefetch, priority: holder % 7 }, sink);
+    const consumer = new QueueConsumer({ ...REQUEST, holder, prefetch, priority: holder % 7 }, sink);
     scheduler.add(consumer);
     return consumer;
   };

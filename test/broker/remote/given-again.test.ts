@@ -6,9 +6,9 @@ import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { LedQueue } from '../../../node/broker/led/led-queue.ts';
-import type { ClassicQueue } from '../../../node/broker/queue/classic-queue.ts';
 import type { Deadlines } from '../../../node/broker/queue/context.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
+import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { type ServedClients, ServedHolder } from '../../../node/broker/remote/served-holder.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -22,7 +22,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
     claim: (_positions: unknown, done: (items: readonly QueuedMessage[]) => void) => done(found),
   };
   const led = new LedQueue(
-    queue as unknown as ClassicQueue,
+    queue as unknown as LocalQueue,
     { epoch: 3 } as LeaderLog,
     log as unknown as ReplicatedQueueLog,
     { set() {} } as unknown as Deadlines,

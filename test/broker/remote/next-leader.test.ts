@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type HolderId, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { QueueClient } from '../../../node/broker/remote/queue-client.ts';
 import type { QueueSession } from '../../../node/broker/remote/queue-session.ts';
 import type { RemoteAsker, RemoteLeader } from '../../../node/broker/remote/remote-leader.ts';
-import { RemoteQueue } from '../../../node/broker/remote/remote-queue.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeConsumer, FakeReplies, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
@@ -18,7 +18,7 @@ class Leader implements RemoteLeader {
   readonly name = 'rabbit@a';
   isServing = true;
   readonly isDown = false;
-  private readonly holders = new Map<HolderId, RemoteQueue>();
+  private readonly holders = new Map<HolderId, QueueClient>();
   readonly said: string[] = [];
   readonly askers: RemoteAsker[] = [];
   readonly session: QueueSession;
@@ -28,7 +28,7 @@ class Leader implements RemoteLeader {
     this.session = { requests, answers: requests, isOpen: true } as QueueSession;
   }
 
-  ask(_queue: RemoteQueue, asker: RemoteAsker): number {
+  ask(_queue: QueueClient, asker: RemoteAsker): number {
     return this.askers.push(asker);
   }
 
@@ -36,7 +36,7 @@ class Leader implements RemoteLeader {
     for (const asker of this.askers.splice(0)) asker.onAnswer(reply);
   }
 
-  addHolder(holder: HolderId, queue: RemoteQueue): void {
+  addHolder(holder: HolderId, queue: QueueClient): void {
     this.holders.set(holder, queue);
   }
 
@@ -60,7 +60,7 @@ class Leader implements RemoteLeader {
 test('a leader that is starting gets publishes only once it serves', () => {
   const leader = new Leader();
   leader.isServing = false;
-  const q = new RemoteQueue(queue({ id: 1, leader: 'a', epoch: 1 }), null, () => leader);
+  const q = new QueueClient(queue({ id: 1, leader: 'a', epoch: 1 }), null, () => leader);
   q.start();
   const sink = { onPublished: () => {}, onFlow: () => {} };
   q.publish(messageTo('', 'q'), sink, 1);
@@ -73,11 +73,11 @@ test('a leader that is starting gets publishes only once it serves', () => {
   assert.equal(leader.said.length, 2);
 });
 
-function setUp(): { readonly leader: Leader; readonly next: Leader; readonly q: RemoteQueue } {
+function setUp(): { readonly leader: Leader; readonly next: Leader; readonly q: QueueClient } {
   const leader = new Leader();
   const next = new Leader();
   const leaderOf = (nodeId: string): RemoteLeader => (nodeId === 'a' ? leader : next);
-  const q = new RemoteQueue(queue({ id: 1, leader: 'a', epoch: 1, replication: REPLICATED_ON_A }), null, leaderOf);
+  const q = new QueueClient(queue({ id: 1, leader: 'a', epoch: 1, replication: REPLICATED_ON_A }), null, leaderOf);
   q.start();
   return { leader, next, q };
 }

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Feeder, type FeederContext } from '../../../node/broker/feeder.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
+import { QueueWriter, type QueueWriterContext } from '../../../node/broker/queue-writer.ts';
+import { QueueClient } from '../../../node/broker/remote/queue-client.ts';
 import type { RemoteAsker, RemoteLeader } from '../../../node/broker/remote/remote-leader.ts';
-import { RemoteQueue } from '../../../node/broker/remote/remote-queue.ts';
 import type { QueueDestination } from '../../../node/broker/vhost.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
@@ -28,19 +28,19 @@ function setUp(isReplicated = true) {
   const leader = {
     session: { requests, isOpen: true },
     ...{ isServing: true, isDown: false, addQueue: nothing },
-    ask: (_queue: RemoteQueue, asker: RemoteAsker) => void asker.onAnswer({ type: 'leading' }),
+    ask: (_queue: QueueClient, asker: RemoteAsker) => void asker.onAnswer({ type: 'leading' }),
   };
   const definition = queue({ id: 1, leader: 'a', epoch: 1, replication: isReplicated ? REPLICATED_ON_A : null });
-  const remote = new RemoteQueue(definition, null, () => leader as unknown as RemoteLeader);
+  const remote = new QueueClient(definition, null, () => leader as unknown as RemoteLeader);
   remote.start();
   const context = { turn: { markDirty: nothing }, deadlines: { set: nothing }, store: { hurry: nothing } };
   const sink = { onPublishDone: nothing, onPublisherFlow: nothing };
-  const feeder = new Feeder(context as unknown as FeederContext, sink);
-  const lanes = [feeder.lane({ queue: remote } as unknown as QueueDestination)];
+  const writer = new QueueWriter(context as unknown as QueueWriterContext, sink);
+  const targets = [writer.target({ queue: remote } as unknown as QueueDestination)];
   let token = 0;
   return {
     publish: (): string[] => {
-      feeder.feed(lanes, message('', 'q'), ++token);
+      writer.write(targets, message('', 'q'), ++token);
       return heard.splice(0);
     },
     answer: (first: number, count: number) => remote.onPublished(PublishOutcome.accepted, first, count),

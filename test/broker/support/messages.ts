@@ -1,6 +1,6 @@
 /** Creates messages for tests from a body and named properties. */
 
-import { MessageDoor } from '../../../node/broker/message-door.ts';
+import { MessageValidator } from '../../../node/broker/message-validator.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
 import { encodeProperties, NO_PROPERTIES, type Properties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
@@ -13,16 +13,16 @@ export interface MessageOptions extends Partial<Properties> {
   readonly replyAddress?: string;
 }
 
-/** Creates a message as a protocol does: with MessageDoor, from a range of a larger buffer. */
+/** Creates a message as a protocol does: with MessageValidator, from a range of a larger buffer. */
 export function admit(address: Address, options: MessageOptions = {}): Message | Refusal {
   const { body = 'hello', user = 'guest', tags = [], replyAddress = null, ...properties } = options;
-  const door = new MessageDoor(user, tags);
-  door.replyAddress = replyAddress;
+  const validator = new MessageValidator(user, tags);
+  validator.replyAddress = replyAddress;
   const encoded = encodeProperties({ ...NO_PROPERTIES, ...properties });
   const bytes = Buffer.concat([Buffer.alloc(7, 0xee), encoded, Buffer.from(body), Buffer.alloc(5, 0xee)]);
   const propertiesEnd = 7 + encoded.length;
   const bodyEnd = propertiesEnd + Buffer.byteLength(body);
-  return door.admit(address, bytes, 7, propertiesEnd, propertiesEnd, bodyEnd, [], bodyEnd - propertiesEnd, false);
+  return validator.admit(address, bytes, 7, propertiesEnd, propertiesEnd, bodyEnd, [], bodyEnd - propertiesEnd, false);
 }
 
 export function message(exchange: string, routingKey: string, options: MessageOptions = {}): Message {

@@ -1,9 +1,9 @@
 /**
  * Content properties: the scan of the publishing path against the full decoder,
- * changes of single properties, and what the message door makes of them.
+ * changes of single properties, and what the message validator makes of them.
  */
 import assert from 'node:assert/strict';
-import { MessageDoor } from '../../../node/broker/message-door.ts';
+import { MessageValidator } from '../../../node/broker/message-validator.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
 import {
   decodeProperties,
@@ -21,7 +21,7 @@ import { AMQP_WORDS, PROPERTIES } from './samples.ts';
 /** The flag bits that belong to properties. The other two are ignored and not written back. */
 const FLAGS_OF_PROPERTIES = 0xfffc;
 const ADDRESS = new Address('x', 'key');
-const door = new MessageDoor('guest', []);
+const validator = new MessageValidator('guest', []);
 /** Reused for all cases, as in a channel, to detect state left over from the previous message. */
 const scan = new PropertyScan();
 
@@ -30,10 +30,10 @@ function check(bytes: Buffer): number {
   const isScanned = isTaken(() => scanProperties(bytes, 0, bytes.length, scan), isFrameError);
   assert.equal(isScanned, properties !== null, 'the scan takes what the decoder takes');
   const admitted = refusedOr(
-    () => door.admit(ADDRESS, bytes, 0, bytes.length, bytes.length, bytes.length, NO_PARTS, 0, false),
+    () => validator.admit(ADDRESS, bytes, 0, bytes.length, bytes.length, bytes.length, NO_PARTS, 0, false),
     isFrameError,
   );
-  assert.equal(admitted !== null, properties !== null, 'the door takes what the decoder takes');
+  assert.equal(admitted !== null, properties !== null, 'the validator takes what the decoder takes');
   if (properties === null || admitted === null) return REFUSED;
   checkScan(bytes, properties);
   checkRewriting(bytes, properties);
@@ -94,7 +94,8 @@ function checkRewriting(bytes: Buffer, properties: Properties): void {
 
 export const properties: Target = {
   name: 'properties',
-  claim: 'scan, decoder and message door take the same properties, and what is rewritten differs only where it should',
+  claim:
+    'scan, decoder and message validator take the same properties, and what is rewritten differs only where it should',
   casesInTests: 50_000,
   corpus: PROPERTIES,
   dictionary: AMQP_WORDS,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import type { Report } from '../../../node/admin/peers/peer-reports.ts';
+import type { Report } from '../../../node/admin/peers/peer-questions.ts';
 import { ClusterStatistics } from '../../../node/management/statistics/cluster-statistics.ts';
 import { layouts } from '../../../node/management/statistics/layouts.ts';
 import type { StatisticsAnswer, StatisticsQuestion } from '../../../node/management/statistics/statistics-answers.ts';
@@ -31,7 +31,7 @@ function clusterOf(own: Answer, peers: Readonly<Record<string, Answer>>): Cluste
     values: { ratesMode: 'basic', sampleRetention: { global: [], basic: [], detailed: [] } },
     clock: { wallMs: () => 1_700_000_000_000 },
     answer: (question) => own(question)!,
-    reports: {
+    questions: {
       isLinked: (nodeId) => nodeId in peers,
       ask: async (nodeId, question) => {
         assert.equal(question['about'], 'statistics');

@@ -3,7 +3,7 @@
  */
 import type { PlantedFault } from './fault.ts';
 
-const QUEUE = 'node/broker/remote/remote-queue.js';
+const QUEUE = 'node/broker/remote/queue-client.js';
 const SERVED = 'node/broker/remote/served-peer.js';
 
 export const CLIENT_FAULTS: readonly PlantedFault[] = [
@@ -33,7 +33,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: 'node/broker/remote/remote-holders.js',
     from: 'this.settles.repeat(requests, (id) => this.holders.has(id));',
     to: '',
-    by: { test: 'broker/remote/remote-queue.test.js' },
+    by: { test: 'broker/remote/queue-client.test.js' },
   },
   {
     name: 'a leader is asked once whether it leads',
@@ -82,7 +82,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: 'node/broker/remote/remote-peers.js',
     from: 'if (served !== undefined && served.session !== null)',
     to: 'if (false)',
-    by: { test: 'broker/remote/remote-queue.test.js' },
+    by: { test: 'broker/remote/queue-client.test.js' },
   },
   {
     name: 'a dead letter that may have been sent before is marked',
@@ -96,7 +96,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: SERVED,
     from: 'holder.keepOnly(held);',
     to: ';',
-    by: { test: 'broker/remote/remote-queue.test.js' },
+    by: { test: 'broker/remote/queue-client.test.js' },
   },
   {
     name: 'a request for a message names its epoch (rule 3)',
@@ -124,7 +124,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: 'node/broker/remote/remote-holder.js',
     from: ', ...unanswered]',
     to: ']',
-    by: { test: 'broker/remote/remote-queue.test.js' },
+    by: { test: 'broker/remote/queue-client.test.js' },
   },
   {
     name: 'a settle is answered when it is committed (rule 33)',
@@ -145,7 +145,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: SERVED,
     from: 'holder.isAttached = false;\n            holder.updateFlow();',
     to: '',
-    by: { test: 'broker/remote/remote-queue.test.js' },
+    by: { test: 'broker/remote/queue-client.test.js' },
   },
   {
     name: 'messages that a former leader may have delivered are redelivered (rule 36)',
@@ -177,7 +177,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a queue that is being deleted accepts no consumer',
-    file: 'node/broker/queue/classic-queue.js',
+    file: 'node/broker/queue/local-queue.js',
     from: 'this.lifetime.isEnding && this.askAgain(sink, token, again, request.holder)',
     to: 'false',
     by: { lives: 'cancels' },

@@ -10,7 +10,7 @@ import { rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { Slices } from '../../../admin/objects/slices.ts';
 import type { MemberStatus } from '../../../admin/operations.ts';
 import { holdingsOf } from '../../../admin/peers/node-removal.ts';
-import type { Report } from '../../../admin/peers/peer-reports.ts';
+import type { Report } from '../../../admin/peers/peer-questions.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import type { ExplainParts } from '../explain-operations.ts';

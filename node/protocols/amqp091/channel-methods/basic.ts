@@ -212,7 +212,7 @@ function consumeReplies(channel: Channel, method: BasicConsume): void {
   const subscription = new ReplySubscription(consuming, newConsumerTag(channel, method.consumerTag));
   subscription.attach(host.session.createReplyConsumer(subscription, host.nextHolderId()));
   consuming.replySubscription = subscription;
-  publishing.door.replyAddress = subscription.address;
+  publishing.validator.replyAddress = subscription.address;
   if (!method.noWait) channel.send({ name: 'basic.consume-ok', consumerTag: subscription.consumerTag });
 }
 
@@ -225,7 +225,7 @@ export function cancel(channel: Channel, method: BasicCancel): void {
   };
   if (consuming.replySubscription?.consumerTag === consumerTag) {
     consuming.endReplies();
-    channel.publishing.door.replyAddress = null;
+    channel.publishing.validator.replyAddress = null;
     answer();
     return;
   }

@@ -13,7 +13,7 @@ export interface HeldPublish {
   readonly message: Message;
 }
 
-export class PublishLane {
+export class PublishTarget {
   readonly destination: QueueDestination;
   /** Number of publishes that the queue has not answered. */
   outstanding: number;
@@ -24,7 +24,7 @@ export class PublishLane {
   /** False while the queue applies back-pressure. */
   isFlowOpen: boolean;
   /** The buffered publishes, sorted by token. */
-  readonly held: RingQueue<HeldPublish>;
+  readonly buffered: RingQueue<HeldPublish>;
 
   constructor(destination: QueueDestination) {
     this.destination = destination;
@@ -32,19 +32,19 @@ export class PublishLane {
     this.isMoved = false;
     this.attempts = 0;
     this.isFlowOpen = true;
-    this.held = new RingQueue<HeldPublish>();
+    this.buffered = new RingQueue<HeldPublish>();
   }
 
   get isIdle(): boolean {
-    return this.outstanding === 0 && this.held.length === 0 && this.isFlowOpen;
+    return this.outstanding === 0 && this.buffered.length === 0 && this.isFlowOpen;
   }
 
   /** Buffers a publish for the new leader. Searches from the end, where most tokens belong. */
-  hold(token: number, message: Message): void {
+  buffer(token: number, message: Message): void {
     message.own();
-    let index = this.held.length;
-    while (index > 0 && this.held.at(index - 1).token > token) index--;
-    if (index === this.held.length) this.held.push({ token, message });
-    else this.held.insert(index, { token, message });
+    let index = this.buffered.length;
+    while (index > 0 && this.buffered.at(index - 1).token > token) index--;
+    if (index === this.buffered.length) this.buffered.push({ token, message });
+    else this.buffered.insert(index, { token, message });
   }
 }

@@ -8,24 +8,24 @@ import { AdminListener } from './admin-listener.ts';
 import { CurrentOperations } from './current-operations.ts';
 import type { BrokerOperations, ProcessOperations } from './operations.ts';
 
-export interface AdminDoorEvents {
+export interface AdminEndpointEvents {
   /** Called when the service starts to listen on `port` of 127.0.0.1. */
   onAdminPort(port: number): void;
 }
 
-export class AdminDoor {
+export class AdminEndpoint {
   /** The current name of the node. */
   nodeName = '';
   private readonly options: Pick<NodeOptions, 'config' | 'clock' | 'log'>;
   private readonly operations: CurrentOperations;
-  private readonly events: AdminDoorEvents;
+  private readonly events: AdminEndpointEvents;
   private listener: AdminListener | null = null;
   private nodeTls: NodeTls | null = null;
 
   constructor(
     options: Pick<NodeOptions, 'config' | 'clock' | 'log'>,
     process: ProcessOperations,
-    events: AdminDoorEvents,
+    events: AdminEndpointEvents,
   ) {
     this.options = options;
     this.operations = new CurrentOperations(process);

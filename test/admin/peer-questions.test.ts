@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FrameHandler, PeerNetwork } from '../../cluster/peer-network.ts';
-import { PeerReports } from '../../node/admin/peers/peer-reports.ts';
+import { PeerQuestions } from '../../node/admin/peers/peer-questions.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeReport, encodeReport } from '../../proto/peer/report-frames.ts';
 
@@ -14,7 +14,7 @@ test('an answer that rejects is sent as null and does not end the process', asyn
       handle: (kind: number, handler: FrameHandler) => handlers.set(kind, handler),
       send: (_nodeId: string, _link: number, _channel: number, frame: Uint8Array) => resolve(frame),
     } as unknown as PeerNetwork; // only the members that answering uses
-    new PeerReports(network).serve(() => Promise.reject(new Error('too many open files')));
+    new PeerQuestions(network).serve(() => Promise.reject(new Error('too many open files')));
   });
   handlers.get(FrameKind.reportRequest)!.onFrame('b', 1, encodeReport('request', { number: 7, text: '{}' }));
   assert.deepEqual(decodeReport(await sent), { number: 7, text: 'null' });

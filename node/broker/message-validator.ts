@@ -22,7 +22,7 @@ import { REPLY_NAME } from './reply-to.ts';
 const PERSISTENT = 2;
 const IMPERSONATOR = 'impersonator';
 
-export class MessageDoor {
+export class MessageValidator {
   /** The address that replaces reply_to. Null unless the channel has a reply consumer. */
   replyAddress: string | null = null;
   private readonly user: string;

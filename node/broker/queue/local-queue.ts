@@ -38,12 +38,12 @@ import {
 import { consumersOf, type QueueParts, statusOf } from './queue-status.ts';
 import { RETURNS_PER_TURN_MAX, Returning } from './returning.ts';
 import type { ReturnRule } from './returns.ts';
-import { Consumer, Scheduler } from './scheduler.ts';
+import { QueueConsumer, Scheduler } from './scheduler.ts';
 import { type Holder, Unsettled } from './unsettled.ts';
 import { Upkeep, type UpkeepQueue } from './upkeep.ts';
 import { type GetQueue, Waiters } from './waiters.ts';
 
-export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, UpkeepQueue, GetQueue, QueueParts {
+export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, UpkeepQueue, GetQueue, QueueParts {
   readonly id: number;
   readonly isLed = true;
   definition: QueueDefinition;
@@ -150,7 +150,7 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
   }
 
   /** Starts deliveries after all claims were made. */
-  open(): void {
+  startServing(): void {
     this.isOpening = false;
     this.wake();
   }
@@ -159,7 +159,7 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
    * Ends this object because the queue gets replicas, and thus another log. Further calls are answered `moved`.
    * @param done called when all publishes are stored and answered, so that the log can be closed
    */
-  retire(done: () => void): void {
+  closeForReplication(done: () => void): void {
     this.isOpening = true;
     this.isRetired = true;
     for (const consumer of [...this.scheduler.all()]) {
@@ -168,21 +168,21 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
     }
     const end = (): void => {
       this.waiters.endAll('moved');
-      this.leave();
+      this.stopLeading();
       done();
     };
     this.contents.log.barrier({ onBarrier: end }, 0);
   }
 
   /** Ends this node's leadership. Clients are not informed: their nodes turn to the next leader. */
-  leave(): void {
+  stopLeading(): void {
     if (this.isDeleted) return;
     this.isDeleted = true;
     this.contents.meters.onQueueEnd(this);
     this.upkeep.stop();
     this.browser?.end();
-    this.waiters.leave();
-    this.contents.leave();
+    this.waiters.stopLeading();
+    this.contents.stopLeading();
     this.unsettled.clear();
     this.returning.clear();
   }
@@ -209,7 +209,7 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
       sink.onQueueReply(this, token, { type: 'refused', refusal });
       return;
     }
-    const subscription = new Consumer(request, consumer);
+    const subscription = new QueueConsumer(request, consumer);
     const timeoutMs = this.settings.consumerTimeoutMs ?? request.ackTimeoutMs;
     if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, timeoutMs);
     this.scheduler.add(subscription);
@@ -220,7 +220,7 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.cancel(holder, sink, token), holder)) return;
-    this.dispatcher.offer(); // messages published before the cancel are delivered first
+    this.dispatcher.dispatchAndExpire(); // messages published before the cancel are delivered first
     const consumer = this.scheduler.remove(holder);
     if (consumer !== null) {
       this.unsettled.endSubscription(holder);
@@ -363,7 +363,7 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
   counts(sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.counts(sink, token))) return;
-    this.dispatcher.offer();
+    this.dispatcher.dispatchAndExpire();
     const counts = { ready: this.readyCount, unsettled: this.unsettledCount, consumers: this.consumerCount };
     sink.onQueueReply(this, token, { type: 'counts', counts });
   }
@@ -372,7 +372,7 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
     if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
-    this.dispatcher.offer();
+    this.dispatcher.dispatchAndExpire();
     const count = this.contents.purge();
     this.wake();
     sink.onQueueReply(this, token, { type: 'purged', count });
@@ -382,7 +382,7 @@ export class ClassicQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Up
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
     if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
-    this.dispatcher.offer();
+    this.dispatcher.dispatchAndExpire();
     this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, this.readyCount);
   }
 

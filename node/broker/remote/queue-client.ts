@@ -38,7 +38,7 @@ import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
 import { RemotePublishes } from './remote-publishes.ts';
 import { countedElsewhere, downRefusal, unknownStatus } from './remote-status.ts';
 
-export class RemoteQueue implements LiveQueue {
+export class QueueClient implements LiveQueue {
   readonly id: number;
   definition: QueueDefinition;
   settings: QueueSettings;
@@ -155,7 +155,7 @@ export class RemoteQueue implements LiveQueue {
     if (this.isAway) return PublishOutcome.unavailable;
     const { session } = this;
     this.publishes.add(message, sink, token, session?.requests ?? null);
-    if (this.isFull(session)) this.hold(sink);
+    if (this.isFull(session)) this.pausePublisher(sink);
     return PublishOutcome.pending;
   }
 
@@ -167,7 +167,7 @@ export class RemoteQueue implements LiveQueue {
     return this.isLeaderFull || this.publishes.isFull || session?.isOpen === false;
   }
 
-  private hold(sink: PublishSink): void {
+  private pausePublisher(sink: PublishSink): void {
     if (this.heldSinks.has(sink)) return;
     this.heldSinks.add(sink);
     sink.onFlow(this, false);

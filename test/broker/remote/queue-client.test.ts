@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
 import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { RemoteQueue } from '../../../node/broker/remote/remote-queue.ts';
+import { QueueClient } from '../../../node/broker/remote/queue-client.ts';
 import { GRACE_MS } from '../../../node/broker/remote/served-peer.ts';
 import { PublishResult } from '../../../node/broker/session.ts';
 import { Client } from '../support/client.ts';
@@ -28,9 +28,9 @@ const numbers = (count: number, first = 1): string[] => Array.from({ length: cou
 describe('a queue that another node leads', () => {
   test('is available on both nodes, and is led by the node that declared it', async () => {
     const { two, onB } = await setUp();
-    assert.ok(onB.queue() instanceof RemoteQueue);
+    assert.ok(onB.queue() instanceof QueueClient);
     assert.equal(two.b.metadata.view.get('queues', '["/","q"]')?.leader, NODE_A);
-    assert.equal(two.a.session().queueForReading('q') instanceof RemoteQueue, false);
+    assert.equal(two.a.session().queueForReading('q') instanceof QueueClient, false);
   });
 
   test('takes publishes of both nodes, in order of each, and confirms them when they are stored', async () => {
@@ -478,7 +478,7 @@ describe('a node fails', () => {
     const { two, onA } = await setUp();
     await two.b.session().declareQueue(queueRequest('q2', { isDurable: true }));
     two.settle();
-    assert.ok(onA.queue('q2') instanceof RemoteQueue);
+    assert.ok(onA.queue('q2') instanceof QueueClient);
     assert.equal(two.a.metadata.view.get('queues', '["/","q2"]')?.leader, NODE_B);
   });
 });

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MessageDoor } from '../../node/broker/message-door.ts';
+import { MessageValidator } from '../../node/broker/message-validator.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
 import type { FieldValue } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
@@ -46,9 +46,9 @@ test('a message without properties is transient, without priority, and does not 
 });
 
 test('a message that needs no change is not copied', () => {
-  const door = new MessageDoor('guest', []);
+  const validator = new MessageValidator('guest', []);
   const bytes = Buffer.from([0x10, 0x00, 2, 0x61, 0x62]);
-  const admitted = door.admit(address, bytes, 0, 3, 3, 5, [], 2, false);
+  const admitted = validator.admit(address, bytes, 0, 3, 3, 5, [], 2, false);
   assert.ok(!(admitted instanceof Refusal));
   assert.equal(admitted.bytes, bytes);
 });
@@ -124,22 +124,22 @@ test('BCC and the reply name are rewritten together', () => {
 });
 
 test('a rewritten message is not marked as framed, and keeps its whole body', () => {
-  const door = new MessageDoor('guest', []);
-  door.replyAddress = 'amq.rabbitmq.reply-to.t';
+  const validator = new MessageValidator('guest', []);
+  validator.replyAddress = 'amq.rabbitmq.reply-to.t';
   const replyTo = Buffer.from('amq.rabbitmq.reply-to');
   const bytes = Buffer.concat([Buffer.from([0x02, 0x00, replyTo.length]), replyTo, Buffer.from('head')]);
   const tail = [Buffer.from('tail')];
   const end = bytes.length;
-  const admitted = door.admit(address, bytes, 0, end - 4, end - 4, end, tail, 8, true);
+  const admitted = validator.admit(address, bytes, 0, end - 4, end - 4, end, tail, 8, true);
   assert.ok(!(admitted instanceof Refusal));
   assert.deepEqual([admitted.isFramed, admitted.body().toString(), admitted.bodyBytes], [false, 'headtail', 8]);
 });
 
 test('the properties of a refused message do not leak into the next one', () => {
-  const door = new MessageDoor('guest', []);
+  const validator = new MessageValidator('guest', []);
   const full = Buffer.from([0x09, 0x00, 5, 3, 0x61, 0x62, 0x63]); // priority 5, expiration abc
-  assert.ok(door.admit(address, full, 0, 7, 7, 7, [], 0, false) instanceof Refusal);
-  const empty = door.admit(address, Buffer.from([0, 0]), 0, 2, 2, 2, [], 0, false);
+  assert.ok(validator.admit(address, full, 0, 7, 7, 7, [], 0, false) instanceof Refusal);
+  const empty = validator.admit(address, Buffer.from([0, 0]), 0, 2, 2, 2, [], 0, false);
   assert.ok(!(empty instanceof Refusal));
   assert.deepEqual([empty.priority, empty.expirationMs], [-1, -1]);
 });

@@ -26,16 +26,16 @@ export type Report = Readonly<Record<string, unknown>>;
 /** Returns this node's answer as JSON, or null for an unknown question. @throws RangeError if it is malformed */
 export type ReportAnswerer = (question: Report) => string | null | Promise<string | null>;
 
-interface Question {
+interface PendingQuestion {
   readonly nodeId: string;
   readonly timer: NodeJS.Timeout;
   resolve(answer: Report | null): void;
 }
 
-export class PeerReports implements PeerListener {
+export class PeerQuestions implements PeerListener {
   private readonly network: PeerNetwork;
   private answerer: ReportAnswerer | null = null;
-  private readonly questions = new Map<number, Question>();
+  private readonly questions = new Map<number, PendingQuestion>();
   private lastNumber = 0;
 
   /** Subscribes to the network. Must run before the first link is established. */

@@ -6,10 +6,10 @@
  * is retried at the end of the turn, and later with growing pauses. Newer messages never overtake it. If too many
  * publishes are pending, the publisher is paused.
  *
- * If a queue has no leader, publishes of clients are rejected. A feeder with `isPatient`, as for dead letters, retries
- * a limited number of them instead.
+ * If a queue has no leader, publishes of clients are rejected. A queue writer with `isPatient`, as for dead letters,
+ * retries a limited number of them instead.
  *
- * Hot path: `feed` and `onPublished`.
+ * Hot path: `write` and `onPublished`.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { LazyMap, LazySet } from '../../proto/base/lazy-map.ts';
@@ -18,7 +18,7 @@ import { TurnStage } from '../../proto/base/turn-queue.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
-import { PublishLane } from './publish-lane.ts';
+import { PublishTarget } from './publish-target.ts';
 import type { DeadlineItem, Deadlines } from './queue/context.ts';
 import { DYING_BYTES_MAX, DYING_COUNT_MAX } from './queue/dying.ts';
 import type { PublishSink, Queue } from './queue/queue.ts';
@@ -38,35 +38,35 @@ const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
 const ATTEMPTS_PER_TURN = 3;
 const RETRY_MS_MIN = 10;
 const RETRY_MS_MAX = 500;
-const LANES_BEFORE_PRUNING = 64;
+const TARGETS_BEFORE_PRUNING = 64;
 
-export interface FeederContext {
+export interface QueueWriterContext {
   readonly clock: Clock;
   readonly turn: TurnQueue;
   readonly deadlines: Deadlines;
   readonly store: Pick<MessageStore, 'hurry'>;
 }
 
-export class Feeder implements PublishSink, Flushable, DeadlineItem {
+export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   deadlineIndex = -1;
   deadlineAtMs = 0;
-  private readonly context: FeederContext;
+  private readonly context: QueueWriterContext;
   private readonly sink: PublisherSink;
   private readonly isPatient: boolean;
   private readonly tracker = new ConfirmTracker();
-  private readonly lanes = new LazyMap<number, PublishLane>();
-  private readonly movedLanes = new LazySet<PublishLane>();
+  private readonly targets = new LazyMap<number, PublishTarget>();
+  private readonly movedTargets = new LazySet<PublishTarget>();
   private lastQueue: Queue | null = null;
-  private lastLane: PublishLane | null = null;
-  private pruneAt = LANES_BEFORE_PRUNING;
-  private closedLanes = 0;
+  private lastTarget: PublishTarget | null = null;
+  private pruneAt = TARGETS_BEFORE_PRUNING;
+  private closedTargets = 0;
   private isOverLimit = false;
   private isFlowOpen = true;
   private isClosed = false;
 
-  constructor(context: FeederContext, sink: PublisherSink, isPatient = false) {
+  constructor(context: QueueWriterContext, sink: PublisherSink, isPatient = false) {
     this.context = context;
     this.sink = sink;
     this.isPatient = isPatient;
@@ -76,28 +76,28 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     return this.tracker.count;
   }
 
-  get laneCount(): number {
-    return this.lanes.size;
+  get targetCount(): number {
+    return this.targets.size;
   }
 
-  /** Returns the lane to a queue, and creates it on first use. */
-  lane(destination: QueueDestination): PublishLane {
+  /** Returns the target for a queue, and creates it on first use. */
+  target(destination: QueueDestination): PublishTarget {
     const id = destination.queue.id;
-    let lane = this.lanes.get(id);
-    if (lane === undefined) {
-      if (this.lanes.size >= this.pruneAt) this.prune();
-      lane = new PublishLane(destination);
-      this.lanes.set(id, lane);
+    let target = this.targets.get(id);
+    if (target === undefined) {
+      if (this.targets.size >= this.pruneAt) this.prune();
+      target = new PublishTarget(destination);
+      this.targets.set(id, target);
     }
-    return lane;
+    return target;
   }
 
-  /** Publishes a message. @param lanes at least one, without duplicates */
-  feed(lanes: readonly PublishLane[], message: Message, token: number): PublishResult {
+  /** Publishes a message. @param targets at least one, without duplicates */
+  write(targets: readonly PublishTarget[], message: Message, token: number): PublishResult {
     let isPending = false;
     let isRejected = false;
-    for (let i = 0; i < lanes.length; i++) {
-      const outcome = this.give(lanes[i]!, message, token);
+    for (let i = 0; i < targets.length; i++) {
+      const outcome = this.give(targets[i]!, message, token);
       if (outcome === PublishOutcome.pending) {
         // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
         if (isPending) this.tracker.expect(token);
@@ -107,7 +107,7 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     }
     if (isPending && !this.tracker.answer(token, isRejected)) {
       if (!this.isOverLimit) this.checkLimit();
-      if (this.tracker.isAtMost) this.hurry(lanes);
+      if (this.tracker.isAtMost) this.hurry(targets);
       return PublishResult.pending;
     }
     if (isPending) {
@@ -118,9 +118,9 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
   }
 
   /** Asks for an immediate commit, because the client is probably waiting for a confirm before it sends more. */
-  private hurry(lanes: readonly PublishLane[]): void {
+  private hurry(targets: readonly PublishTarget[]): void {
     this.context.store.hurry();
-    for (const { destination } of lanes) destination.queue.hurry?.();
+    for (const { destination } of targets) destination.queue.hurry?.();
   }
 
   /** Stops calls of the sink. Pending publishes are still completed. */
@@ -129,30 +129,30 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
   }
 
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void {
-    const lane = queue === this.lastQueue ? this.lastLane! : this.laneOf(queue);
-    lane.outstanding--;
+    const target = queue === this.lastQueue ? this.lastTarget! : this.targetOf(queue);
+    target.outstanding--;
     const told = outcome === PublishOutcome.unavailable ? this.whileAway() : outcome;
     if (told === PublishOutcome.moved) {
       const message = this.tracker.message(token);
       if (told !== outcome) message.isRepeated = true; // the failed leader may have accepted it
-      lane.hold(token, message);
-      this.markMoved(lane);
+      target.buffer(token, message);
+      this.markMoved(target);
     } else {
-      lane.attempts = 0;
+      target.attempts = 0;
       this.answered(token, told === PublishOutcome.rejected);
     }
-    if (lane.isMoved && lane.outstanding === 0) this.retryLater(lane);
+    if (target.isMoved && target.outstanding === 0) this.retryLater(target);
   }
 
   onFlow(queue: Queue, isOpen: boolean): void {
-    const lane = this.lanes.get(queue.id);
-    if (lane !== undefined) this.setLaneFlow(lane, isOpen);
+    const target = this.targets.get(queue.id);
+    if (target !== undefined) this.setTargetFlow(target, isOpen);
   }
 
   /** Retries publishes to queues whose leader has moved. Runs at the end of the turn. */
   flush(): void {
-    for (const lane of [...this.movedLanes.values()]) {
-      if (lane.outstanding === 0) this.askAgain(lane);
+    for (const target of [...this.movedTargets.values()]) {
+      if (target.outstanding === 0) this.askAgain(target);
     }
   }
 
@@ -161,21 +161,21 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     this.context.turn.markDirty(this);
   }
 
-  private give(lane: PublishLane, message: Message, token: number): PublishOutcome {
-    if (lane.isMoved) {
-      lane.hold(token, message);
+  private give(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    if (target.isMoved) {
+      target.buffer(token, message);
       return PublishOutcome.pending;
     }
     // Counted before the call: an answer to an earlier token may come from inside it.
-    lane.outstanding++;
-    const told = lane.destination.queue.publish(message, this, token);
+    target.outstanding++;
+    const told = target.destination.queue.publish(message, this, token);
     if (told === PublishOutcome.pending) return told;
-    lane.outstanding--;
+    target.outstanding--;
     const outcome = told === PublishOutcome.unavailable ? this.whileAway() : told;
     if (outcome !== PublishOutcome.moved) return outcome;
-    lane.hold(token, message);
-    this.markMoved(lane);
-    if (lane.outstanding === 0) this.retryLater(lane);
+    target.buffer(token, message);
+    this.markMoved(target);
+    if (target.outstanding === 0) this.retryLater(target);
     return PublishOutcome.pending;
   }
 
@@ -187,58 +187,58 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
     if (!this.isClosed) this.sink.onPublishDone(token, isAccepted);
   }
 
-  private laneOf(queue: Queue): PublishLane {
-    // The lane exists, because even the lane of a deleted queue is kept while it has unanswered publishes.
-    const lane = this.lanes.get(queue.id)!;
+  private targetOf(queue: Queue): PublishTarget {
+    // The target exists, because even the target of a deleted queue is kept while it has unanswered publishes.
+    const target = this.targets.get(queue.id)!;
     this.lastQueue = queue;
-    this.lastLane = lane;
-    return lane;
+    this.lastTarget = target;
+    return target;
   }
 
   // Cold: the leader of a queue has moved.
 
-  private markMoved(lane: PublishLane): void {
-    if (lane.isMoved) return;
-    lane.isMoved = true;
-    lane.attempts++;
-    this.movedLanes.add(lane);
+  private markMoved(target: PublishTarget): void {
+    if (target.isMoved) return;
+    target.isMoved = true;
+    target.attempts++;
+    this.movedTargets.add(target);
     // Back-pressure from the former leader does not apply to the new one.
-    this.setLaneFlow(lane, true);
+    this.setTargetFlow(target, true);
   }
 
-  private retryLater(lane: PublishLane): void {
-    if (lane.attempts < ATTEMPTS_PER_TURN) {
+  private retryLater(target: PublishTarget): void {
+    if (target.attempts < ATTEMPTS_PER_TURN) {
       this.context.turn.markDirty(this);
       return;
     }
-    const pauseMs = Math.min(RETRY_MS_MIN * 2 ** (lane.attempts - ATTEMPTS_PER_TURN), RETRY_MS_MAX);
+    const pauseMs = Math.min(RETRY_MS_MIN * 2 ** (target.attempts - ATTEMPTS_PER_TURN), RETRY_MS_MAX);
     const atMs = this.context.clock.monotonicMs() + pauseMs;
-    // All lanes share one deadline. The earliest one wins, and all lanes are retried then.
+    // All targets share one deadline. The earliest one wins, and all targets are retried then.
     if (this.deadlineIndex === -1 || atMs < this.deadlineAtMs) this.context.deadlines.set(this, atMs);
   }
 
-  private askAgain(lane: PublishLane): void {
-    for (let held = lane.held.shift(); held !== null; held = lane.held.shift()) {
-      const outcome = this.giveHeld(lane, held.message, held.token);
+  private askAgain(target: PublishTarget): void {
+    for (let buffered = target.buffered.shift(); buffered !== null; buffered = target.buffered.shift()) {
+      const outcome = this.giveBuffered(target, buffered.message, buffered.token);
       if (outcome === PublishOutcome.moved) {
-        lane.attempts++;
-        lane.hold(held.token, held.message);
-        if (lane.outstanding === 0) this.retryLater(lane);
+        target.attempts++;
+        target.buffer(buffered.token, buffered.message);
+        if (target.outstanding === 0) this.retryLater(target);
         return;
       }
       if (outcome === PublishOutcome.pending) continue;
-      lane.attempts = 0;
-      this.answered(held.token, outcome === PublishOutcome.rejected);
+      target.attempts = 0;
+      this.answered(buffered.token, outcome === PublishOutcome.rejected);
     }
-    lane.isMoved = false;
-    this.movedLanes.delete(lane);
+    target.isMoved = false;
+    this.movedTargets.delete(target);
   }
 
-  private giveHeld(lane: PublishLane, message: Message, token: number): PublishOutcome {
-    if (lane.destination.isGone) return PublishOutcome.gone;
-    lane.outstanding++;
-    const outcome = lane.destination.queue.publish(message, this, token);
-    if (outcome !== PublishOutcome.pending) lane.outstanding--;
+  private giveBuffered(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    if (target.destination.isGone) return PublishOutcome.gone;
+    target.outstanding++;
+    const outcome = target.destination.queue.publish(message, this, token);
+    if (outcome !== PublishOutcome.pending) target.outstanding--;
     return outcome === PublishOutcome.unavailable ? this.whileAway() : outcome;
   }
 
@@ -251,10 +251,10 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
 
   // Cold: back-pressure.
 
-  private setLaneFlow(lane: PublishLane, isOpen: boolean): void {
-    if (lane.isFlowOpen === isOpen) return;
-    lane.isFlowOpen = isOpen;
-    this.closedLanes += isOpen ? -1 : 1;
+  private setTargetFlow(target: PublishTarget, isOpen: boolean): void {
+    if (target.isFlowOpen === isOpen) return;
+    target.isFlowOpen = isOpen;
+    this.closedTargets += isOpen ? -1 : 1;
     this.tellFlow();
   }
 
@@ -270,19 +270,19 @@ export class Feeder implements PublishSink, Flushable, DeadlineItem {
   }
 
   private tellFlow(): void {
-    const isOpen = this.closedLanes === 0 && !this.isOverLimit;
+    const isOpen = this.closedTargets === 0 && !this.isOverLimit;
     if (isOpen === this.isFlowOpen) return;
     this.isFlowOpen = isOpen;
     if (!this.isClosed) this.sink.onPublisherFlow(isOpen);
   }
 
-  /** Removes idle lanes of deleted queues, so that publishing to many temporary queues does not leak memory. */
+  /** Removes idle targets of deleted queues, so that publishing to many temporary queues does not leak memory. */
   private prune(): void {
-    for (const [id, lane] of this.lanes.entries()) {
-      if (lane.destination.isGone && lane.isIdle) this.lanes.delete(id);
+    for (const [id, target] of this.targets.entries()) {
+      if (target.destination.isGone && target.isIdle) this.targets.delete(id);
     }
     this.lastQueue = null;
-    this.lastLane = null;
-    this.pruneAt = Math.max(LANES_BEFORE_PRUNING, this.lanes.size * 2);
+    this.lastTarget = null;
+    this.pruneAt = Math.max(TARGETS_BEFORE_PRUNING, this.targets.size * 2);
   }
 }
