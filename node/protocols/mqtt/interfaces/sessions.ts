@@ -1,0 +1,109 @@
+/**
+ * The interface between an MQTT connection and its session (MQTT 5, section 4.1). The session owns queues,
+ * subscriptions and the will. The connection owns the socket, and consumes from the queues that the session gives it.
+ */
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { Qos } from '../../../../proto/mqtt/packets.ts';
+import type { Queue } from '../../../broker/queue/queue.ts';
+import type { Session } from '../../../broker/session.ts';
+
+/** The sessions of one node. */
+export interface MqttSessions {
+  /**
+   * Disconnects another client with the same id, on any node, and then resumes or starts the session.
+   * @throws Refusal
+   */
+  open(request: SessionRequest, client: SessionClient): Promise<MqttSession>;
+}
+
+export interface SessionRequest {
+  /** The client's access to the broker. After a successful `open`, `MqttSession.close` closes it. */
+  readonly broker: Session;
+  readonly clientId: string;
+  /** True if the broker generated the id, so that no other session can have it. */
+  readonly isIdAssigned: boolean;
+  readonly isCleanStart: boolean;
+  /** Within the configured maximum. 0: the session ends with the connection. Infinity: it never expires. */
+  readonly expirySeconds: number;
+  readonly will: SessionWill | null;
+}
+
+/** A will that the client is allowed to publish. */
+export interface SessionWill {
+  /** Ready to be published to `message.address`. */
+  readonly message: Message;
+  readonly isRetained: boolean;
+  readonly delaySeconds: number;
+}
+
+/** The connection, as its session sees it. All methods may be called during `open`. */
+export interface SessionClient {
+  /**
+   * Subscribes to a queue. The client gets the messages after CONNACK.
+   * @throws Refusal
+   */
+  consume(source: MessageSource): Promise<void>;
+  /** Takes no more messages from the queue. The client can still acknowledge those that it has. */
+  stopConsuming(source: MessageSource): void;
+  /** Disconnects the client, releases its consumers, and calls `MqttSession.close` as soon as `open` has resolved. */
+  onTakenOver(): void;
+}
+
+/** A queue of a session, with the subscriptions that it serves. */
+export interface MessageSource {
+  readonly queue: Queue;
+  /** `qos0` is consumed without acknowledgements. `qos1` also holds the messages for QoS 2. */
+  readonly kind: 'qos0' | 'qos1' | 'shared';
+  /** Changes whenever `match` may give another result. The connection caches results until then. */
+  readonly generation: number;
+  /**
+   * Combines the subscriptions that match a message of this queue. Returns null to discard the message, for example
+   * because another queue of the session delivers it.
+   * @param isOwn true if a client with this session's id published the message (No Local)
+   */
+  match(exchange: string, routingKey: string, isOwn: boolean): SubscriptionMatch | null;
+}
+
+export interface SubscriptionMatch {
+  readonly qos: Qos;
+  readonly isRetainAsPublished: boolean;
+  readonly identifiers: readonly number[];
+}
+
+export interface SubscriptionRequest {
+  /** A valid topic filter as the client sent it, including `$share/NAME/`. */
+  readonly filter: string;
+  readonly qos: Qos;
+  readonly isNoLocal: boolean;
+  readonly isRetainAsPublished: boolean;
+  /** 0 for none. */
+  readonly identifier: number;
+}
+
+/** Calls for different filters may overlap. `close` may be called while they are pending. */
+export interface MqttSession {
+  /** True if an earlier session was resumed. */
+  readonly isPresent: boolean;
+  /** True if any subscription has the option No Local. Read for every publish. */
+  readonly hasNoLocal: boolean;
+  subscriptions(): Iterable<Pick<SubscriptionRequest, 'filter' | 'qos'>>;
+  /**
+   * Adds or replaces a subscription. Resolves with true if it is new.
+   * @throws Refusal
+   */
+  subscribe(request: SubscriptionRequest): Promise<boolean>;
+  /**
+   * Resolves with false if there was no such subscription.
+   * @throws Refusal
+   */
+  unsubscribe(filter: string): Promise<boolean>;
+  /** Called once, after the connection has released its consumers. Never rejects. */
+  close(ending: SessionEnding): Promise<void>;
+}
+
+export interface SessionEnding {
+  /** False after a normal DISCONNECT. */
+  readonly isWillDue: boolean;
+  /** As in `SessionRequest`. DISCONNECT can change it. */
+  readonly expirySeconds: number;
+}
