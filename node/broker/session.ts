@@ -28,6 +28,8 @@ export interface Identity {
   readonly connectionId: string;
   /** `ip:port -> ip:port`, for logs and lists. */
   readonly connectionName: string;
+  /** The value of {client_id} in topic permissions, if the protocol has client ids. */
+  readonly clientId?: string;
 }
 
 export interface DeclareExchange {

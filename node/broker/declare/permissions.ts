@@ -42,7 +42,7 @@ export function topicRefusal(
   if (!exchange.type.hasTopicPermissions) return null;
   const { user, vhost, rights } = identity;
   const name = exchange.definition.name;
-  if (rights.isTopicAllowed(vhost, name, permission, routingKey, null)) return null;
+  if (rights.isTopicAllowed(vhost, name, permission, routingKey, identity.clientId ?? null)) return null;
   const what = `access to topic '${routingKey}' in exchange '${name}' in vhost '${vhost}' refused for user '${user}'`;
   return new Refusal('access-refused', what);
 }
