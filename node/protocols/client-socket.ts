@@ -153,6 +153,11 @@ export class TcpClientSocket implements ClientSocket, ReadTaker {
   }
 }
 
+/** Returns the name of a connection in RabbitMQ's format. */
+export function connectionName({ peerHost, peerPort, host, port }: ClientSocket): string {
+  return `${peerHost}:${peerPort} -> ${host}:${port}`;
+}
+
 /** Returns the addresses of an accepted socket. */
 export function endsOf(accepted: Socket): ConnectionEnds {
   const peerHost = withoutMappedPrefix(accepted.remoteAddress ?? '');

@@ -3,11 +3,11 @@ import type { Access } from '../access/access.ts';
 import type { BrokerForFrontEnds } from '../broker/front-end.ts';
 import type { CertificateLogin } from '../tls/certificate-user.ts';
 import type { ChannelPace } from './amqp091/channel-pace.ts';
-import type { InputTurn } from './amqp091/input-turn.ts';
 import type { BufferPool } from './buffer-pool.ts';
 import type { ConnectionRoom } from './connection-room.ts';
 import type { Endings } from './endings.ts';
 import type { Handshakes } from './handshakes.ts';
+import type { InputTurn } from './input/input-turn.ts';
 import type { Timers } from './timers.ts';
 import type { UnfinishedContents } from './unfinished-contents.ts';
 

@@ -8,7 +8,7 @@ import {
   ROUTES_PER_CONNECTION_MAX,
   type RouteBudget,
   RouteCache,
-} from '../../node/protocols/amqp091/route-cache.ts';
+} from '../../node/protocols/input/route-cache.ts';
 import { Address } from '../../proto/entry/address.ts';
 
 const ROUTE: Route = { generation: 1, address: new Address('', '') };

@@ -6,12 +6,12 @@ import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { HolderId } from '../../broker/queue/queue.ts';
 import type { Session } from '../../broker/session.ts';
 import type { FrontEndSettings } from '../front-end-context.ts';
+import type { RouteBudget } from '../input/route-cache.ts';
 import type { Outbox } from '../outbox.ts';
 import type { Timers } from '../timers.ts';
 import type { UnfinishedShare } from '../unfinished-contents.ts';
 import type { AlarmHold } from './alarm-hold.ts';
 import type { Channel } from './channel.ts';
-import type { RouteBudget } from './route-cache.ts';
 import type { KeptBudget } from './waiting.ts';
 
 /** The capabilities that the client announced in connection.start-ok. */

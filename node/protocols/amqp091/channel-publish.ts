@@ -17,6 +17,7 @@ import { Undecided } from '../../access/access.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult } from '../../broker/session.ts';
+import { CachedRoute, RouteCache } from '../input/route-cache.ts';
 import type { Channel } from './channel.ts';
 import type { Commit } from './commit.ts';
 import { Confirms, type ConfirmsOwner, UNCONFIRMED_SPAN_MAX } from './confirms.ts';
@@ -24,7 +25,6 @@ import { type Content, ContentAssembler } from './content-assembler.ts';
 import { writeMessage } from './content-writer.ts';
 import { connectionError, PUBLISH_ID, preconditionFailed } from './method-errors.ts';
 import { refusalError } from './reply-codes.ts';
-import { CachedRoute, RouteCache } from './route-cache.ts';
 import { Transaction, type TransactionPublish } from './transaction.ts';
 import { NextTurn } from './waiting.ts';
 

@@ -1,4 +1,6 @@
 /** The interfaces through which the parts of a connection use it. */
+
+import type { ReadingGateOwner } from '../input/reading-gate.ts';
 import type { OutboxOwner } from '../outbox.ts';
 import type { UnfinishedOwner } from '../unfinished-contents.ts';
 import type { AlarmHoldOwner } from './alarm-hold.ts';
@@ -6,7 +8,6 @@ import type { ChannelHost } from './channel-host.ts';
 import type { HandshakeHost } from './handshake.ts';
 import type { HeartbeatOwner } from './heartbeat.ts';
 import type { InputOwner } from './input.ts';
-import type { ReadingGateOwner } from './reading-gate.ts';
 
 export type ConnectionRoles = ChannelHost &
   HandshakeHost &

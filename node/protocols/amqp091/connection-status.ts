@@ -2,13 +2,7 @@
 
 import { plainTable } from '../../admin/plain-table.ts';
 import type { ConnectionStatus, TlsStatus } from '../../broker/front-end.ts';
-import type { ClientSocket } from '../client-socket.ts';
 import type { Connection } from './connection.ts';
-
-/** Returns the name in RabbitMQ's format. */
-export function connectionName({ peerHost, peerPort, host, port }: ClientSocket): string {
-  return `${peerHost}:${peerPort} -> ${host}:${port}`;
-}
 
 export function connectionStatus(connection: Connection): ConnectionStatus {
   const { socket, identity, handshake, gate, outbox } = connection;

@@ -12,9 +12,10 @@ import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from '../../broker/front-end.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Identity, Session } from '../../broker/session.ts';
-import type { ClientSocket, SocketListener } from '../client-socket.ts';
+import { type ClientSocket, connectionName, type SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import type { PendingHandshake } from '../handshakes.ts';
+import { ReadingGate } from '../input/reading-gate.ts';
 import { Outbox } from '../outbox.ts';
 import type { Timers } from '../timers.ts';
 import { UnfinishedShare } from '../unfinished-contents.ts';
@@ -24,13 +25,12 @@ import { Channels } from './channels.ts';
 import { ConnectionFrames } from './connection-frames.ts';
 import { ConnectionLifecycle, type ConnectionState } from './connection-lifecycle.ts';
 import type { ConnectionRoles } from './connection-roles.ts';
-import { connectionName, connectionStatus } from './connection-status.ts';
+import { connectionStatus } from './connection-status.ts';
 import { Handshake } from './handshake.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { Input } from './input.ts';
 import { DropConnection } from './method-errors.ts';
 import type { ProtocolVersion } from './protocol.ts';
-import { ReadingGate } from './reading-gate.ts';
 import { openRefusedError, refusalError } from './reply-codes.ts';
 
 export class Connection implements ConnectionRoles, SocketListener, ClientConnection, PendingHandshake {

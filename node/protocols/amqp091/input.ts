@@ -7,8 +7,8 @@
  * Large bodies thus pass through one reused buffer instead of a new one for each read.
  */
 import type { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
+import type { ReadingGate } from '../input/reading-gate.ts';
 import type { Channels } from './channels.ts';
-import type { ReadingGate } from './reading-gate.ts';
 
 /** Lent bytes are only copied, so they count a quarter towards the input limit of a turn. */
 const LENT_WEIGHT = 1 / 4;

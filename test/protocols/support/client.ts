@@ -1,13 +1,13 @@
 /** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
 import { ChannelPace } from '../../../node/protocols/amqp091/channel-pace.ts';
-import { InputTurn } from '../../../node/protocols/amqp091/input-turn.ts';
 import { BufferPool } from '../../../node/protocols/buffer-pool.ts';
 import { ConnectionRoom } from '../../../node/protocols/connection-room.ts';
 import { Endings } from '../../../node/protocols/endings.ts';
 import { FirstBytes } from '../../../node/protocols/first-bytes.ts';
 import type { FrontEndContext, FrontEndSettings } from '../../../node/protocols/front-end-context.ts';
 import { HANDSHAKES_MAX, Handshakes } from '../../../node/protocols/handshakes.ts';
+import { InputTurn } from '../../../node/protocols/input/input-turn.ts';
 import { protocols } from '../../../node/protocols/registry.ts';
 import { UnfinishedContents } from '../../../node/protocols/unfinished-contents.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';

@@ -1,6 +1,6 @@
 /**
- * Caches the routes of one channel. The key is the raw bytes of exchange, routing key and flags in basic.publish, so
- * a hit creates no string.
+ * Caches the routes of one publisher. The key is the raw bytes that name the destination: exchange, routing key and
+ * flags in AMQP, or the topic in MQTT.
  *
  * Without the cache, a publish needs two strings and two map lookups: about 180 ns. With it, the previous key takes
  * about 15 ns, and another known key about 70 ns.
@@ -40,17 +40,17 @@ export interface RouteBudget {
   routes: number;
 }
 
-export class RouteCache {
+export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
   private readonly budget: RouteBudget;
-  private readonly byKey = new LazyMap<string, CachedRoute>();
-  private last: CachedRoute | null = null;
+  private readonly byKey = new LazyMap<string, Entry>();
+  private last: Entry | null = null;
   private strangers = 0;
 
   constructor(budget: RouteBudget) {
     this.budget = budget;
   }
 
-  find(bytes: Buffer, start: number, end: number): CachedRoute | null {
+  find(bytes: Buffer, start: number, end: number): Entry | null {
     const last = this.last;
     if (last !== null && isSame(last.key, bytes, start, end)) return last;
     const found = this.byKey.get(bytes.toString('latin1', start, end));
@@ -59,7 +59,7 @@ export class RouteCache {
     return found;
   }
 
-  add(cached: CachedRoute): void {
+  add(cached: Entry): void {
     if (this.isFull && ++this.strangers >= STRANGERS_MAX) this.clear();
     this.last = cached;
     if (this.isFull) return;
