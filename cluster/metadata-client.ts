@@ -15,10 +15,17 @@ export interface MetadataView {
   /** Returns the bindings of one source exchange, or of one destination, without a scan of all bindings. */
   bindingsFrom(vhost: string, source: string): Iterable<MetadataTables['bindings']>;
   bindingsTo(vhost: string, kind: 'queue' | 'exchange', destination: string): Iterable<MetadataTables['bindings']>;
-  /** Returns the queues or exchanges of one vhost, without a scan of all of them. */
+  /** Returns the queues or exchanges of one vhost, without a scan of all of them. Omits internal queues. */
   queuesOf(vhost: string): Iterable<MetadataTables['queues']>;
   exchangesOf(vhost: string): Iterable<MetadataTables['exchanges']>;
   queueCount(vhost: string): number;
+}
+
+/** Returns the number of queues in all vhosts, without internal queues. */
+export function totalQueueCount(view: MetadataView): number {
+  let count = 0;
+  for (const { name } of view.rows('vhosts')) count += view.queueCount(name);
+  return count;
 }
 
 export interface MetadataListener {

@@ -7,6 +7,7 @@
  * that may be undone, and no code looks for the live object of a queue that does not exist yet.
  */
 import type { Change, MetadataTables, TableName } from '../metadata/definitions.ts';
+import { isInternalQueue } from '../metadata/internal-queue.ts';
 import { keyOfRow } from '../metadata/keys.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataView } from '../metadata-client.ts';
@@ -80,7 +81,7 @@ export class NotifiedView implements MetadataView {
   }
 
   queuesOf(vhost: string): Iterable<MetadataTables['queues']> {
-    return this.group('queues', this.state.queuesOf(vhost), (row) => row.vhost === vhost);
+    return this.group('queues', this.state.queuesOf(vhost), (row) => row.vhost === vhost && !isInternalQueue(row));
   }
 
   exchangesOf(vhost: string): Iterable<MetadataTables['exchanges']> {

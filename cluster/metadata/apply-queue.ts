@@ -14,6 +14,7 @@ import { vhostText } from './apply-vhost.ts';
 import type { CommandReply, Placement } from './commands.ts';
 import { groupKey, type QueueDefinition, rowKey } from './definitions.ts';
 import { isUp } from './election.ts';
+import { isInternalQueue } from './internal-queue.ts';
 import type { MetadataState } from './state.ts';
 
 export function declareQueue(
@@ -27,7 +28,7 @@ export function declareQueue(
   if (vhost === null) return { type: 'not-found', what: vhostText(queue.vhost) };
   const existing = state.get('queues', rowKey(queue.vhost, queue.name));
   if (existing !== null) return { type: 'exists', existing };
-  if (vhost.maxQueues >= 0 && state.queueCount(queue.vhost) >= vhost.maxQueues) {
+  if (vhost.maxQueues >= 0 && state.queueCount(queue.vhost) >= vhost.maxQueues && !isInternalQueue(queue)) {
     const limit = `queue limit in vhost '${vhost.name}' (${vhost.maxQueues}) is reached`;
     return { type: 'refused', reason: `cannot declare queue '${queue.name}': ${limit}` };
   }

@@ -81,6 +81,7 @@ function* removeVhost(state: MetadataState, vhost: VhostDefinition): Removal {
     yield* removeRows(state, 'bindings', state.bindingsFrom(name, exchange.name));
   }
   yield* removeRows(state, 'queues', state.queuesByVhost.rows(name));
+  yield* removeRows(state, 'queues', state.internalQueuesByVhost.rows(name));
   yield* removeRows(state, 'exchanges', state.exchangesByVhost.rows(name));
   yield* removeRows(state, 'policies', state.policiesByVhost.rows(name));
   yield* removeRows(state, 'operatorPolicies', state.operatorPoliciesByVhost.rows(name));

@@ -22,6 +22,7 @@ const FEATURES = {
   cluster_time: { level: 2, description: 'Message TTLs do not depend on the clock of the leader' },
   compared_logs: { level: 2, description: 'Replicas compare their logs when no leader is left' },
   counted_deaths: { level: 2, description: 'A message that a client publishes again can be dead-lettered again' },
+  internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   random_exchange: { level: 2, description: 'Exchange type x-random' },
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },

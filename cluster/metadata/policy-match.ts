@@ -13,6 +13,7 @@
  */
 import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
 import type { PolicyDefinition } from './definitions.ts';
+import { isInternalQueue } from './internal-queue.ts';
 
 export type PolicySubject =
   | { readonly kind: 'queue'; readonly type: 'classic' | 'quorum'; readonly name: string }
@@ -92,6 +93,7 @@ function firstMatch(
   subject: PolicySubject,
   tooComplex: string[],
 ): PolicyDefinition | null {
+  if (subject.kind === 'queue' && isInternalQueue(subject)) return null;
   for (const { policy, pattern } of policies) {
     if (pattern === null || !isMeantFor(policy.applyTo, subject)) continue;
     const outcome = pattern.test(subject.name);

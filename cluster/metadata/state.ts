@@ -9,6 +9,7 @@
 import type { MetadataView } from '../metadata-client.ts';
 import { BatchParts } from './batch-parts.ts';
 import { type Change, groupKey, type MetadataTables, type TableName } from './definitions.ts';
+import { isInternalQueue } from './internal-queue.ts';
 import { keyOfRow, TABLE_NAMES } from './keys.ts';
 import { Grouping, IndexedTable } from './table.ts';
 
@@ -23,7 +24,10 @@ export class MetadataState implements MetadataView {
   readonly bindingsByDestination = new Grouping<MetadataTables['bindings']>((row) =>
     destinationKey(row.vhost, row.destinationKind, row.destination),
   );
-  readonly queuesByVhost = new Grouping<MetadataTables['queues']>((row) => row.vhost);
+  readonly queuesByVhost = new Grouping<MetadataTables['queues']>((row) => (isInternalQueue(row) ? null : row.vhost));
+  readonly internalQueuesByVhost = new Grouping<MetadataTables['queues']>((row) =>
+    isInternalQueue(row) ? row.vhost : null,
+  );
   readonly queuesByLeader = new Grouping<MetadataTables['queues']>((row) => row.leader);
   readonly queuesByOwner = new Grouping<MetadataTables['queues']>((row) => row.owner?.nodeId ?? null);
   readonly queuesByConnection = new Grouping<MetadataTables['queues']>((row) =>
@@ -46,7 +50,13 @@ export class MetadataState implements MetadataView {
     permissions: new IndexedTable([this.permissionsByVhost, this.permissionsByUser]),
     topicPermissions: new IndexedTable([this.topicPermissionsByVhost, this.topicPermissionsByUser]),
     exchanges: new IndexedTable([this.exchangesByVhost, this.transientExchanges]),
-    queues: new IndexedTable([this.queuesByVhost, this.queuesByLeader, this.queuesByOwner, this.queuesByConnection]),
+    queues: new IndexedTable([
+      this.queuesByVhost,
+      this.internalQueuesByVhost,
+      this.queuesByLeader,
+      this.queuesByOwner,
+      this.queuesByConnection,
+    ]),
     bindings: new IndexedTable([this.bindingsBySource, this.bindingsByDestination]),
     policies: new IndexedTable([this.policiesByVhost]),
     operatorPolicies: new IndexedTable([this.operatorPoliciesByVhost]),

@@ -7,6 +7,7 @@
  */
 
 import type { Change, QueueDefinition } from '../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
@@ -27,6 +28,7 @@ import { exchangeTypes } from './exchange/registry.ts';
 import { Router } from './exchange/router.ts';
 import { Firehose } from './firehose.ts';
 import type { BrokerForFrontEnds } from './front-end.ts';
+import { InternalQueues } from './internal-queues.ts';
 import { LedQueues } from './led/led-queues.ts';
 import type { MessageStamp } from './message-stamp.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
@@ -91,6 +93,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly events = new ClientEvents();
   readonly connections = new BrokerConnectionRegistry(this.churn, this.events);
   readonly topology: Topology;
+  readonly internalQueues: InternalQueues;
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly session: SessionContext;
@@ -154,6 +157,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       stamp: parts.stamp ?? null,
       nextPublisherId: () => this.nextPublisherId(),
     };
+    this.internalQueues = new InternalQueues(this.session);
     metadata.subscribe(this);
   }
 
@@ -171,6 +175,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
         const nodes = [...metadata.view.rows('nodes')];
         return nodes.filter((node) => node.isUp !== false).map((node) => node.nodeId);
       },
+      onLeading: (queue) => this.internalQueues.onLeading(queue),
       forgetClients: (queueId) => remote.forgetQueue(queueId),
     });
   }
@@ -204,7 +209,9 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       return new UnusableQueue(definition, `queue type '${definition.type}' is not supported`, context.owner);
     }
     if (remote === null || (definition.replication === null && definition.leader === this.parts.nodeId)) {
-      return this.parts.createQueue(definition, policy, context);
+      const queue = this.parts.createQueue(definition, policy, context);
+      if (queue instanceof LocalQueue) this.internalQueues.onLeading(queue);
+      return queue;
     }
     return new QueueClient(definition, policy, remote.leader);
   }
@@ -242,7 +249,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   }
 
   private countQueues(before: QueueDefinition | null, after: QueueDefinition | null): void {
-    if (before?.id === after?.id) return;
+    if (before?.id === after?.id || isInternalQueue((after ?? before)!)) return;
     if (before?.leader === this.parts.nodeId) this.churn.queuesDeleted++;
     if (after?.leader === this.parts.nodeId) this.churn.queuesCreated++;
   }

@@ -1,5 +1,6 @@
 /** The exchanges, queues and bindings of one vhost. Only topology.ts adds and removes them. */
-import type { BindingDefinition, VhostDefinition } from '../../cluster/metadata/definitions.ts';
+import type { BindingDefinition, QueueDefinition, VhostDefinition } from '../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import { LazySet } from '../../proto/base/lazy-map.ts';
 import type { Address } from '../../proto/entry/address.ts';
 import type { Binding } from './exchange/binding.ts';
@@ -31,6 +32,8 @@ export class Vhost {
   definition: VhostDefinition;
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, QueueDestination>();
+  /** Separate from `queues`, so that routing and the requests of clients cannot find them. */
+  readonly internalQueues = new Map<string, QueueDestination>();
   /** By the key of the metadata's table. */
   readonly bindings = new Map<string, Binding>();
   /** Bindings whose exchange or queue is missing: only in damaged metadata. By the same key. */
@@ -45,6 +48,11 @@ export class Vhost {
   /** True if publishes and deliveries must be reported to the firehose. */
   get isTraced(): boolean {
     return this.definition.isTracing || this.taps.length > 0;
+  }
+
+  /** Returns the map in which a queue belongs. */
+  queuesLike(queue: QueueDefinition): Map<string, QueueDestination> {
+    return isInternalQueue(queue) ? this.internalQueues : this.queues;
   }
 
   get name(): string {

@@ -11,6 +11,7 @@ import type {
   UserDefinition,
   VhostDefinition,
 } from '../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import { namedUserLimits, namedVhostLimits } from '../admin/limits.ts';
 import { withoutCredentials } from '../admin/parameters/stored-parameters.ts';
 import { storedJson } from '../admin/records.ts';
@@ -56,7 +57,7 @@ export function eventsOfChange(change: Change): readonly BrokerEvent[] {
       return [...events, created];
     }
     case 'queues':
-      return queueEvents(change.before, change.after);
+      return isInternalQueue((change.after ?? change.before)!) ? [] : queueEvents(change.before, change.after);
     case 'bindings':
       return [
         ...(change.before === null ? [] : [bindingEvent('binding.deleted', change.before)]),

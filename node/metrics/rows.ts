@@ -4,6 +4,8 @@
  * The lists read the live collections of the broker, so a paused scrape holds no copy of them. They yield null for an
  * object that is left out, which lets the caller end its slice there.
  */
+
+import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import type { ReplicasStatus } from '../../cluster/replicas/replicas-status.ts';
 import type { Exchange } from '../broker/exchange/exchange.ts';
 import type { ChannelStatus, ClientConnection } from '../broker/front-end.ts';
@@ -68,14 +70,14 @@ export class QueueRow implements Row {
 
 /** Includes the queues that other nodes lead. */
 export function* clusterQueues({ broker }: MetricSources): Generator<LiveQueue> {
-  for (const { queue } of valuesOf(broker.topology.queuesById)) yield queue;
+  for (const { queue } of valuesOf(broker.topology.queuesById)) if (!isInternalQueue(queue.definition)) yield queue;
 }
 
-export function* queueRows({ broker, peers }: MetricSources, selection: Selection): Generator<QueueRow | null> {
-  for (const { queue } of valuesOf(broker.topology.queuesById)) {
+export function* queueRows(sources: MetricSources, selection: Selection): Generator<QueueRow | null> {
+  for (const queue of clusterQueues(sources)) {
     const { vhost, name } = queue.definition;
     const isListed = queue.isLed && selects(selection.vhosts, vhost) && selects(selection.queues, name);
-    yield isListed ? new QueueRow(queue, peers) : null;
+    yield isListed ? new QueueRow(queue, sources.peers) : null;
   }
 }
 

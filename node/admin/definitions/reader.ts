@@ -6,6 +6,7 @@
  */
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../../access/password-hash.ts';
 import { CLUSTER_NAME, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
@@ -283,6 +284,7 @@ class DefinitionsReader implements ReadDefinitions {
       replication: null,
     };
     if (queue.name === '') this.mistake('name: expected a text that is not empty');
+    if (isInternalQueue(queue)) this.mistake(`name: the prefix '${INTERNAL_QUEUE_PREFIX}' is reserved`);
     return { type: 'declare-queue', queue, nodeId };
   }
 

@@ -11,6 +11,7 @@ import {
   type QueueDefinition,
   type VhostDefinition,
 } from '../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { rabbitmqVersion } from '../../version.ts';
 import { namedVhostLimits } from '../limits.ts';
@@ -98,7 +99,7 @@ class DurableTopology {
   private readonly names = { queue: new Set<string>(), exchange: new Set<string>() };
 
   queueJson(row: QueueDefinition): PlainObject | null {
-    if (!row.isDurable || row.isExclusive) return null;
+    if (!row.isDurable || row.isExclusive || isInternalQueue(row)) return null;
     const { name, vhost, type } = row;
     this.names.queue.add(groupKey(vhost, name));
     return { name, vhost, durable: true, auto_delete: row.isAutoDelete, type, arguments: plainTable(row.arguments) };

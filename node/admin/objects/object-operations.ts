@@ -3,6 +3,7 @@
  * objects of a kind; these read only the objects of one page, and change objects with the permissions of a user.
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { PeerQuestions } from '../peers/peer-questions.ts';
@@ -54,7 +55,10 @@ export class NodeObjectOperations implements ObjectOperations {
   }
 
   sortedQueues(): Promise<readonly QueueDefinition[]> {
-    this.sorted ??= new Slices().sorted([...this.declared.rows('queues')], byVhostAndName);
+    this.sorted ??= new Slices().sorted(
+      [...this.declared.rows('queues')].filter((queue) => !isInternalQueue(queue)),
+      byVhostAndName,
+    );
     return this.sorted;
   }
 

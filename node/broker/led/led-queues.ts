@@ -25,6 +25,7 @@ export interface LedQueuesContext {
   policyOf(definition: QueueDefinition): EffectivePolicy;
   /** Returns the ids of the nodes that are not considered dead. */
   liveNodes(): Iterable<string>;
+  onLeading(queue: LocalQueue): void;
   /** Forgets the queue's holders and publishers at the end of a leadership. */
   forgetClients(queueId: number): void;
 }
@@ -92,6 +93,7 @@ export class LedQueues implements LeadershipListener {
     this.queues.set(queueId, led);
     queue.start();
     client.led = queue;
+    context.onLeading(queue);
     led.begin(queues.clock.monotonicMs());
     this.answer(queueId);
     return log;

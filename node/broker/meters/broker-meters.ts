@@ -4,6 +4,7 @@
  * The data plane calls these methods for each message, so they only add to numbers. `node/metrics` reads the numbers.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -30,6 +31,11 @@ export class BrokerMeters {
   };
   /** Null unless spans are exported. */
   observer: MessageObserver | null = null;
+
+  /** Returns the meters that a queue adds to. Those of an internal queue are not reported. */
+  ofQueue(queue: QueueDefinition): QueueTypeMeters {
+    return (isInternalQueue(queue) ? new BrokerMeters() : this).queueTypes[queue.type];
+  }
 
   onPublish(vhost: string, message: Message, queueCount: number): void {
     this.bodyBytes.observe(message.bodyBytes);

@@ -72,7 +72,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue = queue;
     this.context = context;
     this.returns = returns;
-    this.meters = context.meters.queueTypes[definition.type];
+    this.meters = context.meters.ofQueue(definition);
     this.epoch = definition.epoch;
     this.isStoring = definition.isDurable;
     this.settings = effectiveSettings(definition, policy);

@@ -3,6 +3,7 @@
  * counters.
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
+import { totalQueueCount } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { AdminRefusal } from '../../admin/operations.ts';
 import type {
@@ -128,7 +129,7 @@ export class ClusterStatistics implements StatisticsOperations {
 
   private declared(vhosts: readonly string[] | null): { readonly queues: number; readonly exchanges: number } {
     const { view } = this.parts;
-    if (vhosts === null) return { queues: view.size('queues'), exchanges: view.size('exchanges') };
+    if (vhosts === null) return { queues: totalQueueCount(view), exchanges: view.size('exchanges') };
     const wanted = new Set(vhosts);
     let exchanges = 0;
     for (const { vhost } of view.rows('exchanges')) if (wanted.has(vhost)) exchanges++;

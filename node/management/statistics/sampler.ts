@@ -7,6 +7,8 @@
  *
  * Has no timer: see `sampling.ts`.
  */
+
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { Exchange, ExchangeCounters } from '../../broker/exchange/exchange.ts';
 import type {
   ChannelCounters,
@@ -117,7 +119,7 @@ export class Sampler implements EndedCounters {
     }
     let count = 0;
     for (const { queue } of this.broker.topology.queuesById.values()) {
-      if (queue.isLed) this.sampleQueue(queue);
+      if (queue.isLed && !isInternalQueue(queue.definition)) this.sampleQueue(queue);
       if (++count % SLICE_COUNT === 0) yield;
     }
     for (const { exchanges } of this.broker.topology.vhosts.values()) {
@@ -163,7 +165,7 @@ export class Sampler implements EndedCounters {
     if (topology.queuesById.size + this.channels.count + connections.count > PRESENT_COUNT_MAX) return rows;
     for (const row of rows.values()) for (const column of levelColumns) row[column] = 0;
     for (const { queue } of topology.queuesById.values()) {
-      if (!queue.isLed) continue;
+      if (!queue.isLed || isInternalQueue(queue.definition)) continue;
       readQueue(queue, this.queueRow);
       this.queues.compare(queue.counters, this.queueRow, this.queueChange);
       const row = rowOf(rows, queue.definition.vhost);

@@ -127,8 +127,9 @@ export class ClusterExplainer {
     const { view, replicas } = this.parts;
     const running = runningIds(this.parts);
     const slices = new Slices();
-    for (const { name: vhost } of vhosts) {
-      for await (const batch of slices.batches([...view.queuesOf(vhost)])) {
+    for (const { name: vhost, internalQueues } of vhosts) {
+      const internal = Array.from(internalQueues.values(), ({ queue }) => queue.definition);
+      for await (const batch of slices.batches([...view.queuesOf(vhost), ...internal])) {
         for (const queue of batch.filter(({ leader }) => !running.has(leader))) {
           const rows = replicas?.of(queue)?.rows ?? [];
           const finding = availability({ leader: leaderNameOf(view, queue), numbers: null, replicas: rows });

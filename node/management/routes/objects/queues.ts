@@ -1,5 +1,6 @@
 /** Routes that list, declare, purge and delete queues, and list their consumers. */
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../../cluster/metadata/internal-queue.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { flagOf, isWanted, listAnswer, objectAnswer, objectList, wantedOf, withoutPaging } from '../../list-query.ts';
 import { consumerObjects, ownerFields } from '../../objects/client-objects.ts';
@@ -83,7 +84,7 @@ export function queueOf(
   { objects }: BrokerOperations,
 ): QueueDefinition {
   const found = objects.declared.get('queues', rowKey(vhost, queue));
-  if (found === null) throw notFound();
+  if (found === null || isInternalQueue(found)) throw notFound();
   return found;
 }
 
