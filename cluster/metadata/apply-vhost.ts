@@ -86,6 +86,7 @@ function* removeVhost(state: MetadataState, vhost: VhostDefinition): Removal {
   yield* removeRows(state, 'policies', state.policiesByVhost.rows(name));
   yield* removeRows(state, 'operatorPolicies', state.operatorPoliciesByVhost.rows(name));
   yield* removeRows(state, 'parameters', state.parametersByVhost.rows(name));
+  yield* removeRows(state, 'mqttSessions', state.mqttSessionsByVhost.rows(name));
   yield* removeRows(state, 'permissions', state.permissionsByVhost.rows(name));
   yield* removeRows(state, 'topicPermissions', state.topicPermissionsByVhost.rows(name));
   state.remove('vhosts', vhost);

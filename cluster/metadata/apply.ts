@@ -12,6 +12,7 @@
 import { BatchApplication, type SimpleCommand } from './apply-batch.ts';
 import { declareBinding, deleteBinding } from './apply-binding.ts';
 import { declareExchange, deleteExchange } from './apply-exchange.ts';
+import { endMqttSession, putMqttSession } from './apply-mqtt-session.ts';
 import { drainNode, endLife, nodeDown, nodeUp, raiseFeatureLevel, registerNode, removeNode } from './apply-node.ts';
 import { deleteParameter, deletePolicy, putParameter, putPolicy } from './apply-policy.ts';
 import { declareQueue, deleteQueue, endConnection } from './apply-queue.ts';
@@ -85,6 +86,8 @@ export function begin(state: MetadataState, command: Command, index: number): Ap
       return beginRemoval(state, nodeDown(state, command.nodeId, command.incarnation));
     case 'end-life':
       return beginRemoval(state, endLife(state, command.nodeId, command.incarnation));
+    case 'end-mqtt-session':
+      return beginRemoval(state, endMqttSession(state, command));
     case 'each':
       return beginRemoval(state, changeEach(state, command.commands));
     default:
@@ -195,6 +198,10 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
       return renewSession(state, command.session);
     case 'end-sessions':
       return endSessions(state, command.ids);
+    case 'put-mqtt-session':
+      return putMqttSession(state, command.session, index);
+    case 'end-mqtt-session':
+      return removeAtOnce(endMqttSession(state, command));
     case 'set-cluster-name':
       return setClusterName(state, command.name);
     case 'raise-feature-level':

@@ -35,7 +35,10 @@ interface ObjectShape {
 type ListShape = { readonly itemFields: Readonly<Record<string, Kind>>; readonly isOptional?: true };
 type Choice = { readonly oneOf: readonly string[] };
 
-const OWNER: Shape = { fields: { nodeId: 'text', incarnation: 'int', connectionId: 'text|null' }, isNullable: true };
+const OWNER: ObjectShape = {
+  fields: { nodeId: 'text', incarnation: 'int', connectionId: 'text|null' },
+  isNullable: true,
+};
 const NODE: Shape = {
   fields: {
     nodeId: 'text',
@@ -70,6 +73,30 @@ const USER: ObjectShape = {
   },
 };
 const SESSION: Shape = { fields: { id: 'text', user: 'text', expiresAtMs: 'int', version: 'int', sealed: 'text' } };
+const MQTT_WILL: Shape = {
+  fields: {
+    user: 'text',
+    topic: 'text',
+    qos: 'int',
+    isRetain: 'flag',
+    delaySeconds: 'int',
+    properties: 'text',
+    payload: 'text',
+  },
+  isNullable: true,
+};
+const MQTT_SESSION: Shape = {
+  fields: {
+    vhost: 'text',
+    clientId: 'text',
+    version: 'int',
+    owner: { fields: OWNER.fields },
+    disconnectedAtMs: 'int|null',
+    expirySeconds: 'int|null',
+    will: MQTT_WILL,
+    sharedQueues: 'texts',
+  },
+};
 const PERMISSION: Shape = { fields: { user: 'text', vhost: 'text', configure: 'text', write: 'text', read: 'text' } };
 const TOPIC_PERMISSION: Shape = {
   fields: { user: 'text', vhost: 'text', exchange: 'text', write: 'text', read: 'text' },
@@ -189,6 +216,8 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
   ['open-session', { session: SESSION, nowMs: 'int' }],
   ['renew-session', { session: SESSION }],
   ['end-sessions', { ids: 'texts' }],
+  ['put-mqtt-session', { session: MQTT_SESSION }],
+  ['end-mqtt-session', { vhost: 'text', clientId: 'text', version: 'int' }],
   ['set-cluster-name', { name: 'text' }],
   ['raise-feature-level', { level: 'int' }],
   ['batch-part', { batchId: 'text', part: 'int', commands: 'commands' }],

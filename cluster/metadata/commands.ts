@@ -9,6 +9,7 @@
 import type {
   BindingDefinition,
   ExchangeDefinition,
+  MqttSessionRecord,
   NodeDefinition,
   ParameterDefinition,
   PermissionDefinition,
@@ -190,6 +191,10 @@ export type Command =
   /** Changes a session if it exists. It keeps the later expiry, and its credentials unless the version is higher. */
   | { readonly type: 'renew-session'; readonly session: WebSession }
   | { readonly type: 'end-sessions'; readonly ids: readonly string[] }
+  /** Refused unless `session.version` is the version of the stored record, or 0 if there is none. */
+  | { readonly type: 'put-mqtt-session'; readonly session: MqttSessionRecord }
+  /** Deletes the record with this version, and the queues and subscriptions of its session. */
+  | { readonly type: 'end-mqtt-session'; readonly vhost: string; readonly clientId: string; readonly version: number }
   | { readonly type: 'set-cluster-name'; readonly name: string }
   /** Sent by the controller when every member supports `level`. Never lowers the level of the cluster. */
   | { readonly type: 'raise-feature-level'; readonly level: number }

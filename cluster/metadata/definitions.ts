@@ -174,6 +174,34 @@ export interface WebSession {
   readonly sealed: string;
 }
 
+/** An MQTT session that is persistent, or has a will or shared subscriptions. Key: JSON.stringify([vhost, clientId]). */
+export interface MqttSessionRecord {
+  readonly vhost: string;
+  readonly clientId: string;
+  /** Index of the command that last changed the record. */
+  readonly version: number;
+  /** The node that publishes the will and ends the session, and the client's connection if it has one. */
+  readonly owner: Owner;
+  /** In message time. Null while the client is connected. */
+  readonly disconnectedAtMs: number | null;
+  /** Null: the session never expires. */
+  readonly expirySeconds: number | null;
+  readonly will: StoredWill | null;
+  /** The queues of its shared subscriptions. */
+  readonly sharedQueues: readonly string[];
+}
+
+export interface StoredWill {
+  readonly user: string;
+  readonly topic: string;
+  readonly qos: number;
+  readonly isRetain: boolean;
+  readonly delaySeconds: number;
+  /** The encoded MQTT 5 properties and the payload, in base64. */
+  readonly properties: string;
+  readonly payload: string;
+}
+
 /**
  * Set by a node that is about to stop or leave. It leads no new queues, and other nodes take over those that
  * it leads.
@@ -226,6 +254,7 @@ export interface MetadataTables {
   readonly operatorPolicies: PolicyDefinition;
   readonly parameters: ParameterDefinition;
   readonly sessions: WebSession;
+  readonly mqttSessions: MqttSessionRecord;
   readonly nodes: NodeDefinition;
   /** Has a single row, with the key 'cluster'. */
   readonly cluster: {

@@ -24,6 +24,7 @@ const FEATURES = {
   counted_deaths: { level: 2, description: 'A message that a client publishes again can be dead-lettered again' },
   internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
+  mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },
   random_exchange: { level: 2, description: 'Exchange type x-random' },
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },
   remote_peek: { level: 2, description: 'Peek, copy and move for queues that another node leads' },

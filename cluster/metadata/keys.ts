@@ -23,6 +23,7 @@ export const TABLE_NAMES: readonly TableName[] = [
   'operatorPolicies',
   'parameters',
   'sessions',
+  'mqttSessions',
   'nodes',
   'cluster',
 ];
@@ -41,6 +42,7 @@ const keyOf: KeyOf = {
   operatorPolicies: (row) => rowKey(row.vhost, row.name),
   parameters: (row) => rowKey(row.component, row.vhost, row.name),
   sessions: (row) => row.id,
+  mqttSessions: (row) => rowKey(row.vhost, row.clientId),
   nodes: (row) => row.nodeId,
   cluster: () => CLUSTER_KEY,
 };

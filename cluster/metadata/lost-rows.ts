@@ -20,6 +20,7 @@ const LOSABLE: readonly string[] = [
   'operatorPolicies',
   'parameters',
   'sessions',
+  'mqttSessions',
   'nodes',
 ] satisfies TableName[];
 

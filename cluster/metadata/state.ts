@@ -43,6 +43,7 @@ export class MetadataState implements MetadataView {
   readonly operatorPoliciesByVhost = new Grouping<MetadataTables['policies']>((row) => row.vhost);
   readonly parametersByVhost = new Grouping<MetadataTables['parameters']>((row) => row.vhost);
   readonly sessionsByUser = new Grouping<MetadataTables['sessions']>((row) => row.user);
+  readonly mqttSessionsByVhost = new Grouping<MetadataTables['mqttSessions']>((row) => row.vhost);
 
   private readonly tables: Tables = {
     vhosts: new IndexedTable([]),
@@ -62,6 +63,7 @@ export class MetadataState implements MetadataView {
     operatorPolicies: new IndexedTable([this.operatorPoliciesByVhost]),
     parameters: new IndexedTable([this.parametersByVhost]),
     sessions: new IndexedTable([this.sessionsByUser]),
+    mqttSessions: new IndexedTable([this.mqttSessionsByVhost]),
     nodes: new IndexedTable([]),
     cluster: new IndexedTable([]),
   };

@@ -70,6 +70,7 @@ export function eventsOfChange(change: Change): readonly BrokerEvent[] {
     case 'parameters':
       return parameterEvents(change.before, change.after);
     case 'sessions':
+    case 'mqttSessions':
     case 'nodes':
     case 'cluster':
       return [];

@@ -38,6 +38,7 @@ export const TABLE_OF_GROUPING = {
   policiesByVhost: 'policies',
   operatorPoliciesByVhost: 'operatorPolicies',
   sessionsByUser: 'sessions',
+  mqttSessionsByVhost: 'mqttSessions',
   parametersByVhost: 'parameters',
 } as const;
 

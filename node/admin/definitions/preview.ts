@@ -36,6 +36,7 @@ const KINDS: Readonly<Record<TableName, string>> = {
   operatorPolicies: 'operator_policy',
   parameters: 'parameter',
   sessions: 'session',
+  mqttSessions: 'mqtt_session',
   nodes: 'node',
   cluster: 'cluster',
 };

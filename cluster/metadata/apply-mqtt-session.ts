@@ -1,0 +1,75 @@
+/**
+ * Applies commands about MQTT sessions. They may be proposed only with the feature `mqtt_sessions`.
+ *
+ * Each command names the version of the record that it is based on. If a session expires on one node while its client
+ * resumes it on another, only one of the two commands takes effect.
+ */
+import { findField } from '../../proto/amqp091/field-table.ts';
+import { removeIfUnused } from './apply-exchange.ts';
+import { removeQueue } from './apply-queue.ts';
+import { type Removal, removeAtOnce } from './apply-removal.ts';
+import { vhostText } from './apply-vhost.ts';
+import type { Command, CommandReply } from './commands.ts';
+import { type BindingDefinition, type MqttSessionRecord, rowKey } from './definitions.ts';
+import type { MetadataState } from './state.ts';
+
+/** Each member of a shared subscription has its own binding to the queue. This argument contains its client id. */
+export const MEMBER_ARGUMENT = 'x-mqtt-client-id';
+
+export const SESSION_QUEUE_KINDS = ['qos0', 'qos1'] as const;
+export type SessionQueueKind = (typeof SESSION_QUEUE_KINDS)[number];
+
+const OUTDATED: CommandReply = { type: 'refused', reason: 'the MQTT session has changed meanwhile' };
+
+/** Returns the name that RabbitMQ uses. */
+export function sessionQueueName(clientId: string, kind: SessionQueueKind): string {
+  return `mqtt-subscription-${clientId}${kind}`;
+}
+
+/** Returns the client id in the binding of a shared subscription, or null for any other binding. */
+export function memberOf(binding: BindingDefinition): string | null {
+  const member = findField(binding.arguments, MEMBER_ARGUMENT);
+  return member?.t === 'S' ? member.v : null;
+}
+
+/** Stores a record. The session leaves the shared subscriptions that only the previous record lists. */
+export function putMqttSession(state: MetadataState, session: MqttSessionRecord, index: number): CommandReply {
+  if (state.get('vhosts', session.vhost) === null) return { type: 'not-found', what: vhostText(session.vhost) };
+  const stored = state.get('mqttSessions', rowKey(session.vhost, session.clientId));
+  if ((stored?.version ?? 0) !== session.version) return OUTDATED;
+  for (const name of stored?.sharedQueues ?? []) {
+    if (!session.sharedQueues.includes(name)) removeAtOnce(leaveSharedQueue(state, session, name));
+  }
+  state.put('mqttSessions', { ...session, version: index });
+  return { type: 'ok' };
+}
+
+export function endMqttSession(
+  state: MetadataState,
+  { vhost, clientId, version }: Extract<Command, { type: 'end-mqtt-session' }>,
+): Removal | CommandReply {
+  const stored = state.get('mqttSessions', rowKey(vhost, clientId));
+  return stored?.version === version ? removeSession(state, stored) : OUTDATED;
+}
+
+function* removeSession(state: MetadataState, session: MqttSessionRecord): Removal {
+  for (const kind of SESSION_QUEUE_KINDS) {
+    const queue = state.get('queues', rowKey(session.vhost, sessionQueueName(session.clientId, kind)));
+    if (queue !== null) yield* removeQueue(state, queue);
+  }
+  for (const name of session.sharedQueues) yield* leaveSharedQueue(state, session, name);
+  state.remove('mqttSessions', session);
+}
+
+/** Removes the bindings of one member. The queue is deleted with its last member. */
+function* leaveSharedQueue(state: MetadataState, { vhost, clientId }: MqttSessionRecord, name: string): Removal {
+  const queue = state.get('queues', rowKey(vhost, name));
+  if (queue === null) return;
+  const members = [...state.bindingsTo(vhost, 'queue', name)].filter((binding) => memberOf(binding) !== null);
+  const own = members.filter((binding) => memberOf(binding) === clientId);
+  if (own.length === members.length) return yield* removeQueue(state, queue);
+  for (const binding of own) {
+    state.remove('bindings', binding);
+    yield* removeIfUnused(state, vhost, binding.source);
+  }
+}
