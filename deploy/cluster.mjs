@@ -1,6 +1,7 @@
 // Starts a cluster on this machine, for trying Warren out:
 //
 //   npm run cluster -- [--demo] [--nodes 3] [--data-dir ./cluster-data] [--ready-file FILE] [--program FILE]
+//                      [--set KEY=VALUE]...
 //
 // Each node is a process with its own folder and free ports. When all nodes are ready, the script prints example
 // commands. Ctrl-C stops the nodes, and SIGUSR2 restarts those that have exited. Running the script again with the same
@@ -33,6 +34,7 @@ const { values } = parseArgs({
     demo: { type: 'boolean', default: false },
     nodes: { type: 'string', default: '3' },
     'data-dir': { type: 'string' },
+    set: { type: 'string', multiple: true, default: [] },
     'ready-file': { type: 'string' },
     program: { type: 'string', default: fileURLToPath(new URL('../bin/warren', import.meta.url)) },
   },
@@ -156,10 +158,15 @@ function start(node, plan, cookieFile) {
     ...plan.map(({ name, peerPort }, i) => `cluster_formation.classic_config.nodes.${i + 1}=${name}:${peerPort}`),
     `cluster.port=${node.peerPort}`,
     'cluster.interface=127.0.0.1',
-    ...['management', 'prometheus'].flatMap((service) => [`${service}.tcp.ip=127.0.0.1`, `${service}.tcp.port=0`]),
+    ...['management', 'prometheus', 'web_mqtt'].flatMap((service) => [
+      `${service}.tcp.ip=127.0.0.1`,
+      `${service}.tcp.port=0`,
+    ]),
+    'mqtt.listeners.tcp.default=127.0.0.1:0',
     'log.console.level=warning',
     // The demo has no node to spare, so it must not mistake a busy machine for a second failure.
     ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),
+    ...values.set,
   ];
   const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', '127.0.0.1:0'];
   const words = [...flags, '--ready-file', join(folder, 'ready.json'), ...settings.flatMap((set) => ['--set', set])];
@@ -196,7 +203,7 @@ function explain(nodes) {
   const [first] = nodes;
   const lines = nodes.map(
     ({ nodeName, pid, ports }) =>
-      `  ${nodeName}: amqp://localhost:${ports.amqp}, http://127.0.0.1:${ports.management}, process ${pid}`,
+      `  ${nodeName}: amqp://localhost:${ports.amqp}, mqtt://localhost:${ports.mqtt}, http://127.0.0.1:${ports.management}, process ${pid}`,
   );
   console.log(`A cluster of ${nodes.length}, in ${root}:\n${lines.join('\n')}\n`);
   const control = `bin/warrenctl --cookie-file ${first.cookieFile} --data-dir ${folderOf(first.nodeName)}`;

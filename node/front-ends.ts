@@ -2,8 +2,8 @@
  * Opens the listeners that clients connect to, and ends their connections when
  * the node stops.
  *
- * If the default port cannot be opened, the node logs a warning and starts without it. If a configured port cannot be
- * opened, the start fails.
+ * If the default AMQP port cannot be opened, the node logs a warning and starts without it. If a configured one cannot
+ * be opened, the start fails. The ports of other protocols are managed by `ProtocolPorts`.
  */
 import { ownDescriptorLimits } from '../cluster/drivers/peer/descriptors.ts';
 import type { MetadataView } from '../cluster/metadata-client.ts';
@@ -18,7 +18,7 @@ import type { Broker } from './broker/broker.ts';
 import type { NodeConfig } from './config/config.ts';
 import type { ListenAddress } from './config/values.ts';
 import type { Log } from './log.ts';
-import type { NodeOptions } from './node-options.ts';
+import type { ClientPorts, NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
 import type { ListenerTls } from './protocols/accept/acceptor.ts';
 import { ChannelPace } from './protocols/amqp091/channel-pace.ts';
@@ -30,10 +30,15 @@ import type { FrontEndContext } from './protocols/front-end-context.ts';
 import { HANDSHAKES_MAX, Handshakes } from './protocols/handshakes.ts';
 import { InputTurn } from './protocols/input/input-turn.ts';
 import { Listener, ListenFault } from './protocols/listener.ts';
+import { ProtocolPorts } from './protocols/ports/protocol-ports.ts';
+import { pluginProtocols } from './protocols/ports/registry.ts';
+import type { NodeServices } from './protocols/ports/service.ts';
 import { protocols } from './protocols/registry.ts';
 import { SystemTimers } from './protocols/timers.ts';
 import { UnfinishedContents, unfinishedBytesMax } from './protocols/unfinished-contents.ts';
 import type { NodeTls } from './tls/node-tls.ts';
+import type { ServerTls } from './tls/server-tls.ts';
+import type { TrustStore } from './tls/trust-store.ts';
 import { warrenVersion } from './version.ts';
 
 /** RabbitMQ's text of connection.close at a stop (behaviour 149). */
@@ -41,8 +46,16 @@ const SHUTDOWN_TEXT = "broker forced connection closure with reason 'shutdown'";
 /** Clients have this long to answer connection.close; then the sockets end with the process. */
 const CLOSE_MS_MAX = 3000;
 
+export interface FrontEndParts extends NodeServices {
+  readonly options: NodeOptions;
+  readonly access: { forProtocol(protocol: string): Access };
+  readonly warnings: Warnings;
+  readonly tls: NodeTls;
+}
+
 export class FrontEnds {
-  private readonly listeners: readonly Listener[];
+  private readonly listeners: Listener[] = [];
+  private readonly protocolPorts: ProtocolPorts[] = [];
   private readonly broker: Broker;
   private readonly endings: Endings;
   private readonly room: ConnectionRoom;
@@ -53,8 +66,7 @@ export class FrontEnds {
   /** Shown in `status`; set when the HTTP services are open. */
   httpListeners: () => readonly ListenerStatus[] = () => [];
 
-  private constructor(listeners: readonly Listener[], broker: Broker, context: FrontEndContext, watch: RoomWatch) {
-    this.listeners = listeners;
+  private constructor(broker: Broker, context: FrontEndContext, watch: RoomWatch) {
     this.broker = broker;
     this.endings = context.endings;
     this.room = context.room;
@@ -63,38 +75,47 @@ export class FrontEnds {
   }
 
   /** @throws StartError */
-  static async open(
-    options: NodeOptions,
-    broker: Broker,
-    access: Access,
-    view: MetadataView,
-    warnings: Warnings,
-    tls: NodeTls,
-  ): Promise<FrontEnds> {
-    const { config, log } = options;
+  static async open(parts: FrontEndParts): Promise<FrontEnds> {
+    const { options, broker, access, metadata, warnings, tls } = parts;
+    const {
+      config: { values },
+      plugins,
+      log,
+    } = options;
     const watch = new RoomWatch(ownDescriptorLimits(), systemDescriptors, warnings);
-    const context = contextOf(options, broker, access, view, watch);
-    const listeners: Listener[] = [];
+    const context = contextOf(options, broker, access.forProtocol('amqp091'), metadata.view, watch);
+    const sharedCertificates = certificatesOnDemand(options, tls);
+    const frontEnds = new FrontEnds(broker, context, watch);
     try {
-      for (const { address, listenerTls } of await placesOf(options, tls)) {
-        const listener = await openListener(address, listenerTls, config.values, context, log);
-        if (listener !== null) listeners.push(listener);
+      for (const { address, listenerTls } of await placesOf(values, sharedCertificates)) {
+        const listener = await openListener(address, listenerTls, values, context, log);
+        if (listener !== null) frontEnds.listeners.push(listener);
+      }
+      for (const protocol of pluginProtocols) {
+        const own = { ...context, access: access.forProtocol(protocol.name) };
+        const ports = new ProtocolPorts(protocol, { ...parts, context: own, values, plugins, sharedCertificates });
+        frontEnds.protocolPorts.push(ports);
+        await ports.open();
       }
     } catch (error) {
-      for (const listener of listeners) listener.close();
+      await frontEnds.close();
       throw error;
     }
-    return new FrontEnds(listeners, broker, context, watch);
+    return frontEnds;
   }
 
-  /** The first AMQP port without TLS, null when none is open. */
-  get amqpPort(): number | null {
-    return this.listeners.find(({ tls }) => tls === null)?.port ?? null;
-  }
-
-  /** The first AMQP port with TLS, null when none is open. */
-  get amqpsPort(): number | null {
-    return this.listeners.find(({ tls }) => tls !== null)?.port ?? null;
+  /** Returns the first open port of each kind. */
+  ports(): ClientPorts {
+    const listeners = this.status();
+    const portOf = (wanted: string) => listeners.find(({ protocol }) => protocol === wanted)?.port ?? null;
+    return {
+      amqp: portOf('amqp'),
+      amqps: portOf('amqp/ssl'),
+      mqtt: portOf('mqtt'),
+      mqtts: portOf('mqtt/ssl'),
+      webMqtt: portOf('http/web-mqtt'),
+      webMqtts: portOf('https/web-mqtt'),
+    };
   }
 
   status(): readonly ListenerStatus[] {
@@ -105,7 +126,8 @@ export class FrontEnds {
         ? { protocol: 'amqp', purpose: 'AMQP 0-9-1' }
         : { protocol: 'amqp/ssl', purpose: 'AMQP 0-9-1 over TLS', certificates: listener.tls.certificates.status() }),
     }));
-    return [...this.adminListeners(), ...amqp, ...this.httpListeners()];
+    const others = this.protocolPorts.flatMap((ports) => ports.status());
+    return [...this.adminListeners(), ...amqp, ...others, ...this.httpListeners()];
   }
 
   descriptors(): DescriptorStatus {
@@ -116,12 +138,14 @@ export class FrontEnds {
   async close(): Promise<void> {
     this.stopWatch();
     for (const listener of this.listeners) listener.close();
+    for (const ports of this.protocolPorts) await ports.close();
     const { connections, clock } = this.broker;
     for (const connection of [...connections.all()]) connection.close(SHUTDOWN_TEXT);
     const until = clock.monotonicMs() + CLOSE_MS_MAX;
     while (connections.count + this.endings.count > 0 && clock.monotonicMs() < until) {
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
+    for (const ports of this.protocolPorts) await ports.stop();
   }
 }
 
@@ -188,17 +212,26 @@ interface Place {
 }
 
 /** Returns the configured addresses, those without TLS first. @throws StartError for certificates that can't be used */
-async function placesOf({ config: { values }, plugins }: NodeOptions, tls: NodeTls): Promise<readonly Place[]> {
+async function placesOf(values: NodeConfig, certificates: () => Promise<ServerTls>): Promise<readonly Place[]> {
   const plain = values.tcpListeners.map((address) => ({ address, listenerTls: null }));
   if (values.tlsListeners.length === 0) return plain;
-  const { trustStoreDirectory: directory, trustStoreRefreshSeconds: refreshSeconds } = values;
-  const trustStore = directory === null ? null : await tls.openTrustStore(directory, refreshSeconds * 1000);
-  // RabbitMQ's plugin makes certificates mandatory. A configuration that relies on this must not admit all clients.
-  const isRequired = trustStore !== null || plugins.isEnabled('rabbitmq_trust_store');
-  const required = isRequired ? { isPeerVerified: true, isPeerCertRequired: true } : {};
-  const certificates = await tls.open('ssl_options', { ...values.tlsOptions, ...required }, trustStore);
-  const listenerTls = { certificates, handshakeTimeoutMs: values.tlsHandshakeTimeoutMs };
+  const listenerTls = { certificates: await certificates(), handshakeTimeoutMs: values.tlsHandshakeTimeoutMs };
   return [...plain, ...values.tlsListeners.map((address) => ({ address, listenerTls }))];
+}
+
+/** Returns a function that loads the certificates in `ssl_options` once, for the listeners of all protocols. */
+function certificatesOnDemand({ config: { values }, plugins }: NodeOptions, tls: NodeTls): () => Promise<ServerTls> {
+  const { trustStoreDirectory: directory, trustStoreRefreshSeconds: refreshSeconds } = values;
+  let trustStore: TrustStore | null = null;
+  let certificates: ServerTls | null = null;
+  return async () => {
+    if (directory !== null) trustStore ??= await tls.openTrustStore(directory, refreshSeconds * 1000);
+    // RabbitMQ's plugin makes certificates mandatory. A configuration that relies on this must not admit all clients.
+    const isRequired = trustStore !== null || plugins.isEnabled('rabbitmq_trust_store');
+    const required = isRequired ? { isPeerVerified: true, isPeerCertRequired: true } : {};
+    certificates ??= await tls.open('ssl_options', { ...values.tlsOptions, ...required }, trustStore);
+    return certificates;
+  };
 }
 
 /** Returns null if the default port is taken. @throws StartError for a port that was set and can't be opened */

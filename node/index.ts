@@ -16,6 +16,7 @@ import type { LogLevel } from './config/settings-node.ts';
 import { NodeHost } from './host/node-host.ts';
 import { createLog, type Log, silentLog } from './log.ts';
 import { type NodePorts, type NodeTesting, type RunningNode, StartError } from './node-options.ts';
+import { pluginsOfSettings } from './plugins/catalogue.ts';
 import { Plugins } from './plugins/plugins.ts';
 
 export { ConfigError } from './config/config.ts';
@@ -31,6 +32,8 @@ export interface StartNodeOptions {
   readonly host?: string;
   /** True serves warrenctl too. Default false. */
   readonly admin?: boolean;
+  /** True also serves MQTT and MQTT over WebSocket, on free ports unless `config` sets them. Default false. */
+  readonly mqtt?: boolean;
   /** Default silent. */
   readonly log?: LogLevel | Log;
   /** Settings as in rabbitmq.conf: `{ 'max_message_size': '1MB' }`. */
@@ -63,6 +66,8 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     configFiles: [],
     plugins: new Plugins([
       ...(options.plugins ?? []),
+      ...(options.mqtt === true ? ['rabbitmq_mqtt', 'rabbitmq_web_mqtt'] : []),
+      ...pluginsOfSettings(Object.keys(options.config ?? {})),
       ...(config.isSet.has('managementPort') || config.isSet.has('managementTlsPort') ? ['rabbitmq_management'] : []),
       ...(config.isSet.has('prometheusPort') || config.isSet.has('prometheusTlsPort') ? ['rabbitmq_prometheus'] : []),
     ]),
@@ -89,12 +94,15 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
 function entriesOf(options: StartNodeOptions): readonly Entry[] {
   const entry = (key: string, text: string): Entry => ({ key, text, layer: Layer.set, origin: 'startNode' });
   const entries = Object.entries(options.config ?? {}).map(([key, value]) => entry(key, String(value)));
-  const hasListener = entries.some(({ key }) => key.startsWith('listeners.tcp'));
-  if (!hasListener || options.port !== undefined || options.host !== undefined) {
-    const host = options.host ?? '127.0.0.1';
-    const address = host.includes(':') ? `[${host}]` : host;
+  const has = (keys: RegExp): boolean => entries.some(({ key }) => keys.test(key));
+  const host = options.host ?? '127.0.0.1';
+  const address = host.includes(':') ? `[${host}]` : host;
+  if (!has(/^listeners\.tcp/) || options.port !== undefined || options.host !== undefined) {
     entries.push(entry('listeners.tcp.default', `${address}:${options.port ?? 0}`));
   }
+  if (!has(/^mqtt\.listeners\.tcp/)) entries.push(entry('mqtt.listeners.tcp.default', `${address}:0`));
+  if (!has(/^web_mqtt\.tcp\.ip/)) entries.push(entry('web_mqtt.tcp.ip', host));
+  if (!has(/^web_mqtt\.tcp\.port/)) entries.push(entry('web_mqtt.tcp.port', '0'));
   if (options.dataDir === undefined) entries.push(entry('warren.ephemeral', 'true'));
   else entries.push(entry('warren.data_dir', options.dataDir));
   return entries;

@@ -49,11 +49,18 @@ export interface NodeOptions {
   onFatal(error: Error): void;
 }
 
-export interface NodePorts {
-  /** The first AMQP listener without TLS; null when none is open. */
+/** The first listener of each kind at the start of the node, or null. Names that end in `s` have TLS. */
+export interface ClientPorts {
   readonly amqp: number | null;
-  /** The first AMQP listener with TLS; null when none is open. */
   readonly amqps: number | null;
+  readonly mqtt: number | null;
+  readonly mqtts: number | null;
+  /** MQTT over WebSocket. */
+  readonly webMqtt: number | null;
+  readonly webMqtts: number | null;
+}
+
+export interface NodePorts extends ClientPorts {
   readonly admin: number | null;
   /** The management API over HTTP. */
   readonly management: number | null;

@@ -188,19 +188,22 @@ export class WarrenNode implements RunningNode {
         alarms,
       });
       stopParts.push(() => announcements.stop());
-      const frontEnds = await FrontEnds.open(
+      const frontEnds = await FrontEnds.open({
         options,
+        nodeId: stores.nodeId,
+        incarnation: stores.incarnation,
+        time,
+        questions: peers?.questions ?? null,
         broker,
-        access.forProtocol('amqp091'),
-        metadata.view,
+        access,
+        metadata,
         warnings,
         tls,
-      );
+      });
       stopParts.push(() => frontEnds.close());
 
       const ports: { -readonly [K in keyof NodePorts]: NodePorts[K] } = {
-        amqp: frontEnds.amqpPort,
-        amqps: frontEnds.amqpsPort,
+        ...frontEnds.ports(),
         admin: null,
         management: null,
         prometheus: null,
@@ -237,7 +240,7 @@ export class WarrenNode implements RunningNode {
       ports.management = http.portOf('rabbitmq_management');
       ports.prometheus = http.portOf('rabbitmq_prometheus');
       if (adminEndpoint !== null) {
-        const admin = await adminEndpoint.open(frontEnds.amqpPort);
+        const admin = await adminEndpoint.open(ports.amqp);
         adminEndpoint.serve(operations);
         stopParts.push(() => adminEndpoint.serve(null));
         ports.admin = admin.port;

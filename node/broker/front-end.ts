@@ -104,6 +104,8 @@ export interface ConnectionStatus {
   readonly counters: ConnectionCounters;
   /** As sent, converted to plain JSON. */
   readonly clientProperties: Readonly<Record<string, unknown>>;
+  /** Returns the list columns that only this protocol has, as plain JSON. */
+  readonly details?: () => Readonly<Record<string, unknown>>;
 }
 
 export interface ChannelStatus {

@@ -1,5 +1,5 @@
 /**
- * Translates the classic names of TLS, proxy and HTTP listener settings into keys of rabbitmq.conf.
+ * Translates the classic names of TLS, proxy, HTTP and MQTT settings into keys of rabbitmq.conf.
  *
  * The names are nested lists of `{name, value}`, so the translation is a tree of rules. A name or a form of value
  * without a rule is reported as having no effect.
@@ -81,6 +81,53 @@ function httpListeners(service: string): Rules {
   };
 }
 
+/** The listeners of a protocol plugin. */
+function tcpPorts(prefix: string): Rules {
+  const listeners =
+    (key: string): Rule =>
+    (term, path, output) => {
+      if (term.type === 'list' && term.items.length === 0) output.add(key, 'none', term);
+      else list(key, listenerText)(term, path, output);
+    };
+  const options = group(values(`${prefix}.tcp_listen_options.`, 'backlog', 'nodelay', 'keepalive'));
+  return {
+    proxy_protocol: value(`${prefix}.proxy_protocol`),
+    tcp_listeners: listeners(`${prefix}.listeners.tcp`),
+    ssl_listeners: listeners(`${prefix}.listeners.ssl`),
+    tcp_listen_options: (term, path, output) =>
+      options(
+        term.type === 'list' ? { ...term, items: term.items.filter((item) => !isAlwaysOn(item)) } : term,
+        path,
+        output,
+      ),
+  };
+}
+
+/** Whether a socket option describes what every listener does. It needs no warning then. */
+function isAlwaysOn(option: ErlangTerm): boolean {
+  const words = option.type === 'tuple' ? option.items : [option];
+  return ['binary', 'packet raw', 'reuseaddr true'].includes(words.map(scalarText).join(' '));
+}
+
+function webSocketPorts(prefix: string): Rules {
+  const port = (start: string): Rules => ({
+    ...values(`${start}.`, 'port', 'backlog'),
+    ip: value(`${start}.ip`, addressText),
+    max_connections: value(`${prefix}.max_connections`),
+  });
+  return {
+    ...values(`${prefix}.`, 'ws_path', 'proxy_protocol', 'max_connections'),
+    allow_origins: list(`${prefix}.allow_origins`),
+    tcp_config: (term, path, output) => {
+      if (term.type === 'list' && term.items.length === 0) output.add(`${prefix}.tcp.listener`, 'none', term);
+      else group(port(`${prefix}.tcp`))(term, path, output);
+    },
+    ssl_config: group({ ...port(`${prefix}.ssl`), ...tls(`${prefix}.ssl`) }),
+    cowboy_opts: group(values(`${prefix}.cowboy_opts.`, 'idle_timeout', 'timeout')),
+    cowboy_ws_opts: group(values(`${prefix}.ws_opts.`, 'idle_timeout', 'max_frame_size')),
+  };
+}
+
 /** `"127.0.0.1"`, `{127,0,0,1}`, or a tuple of eight numbers. */
 function addressText(term: ErlangTerm): string | null {
   if (term.type !== 'tuple') return scalarText(term);
@@ -121,6 +168,16 @@ function rulesOf(application: string): Rules {
         ...values('prometheus.', 'path', 'return_per_object_metrics', 'filter_aggregated_queue_metrics_pattern'),
         authentication: group(values('prometheus.authentication.', 'enabled')),
       };
+    case 'rabbitmq_mqtt':
+      return {
+        ...tcpPorts('mqtt'),
+        ...values('mqtt.', 'allow_anonymous', 'default_user', 'default_pass', 'ssl_cert_login', 'login_timeout'),
+        ...values('mqtt.', 'vhost', 'exchange', 'durable_queue_type', 'retained_message_store', 'sparkplug'),
+        ...values('mqtt.', 'subscription_ttl', 'max_session_expiry_interval_seconds', 'prefetch', 'mailbox_soft_limit'),
+        ...values('mqtt.', 'max_packet_size_authenticated', 'max_packet_size_unauthenticated', 'topic_alias_maximum'),
+      };
+    case 'rabbitmq_web_mqtt':
+      return webSocketPorts('web_mqtt');
     case 'rabbitmq_trust_store':
       return {
         directory: value('trust_store.directory'),

@@ -14,6 +14,7 @@ import { clusterSettings, partitionHandlingNotes } from './settings-cluster.ts';
 import { eventSettings } from './settings-events.ts';
 import { limitSettings } from './settings-limits.ts';
 import { managementSettings } from './settings-management.ts';
+import { mqttSettings } from './settings-mqtt.ts';
 import { networkSettings } from './settings-network.ts';
 import { nodeSettings } from './settings-node.ts';
 import { prometheusSettings } from './settings-prometheus.ts';
@@ -27,6 +28,7 @@ import { usableEntries } from './unusable-values.ts';
 export const settings = {
   ...networkSettings,
   ...tlsSettings,
+  ...mqttSettings,
   ...clusterSettings,
   ...userSettings,
   ...authSettings,

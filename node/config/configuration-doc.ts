@@ -7,6 +7,7 @@ import { knownKeys } from './known-keys.ts';
 import { authSettings } from './settings-auth.ts';
 import { clusterSettings } from './settings-cluster.ts';
 import { limitSettings } from './settings-limits.ts';
+import { mqttSettings } from './settings-mqtt.ts';
 import { networkSettings } from './settings-network.ts';
 import { nodeSettings } from './settings-node.ts';
 import { statisticsSettings } from './settings-statistics.ts';
@@ -16,6 +17,7 @@ import { userSettings } from './settings-users.ts';
 const sections: readonly { readonly title: string; readonly settings: object }[] = [
   { title: 'Listeners and client connections', settings: networkSettings },
   { title: 'TLS for client connections', settings: tlsSettings },
+  { title: 'MQTT', settings: mqttSettings },
   { title: 'Cluster', settings: clusterSettings },
   { title: 'Users', settings: userSettings },
   { title: 'Authentication', settings: authSettings },
@@ -53,7 +55,7 @@ const withoutEffect = `## RabbitMQ settings without effect
 Warren accepts these settings of RabbitMQ 3.13 and ignores them. For each one that is set, the log has a warning with the
 reason. \`*\` stands for one word, \`**\` for any number of words.
 
-A time-out or size of TLS, HTTP, statistics or an authentication backend that is outside the supported range is also
+A time-out or size of TLS, HTTP, MQTT, statistics or an authentication backend that is outside the supported range is also
 ignored with a warning. Encrypted values (\`encrypted:...\`) are not decrypted.
 
 | Reason | Settings |

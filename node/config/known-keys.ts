@@ -33,6 +33,10 @@ export const knownKeys: readonly KnownKeys[] = [
       'tcp_listen_options.*',
       'tcp_listen_options.linger.*',
       'num_acceptors.*',
+      'mqtt.num_acceptors.*',
+      'mqtt.tcp_listen_options.**',
+      'web_mqtt.num_acceptors.*',
+      'web_mqtt.use_file_handle_cache',
     ],
   },
   {
@@ -48,6 +52,7 @@ export const knownKeys: readonly KnownKeys[] = [
       'classic_queue.**',
       'quorum_queue.**',
       'raft.**',
+      'mqtt.retained_message_store_dets_sync_interval',
       'vhost_restart_strategy',
       'cluster_keepalive_interval',
       'mirroring_sync_batch_size',
@@ -75,6 +80,8 @@ export const knownKeys: readonly KnownKeys[] = [
       'ssl_options.log_alert',
       'ssl_options.log_level',
       'ssl_allow_poodle_attack',
+      'web_mqtt.ssl.honor_ecc_order',
+      'web_mqtt.ssl.secure_renegotiate',
     ],
   },
   {
@@ -120,8 +127,20 @@ export const knownKeys: readonly KnownKeys[] = [
     ],
   },
   {
+    reason: 'a WebSocket port takes one request per connection, with up to 16 KiB of headers',
+    patterns: ['web_mqtt.cowboy_opts.*'],
+  },
+  {
+    reason: 'WebSocket messages are not compressed',
+    patterns: ['web_mqtt.ws_opts.compress'],
+  },
+  {
+    reason: 'MQTT has no such setting here; docs/configuration.md lists those that it has',
+    patterns: ['mqtt.**', 'web_mqtt.**'],
+  },
+  {
     reason: 'this protocol is not built yet',
-    patterns: ['mqtt.**', 'stomp.**', 'web_mqtt.**', 'web_stomp.**', 'amqp1_0.**', 'stream.**'],
+    patterns: ['stomp.**', 'web_stomp.**', 'amqp1_0.**', 'stream.**'],
   },
   {
     reason: 'the management API and the metrics have no such setting here',

@@ -4,7 +4,16 @@
  */
 import { isIP } from 'node:net';
 import { family, scalar } from './setting.ts';
-import { boolean, filledText, integer, type ListenAddress, listenAddress, port } from './values.ts';
+import {
+  addListener,
+  boolean,
+  filledText,
+  integer,
+  type ListenAddress,
+  listenAddress,
+  orInfinity,
+  port,
+} from './values.ts';
 
 export interface Subnet {
   readonly address: string;
@@ -35,11 +44,7 @@ export const networkSettings = {
     environment: 'RABBITMQ_NODE_PORT',
     flag: '--port',
     doc: 'Port for AMQP 0-9-1 clients. Each key adds one listener: `listeners.tcp.default = 5672`, `listeners.tcp.1 = 127.0.0.1:5672`. `listeners.tcp = none` opens none. If a port that is set here is taken, the node does not start. If only the default port is taken, the node logs a warning and starts without it. `RABBITMQ_NODE_IP_ADDRESS` sets the address of the default listener.',
-    add: (listeners, suffix, text) => {
-      if (suffix === '') return text === 'none' ? noListeners : null;
-      const listener = listenAddress.parse(text);
-      return listener === null ? null : [...listeners, listener];
-    },
+    add: addListener,
   }),
   tcpBacklog: scalar({
     key: 'tcp_listen_options.backlog',
@@ -108,10 +113,7 @@ export const networkSettings = {
   }),
   connectionMax: scalar({
     key: 'connection_max',
-    type: {
-      expected: 'an integer from 1 to 10000000, or infinity',
-      parse: (text) => (text === 'infinity' ? Infinity : integer(1, 10_000_000).parse(text)),
-    },
+    type: orInfinity(integer(1, 10_000_000)),
     default: null,
     defaultText: 'infinity (limited only by file descriptors)',
     doc: 'Maximum number of client connections of this node, on all listeners together. At the limit, a new connection replaces the oldest one that has not logged in. If there is none, the new connection is closed at once.',

@@ -1,17 +1,7 @@
 /** Declares the settings of the Prometheus endpoints. The names are those of RabbitMQ 3.13. */
 import { scalar } from './setting.ts';
 import { prometheusListenerSettings } from './settings-http.ts';
-import { boolean, filledText, type ListenAddress, listenAddress, port, text, type ValueType } from './values.ts';
-
-const path: ValueType<string> = {
-  expected: 'a path (/metrics)',
-  parse: (value) => (/^[A-Za-z0-9._~/-]+$/.test(value) ? `/${value.split('/').filter(Boolean).join('/')}` : null),
-};
-
-const listener: ValueType<ListenAddress | 'none'> = {
-  expected: `none, or ${listenAddress.expected}`,
-  parse: (value) => (value === 'none' ? value : listenAddress.parse(value)),
-};
+import { boolean, filledText, listenAddressOrNone, port, text, urlPath } from './values.ts';
 
 export const prometheusSettings = {
   prometheusPort: scalar({
@@ -30,7 +20,7 @@ export const prometheusSettings = {
   }),
   prometheusListener: scalar({
     key: 'prometheus.tcp.listener',
-    type: listener,
+    type: listenAddressOrNone,
     default: null,
     defaultText: 'not set',
     doc: 'Replaces `prometheus.tcp.ip` and `prometheus.tcp.port`. With `none`, the node opens no Prometheus port without TLS.',
@@ -38,7 +28,7 @@ export const prometheusSettings = {
   ...prometheusListenerSettings,
   prometheusPath: scalar({
     key: 'prometheus.path',
-    type: path,
+    type: { ...urlPath, expected: 'a path (/metrics)' },
     default: '/metrics',
     doc: 'Path of the aggregated metrics. `per-object` and `detailed` are below it.',
   }),

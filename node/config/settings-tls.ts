@@ -7,6 +7,7 @@
 import type { Secret } from './secret.ts';
 import { type Entry, family, type Problem, problemOf, type Setting, scalar } from './setting.ts';
 import {
+  addListener,
   boolean,
   filledText,
   integer,
@@ -195,11 +196,7 @@ export const tlsSettings = {
     defaultText: 'none',
     expected: `${listenAddress.expected}; or listeners.ssl = none`,
     doc: 'Port for clients with [TLS](tls.md), usually 5671. Each key adds one listener, as in `listeners.tcp.*`. `ssl_options.certfile` and `ssl_options.keyfile` are required.',
-    add: (listeners, suffix, text) => {
-      if (suffix === '') return text === 'none' ? noListeners : null;
-      const listener = listenAddress.parse(text);
-      return listener === null ? null : [...listeners, listener];
-    },
+    add: addListener,
   }),
   tlsOptions: tlsOptions('ssl_options', 'of the listeners in `listeners.ssl.*`'),
   tlsHandshakeTimeoutMs: scalar({

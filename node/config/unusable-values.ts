@@ -13,10 +13,11 @@ const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
   [/^(collect_statistics_interval|connection_max|ssl_handshake_timeout|trust_store\.refresh_interval)$/, LIMIT],
   [/^auth_(cache|http|ldap|oauth2)\..*(timeout|cache_ttl|pool_size|depth)$/, LIMIT],
   [/^(management|prometheus)\..*(timeout|max_keepalive|backlog|max_age)$/, LIMIT],
+  [/^(web_)?mqtt\.(.*(timeout|backlog|max_\w+|_ttl|_limit|_maximum)|prefetch)$/, LIMIT],
   [/^management\.sample_retention_policies\.(global|basic|detailed)\./, LIMIT],
-  [/^(ssl_options|management|prometheus)\.(.+\.)?versions\./, /^sslv3$/],
-  [/^(ssl_options|management|prometheus)\.(.+\.)?(password$|ciphers\.)/, EMPTY],
-  [/^(prometheus\.path|event_exchange\.vhost)$/, EMPTY],
+  [/^(ssl_options|management|prometheus|web_mqtt)\.(.+\.)?versions\./, /^sslv3$/],
+  [/^(ssl_options|management|prometheus|web_mqtt)\.(.+\.)?(password$|ciphers\.)/, EMPTY],
+  [/^(prometheus\.path|event_exchange\.vhost|mqtt\.(vhost|exchange)|web_mqtt\.ws_path)$/, EMPTY],
   [/^event_exchange\.protocol$/, /^amqp_1_0$/],
 ];
 

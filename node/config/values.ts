@@ -27,6 +27,13 @@ export function integer(min: number, max: number): ValueType<number> {
   };
 }
 
+export function orInfinity(finite: ValueType<number>): ValueType<number> {
+  return {
+    expected: `${finite.expected}, or infinity`,
+    parse: (text) => (text === 'infinity' ? Infinity : finite.parse(text)),
+  };
+}
+
 export const boolean: ValueType<boolean> = {
   expected: 'true or false',
   parse: (text) => {
@@ -127,6 +134,32 @@ export const listenAddress: ValueType<ListenAddress> = {
     if (!/^[A-Za-z0-9.:_%-]+$/.test(host)) return null;
     return { host, port: number, isExplicit: true };
   },
+};
+
+export const listenAddressOrNone: ValueType<ListenAddress | 'none'> = {
+  expected: `none, or ${listenAddress.expected}`,
+  parse: (value) => (value === 'none' ? value : listenAddress.parse(value)),
+};
+
+/** Adds one key of a family such as `listeners.tcp.*`. Returns null if its value is invalid. */
+export function addListener(
+  listeners: readonly ListenAddress[],
+  suffix: string,
+  value: string,
+): readonly ListenAddress[] | null {
+  if (suffix === '') return value === 'none' ? [] : null;
+  const listener = listenAddress.parse(value);
+  return listener === null ? null : [...listeners, listener];
+}
+
+/** Combines the settings `ip` and `port` of a listener. */
+export function addressOf(host: string | null, port: number | null, defaultPort: number): ListenAddress {
+  return { host, port: port ?? defaultPort, isExplicit: port !== null };
+}
+
+export const urlPath: ValueType<string> = {
+  expected: 'the path of a URL',
+  parse: (value) => (/^[A-Za-z0-9._~/-]+$/.test(value) ? `/${value.split('/').filter(Boolean).join('/')}` : null),
 };
 
 /** Parses `name@host`, with RabbitMQ's character set. If the host is missing, this host is added later. */

@@ -13,6 +13,12 @@ export interface PluginEntry {
 /** Enabled if there is no plugins file. */
 export const DEFAULT_PLUGINS: readonly string[] = ['rabbitmq_management', 'rabbitmq_prometheus'];
 
+/** Returns the protocol plugins that have one of these settings. They are also enabled if there is no plugins file. */
+export function pluginsOfSettings(settingNames: Iterable<string>): readonly string[] {
+  const groups = [...settingNames].map((name) => name.split('.')[0]);
+  return ['mqtt', 'web_mqtt'].filter((group) => groups.includes(group)).map((group) => `rabbitmq_${group}`);
+}
+
 const HTTP_PARTS = ['rabbitmq_management_agent', 'rabbitmq_web_dispatch'];
 
 /** A function that works whether its plugin is enabled or not. */
@@ -31,6 +37,7 @@ export const availablePlugins: ReadonlyMap<string, PluginEntry> = new Map(
     rabbitmq_event_exchange: { description: 'Publishes events to amq.rabbitmq.event', needs: [] },
     rabbitmq_management: { description: 'HTTP API on port 15672', needs: HTTP_PARTS },
     rabbitmq_management_agent: builtIn('Statistics'),
+    rabbitmq_mqtt: { description: 'MQTT on port 1883', needs: [] },
     rabbitmq_peer_discovery_common: builtIn('Peer discovery'),
     rabbitmq_peer_discovery_k8s: builtIn('Peer discovery on Kubernetes', 'rabbitmq_peer_discovery_common'),
     rabbitmq_prometheus: { description: 'Metrics on port 15692', needs: HTTP_PARTS },
@@ -38,6 +45,7 @@ export const availablePlugins: ReadonlyMap<string, PluginEntry> = new Map(
     rabbitmq_tracing: { description: 'Writes traced messages to files', needs: ['rabbitmq_management'] },
     rabbitmq_trust_store: builtIn('List of trusted client certificates'),
     rabbitmq_web_dispatch: builtIn('HTTP server'),
+    rabbitmq_web_mqtt: { description: 'MQTT over WebSocket on port 15675', needs: ['rabbitmq_mqtt'] },
   }),
 );
 
@@ -58,7 +66,6 @@ const MISSING_PLUGINS = [
   'rabbitmq_federation',
   'rabbitmq_jms_topic_exchange',
   'rabbitmq_message_deduplication',
-  'rabbitmq_mqtt',
   'rabbitmq_peer_discovery_aws',
   'rabbitmq_peer_discovery_consul',
   'rabbitmq_peer_discovery_etcd',
@@ -67,7 +74,6 @@ const MISSING_PLUGINS = [
   'rabbitmq_shovel',
   'rabbitmq_stomp',
   'rabbitmq_stream',
-  'rabbitmq_web_mqtt',
   'rabbitmq_web_mqtt_examples',
   'rabbitmq_web_stomp',
   'rabbitmq_web_stomp_examples',

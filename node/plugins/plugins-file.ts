@@ -27,11 +27,13 @@ type Environment = Readonly<Record<string, string | undefined>>;
 /**
  * Returns the plugins of a node that starts. An ephemeral node reads the file of the variable, and stores nothing.
  * An invalid file enables no plugins, so that the node serves AMQP and opens no unwanted port.
+ * @param defaults the plugins if there is no file
  */
 export function loadPlugins(
   environment: Environment,
   { dataDir, isEphemeral }: { readonly dataDir: string; readonly isEphemeral: boolean },
   warn: (text: string) => void,
+  defaults = DEFAULT_PLUGINS,
 ): Plugins {
   const readOrWarn = (read: () => readonly string[]): readonly string[] => {
     try {
@@ -44,9 +46,9 @@ export function loadPlugins(
   };
   if (isEphemeral) {
     const path = namedPath(environment);
-    return new Plugins(path === null ? DEFAULT_PLUGINS : readOrWarn(() => readList(path)));
+    return new Plugins(path === null ? defaults : readOrWarn(() => readList(path, defaults)));
   }
-  const file = new PluginsFile(environment, dataDir);
+  const file = new PluginsFile(environment, dataDir, defaults);
   const names = readOrWarn(() => {
     file.removeStaleOverride();
     return file.read();
@@ -57,14 +59,16 @@ export function loadPlugins(
 export class PluginsFile implements PluginStore {
   readonly path: string;
   private readonly overridePath: string;
+  private readonly defaults: readonly string[];
 
-  constructor(environment: Environment, dataDir: string) {
+  constructor(environment: Environment, dataDir: string, defaults = DEFAULT_PLUGINS) {
+    this.defaults = defaults;
     this.path = namedPath(environment) ?? join(dataDir, 'enabled_plugins');
     this.overridePath = join(dataDir, 'enabled_plugins.override');
   }
 
   read(): readonly string[] {
-    return this.readOverride() ?? readList(this.path);
+    return this.readOverride() ?? readList(this.path, this.defaults);
   }
 
   write(names: readonly string[]): void {
@@ -98,9 +102,9 @@ function namedPath(environment: Environment): string | null {
   return environment['RABBITMQ_ENABLED_PLUGINS_FILE'] || null;
 }
 
-function readList(path: string): readonly string[] {
+function readList(path: string, defaults = DEFAULT_PLUGINS): readonly string[] {
   const term = readTerm(path);
-  return term === null ? DEFAULT_PLUGINS : namesOf(term, path);
+  return term === null ? defaults : namesOf(term, path);
 }
 
 /** Returns null if the file does not exist. An empty file is an empty list. */

@@ -1,6 +1,6 @@
 /**
  * The byte stream of one client, independent of the protocol. `TcpClientSocket` implements it for TCP, a subclass for
- * TLS, and test/protocols/support has an implementation in memory.
+ * TLS, `WebSocketClient` for WebSocket, and test/protocols/support has an implementation in memory.
  *
  * Rules for an implementation:
  * - A chunk passed to `onData` belongs to the listener. Messages refer to it, so it must never be overwritten.
@@ -33,6 +33,7 @@ export interface ClientSocket {
   /** The address that access checks use. Behind a proxy, it can differ from `peerHost`: see `proxiedEnds`. */
   readonly accessHost: string;
   readonly isTls: boolean;
+  readonly isWebSocket?: true;
   /** Returns the negotiated parameters and the client's certificate. Null without TLS or after the socket closed. */
   tlsStatus(): TlsStatus | null;
   /** The names in the client's verified certificate; null if there is none. */

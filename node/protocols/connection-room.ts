@@ -1,5 +1,5 @@
 /**
- * Limits the client connections of all AMQP listeners together, by `connection_max` and by the available file
+ * Limits the client connections of all protocols together, by `connection_max` and by the available file
  * descriptors. At a limit, the oldest connection that has not logged in is closed. If there is none, the new
  * connection is closed at once, so that its client can try another node.
  */

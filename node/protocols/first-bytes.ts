@@ -5,12 +5,12 @@
  * disconnected after the handshake time-out (behaviour 8).
  */
 import type { Acceptor } from './accept/acceptor.ts';
-import { type ClientSocket, type SocketListener, TcpClientSocket } from './client-socket.ts';
+import { streamAcceptor } from './accept/stream-acceptor.ts';
+import type { ClientSocket, SocketListener } from './client-socket.ts';
 import type { FrontEndContext } from './front-end-context.ts';
 import type { PendingHandshake } from './handshakes.ts';
 import { PROTOCOL_HEADER_BYTES, type Protocol } from './protocol.ts';
 import type { TimerHandle } from './timers.ts';
-import { TlsClientSocket } from './tls-client-socket.ts';
 
 const PREFERRED_HEADER = Buffer.from('AMQP\x00\x00\x09\x01', 'latin1');
 
@@ -19,14 +19,7 @@ const REFUSAL_LINGER_MS = 1000;
 
 /** Returns an acceptor that serves each connection with the protocol that its first bytes name. */
 export function protocolAcceptor(protocols: readonly Protocol[], context: FrontEndContext): Acceptor {
-  return ({ socket, ends, leave }) => {
-    // Bytes that arrived with the header of a proxy. The client socket does not use this read buffer.
-    const buffered: Buffer | null = socket.readableLength > 0 ? socket.read() : null;
-    const client =
-      'encrypted' in socket ? new TlsClientSocket(socket, ends, leave) : new TcpClientSocket(socket, ends, leave);
-    FirstBytes.take(client, protocols, context);
-    if (buffered !== null) client.onData(buffered);
-  };
+  return streamAcceptor((socket) => FirstBytes.take(socket, protocols, context));
 }
 
 export class FirstBytes implements SocketListener, PendingHandshake {

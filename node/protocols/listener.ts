@@ -14,10 +14,16 @@ export interface ListenerAddress {
   readonly port: number;
 }
 
-export interface ListenerOptions extends AcceptSteps {
+export interface TcpOptions {
   /** Maximum number of connections that the system queues until they are accepted. */
   readonly backlog: number;
+  /** Default: true. */
+  readonly isNoDelay?: boolean;
+  /** Default: false. */
+  readonly hasKeepAlive?: boolean;
 }
+
+export type ListenerOptions = TcpOptions & AcceptSteps;
 
 /** The port could not be opened. */
 export class ListenFault extends Error {
@@ -52,7 +58,8 @@ export class Listener {
     serve: Acceptor,
   ): Promise<Listener> {
     const accept = await withSteps(options, context, serve);
-    const server = createServer({ noDelay: true, pauseOnConnect: true }, (socket: Socket) => {
+    const { isNoDelay: noDelay = true, hasKeepAlive: keepAlive = false } = options;
+    const server = createServer({ noDelay, keepAlive, pauseOnConnect: true }, (socket: Socket) => {
       // A socket has no address if the client has already disconnected.
       const descriptor = descriptorOf(socket);
       if (socket.remoteAddress === undefined || !context.room.enter(descriptor)) {

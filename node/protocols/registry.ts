@@ -1,6 +1,6 @@
 /**
- * The protocols that a listener's clients may speak, chosen by their first
- * eight bytes. This table is the only place that names them.
+ * The protocols that the clients of an AMQP port may speak, chosen by their first
+ * eight bytes. Protocols with their own ports are in `ports/registry.ts`.
  */
 import { amqp091 } from './amqp091/protocol.ts';
 import type { Protocol } from './protocol.ts';

@@ -12,22 +12,39 @@ interface PeerCertificate {
 
 export class TlsClientSocket extends TcpClientSocket {
   override readonly isTls = true;
-  private readonly tlsSocket: TLSSocket;
-  /** Of the first handshake. A certificate that is sent in a renegotiation has not been verified. */
-  private readonly peer: PeerCertificate | null;
+  private readonly session: TlsSession;
 
   /** @param secured after the handshake. Other parameters: see `TcpClientSocket` */
   constructor(secured: TLSSocket, ends: ConnectionEnds, onGone: () => void) {
     super(secured, ends, onGone);
+    this.session = new TlsSession(secured);
+  }
+
+  override peerNames(): CertificateNames | null {
+    return this.session.peerNames();
+  }
+
+  override tlsStatus(): TlsStatus | null {
+    return this.session.status();
+  }
+}
+
+/** The results of a TLS handshake. */
+export class TlsSession {
+  private readonly tlsSocket: TLSSocket;
+  /** Of the first handshake. A certificate that is sent in a renegotiation has not been verified. */
+  private readonly peer: PeerCertificate | null;
+
+  constructor(secured: TLSSocket) {
     this.tlsSocket = secured;
     this.peer = peerCertificateOf(secured);
   }
 
-  override peerNames(): CertificateNames | null {
+  peerNames(): CertificateNames | null {
     return this.peer?.names ?? null;
   }
 
-  override tlsStatus(): TlsStatus | null {
+  status(): TlsStatus | null {
     const { tlsSocket, peer } = this;
     const protocol = tlsSocket.getProtocol();
     if (tlsSocket.destroyed || protocol === null) return null;

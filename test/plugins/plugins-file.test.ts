@@ -37,7 +37,7 @@ test('the file determines the enabled plugins, with their dependencies', () => {
     [null, 'management management_agent prometheus web_dispatch'],
     ['', ''],
     ['[].', ''],
-    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_mqtt, constructor].", 'event_exchange'],
+    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_sharding, constructor].", 'event_exchange'],
     ['[rabbitmq_tracing].', 'management management_agent tracing web_dispatch'],
     ['[rabbitmq_shovel_management].', 'management management_agent web_dispatch'],
   ] as const) {

@@ -2,7 +2,7 @@
 import type { NodeConfig } from '../../config/config.ts';
 import type { HttpOptions } from '../../config/settings-http.ts';
 import type { TlsSettings } from '../../config/settings-tls.ts';
-import type { ListenAddress } from '../../config/values.ts';
+import { addressOf, type ListenAddress } from '../../config/values.ts';
 
 export interface HttpPort {
   /** Prefix of its settings: `management.ssl`. */
@@ -63,8 +63,4 @@ export function prometheusPorts(values: NodeConfig): readonly HttpPort[] {
     });
   }
   return ports;
-}
-
-function addressOf(host: string | null, port: number | null, defaultPort: number): ListenAddress {
-  return { host, port: port ?? defaultPort, isExplicit: port !== null };
 }

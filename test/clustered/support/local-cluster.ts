@@ -19,6 +19,8 @@ export interface LocalNode {
   readonly cookieFile: string;
   readonly ports: {
     readonly amqp: number;
+    readonly mqtt: number;
+    readonly webMqtt: number;
     readonly admin: number;
     readonly management: number;
     readonly prometheus: number;

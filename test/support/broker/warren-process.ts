@@ -154,6 +154,8 @@ export interface Ready {
   readonly cookieFile: string;
   readonly ports: {
     readonly amqp: number;
+    readonly mqtt: number;
+    readonly webMqtt: number;
     readonly admin: number;
     readonly management: number;
     readonly prometheus: number;

@@ -1,0 +1,157 @@
+/**
+ * Keeps the ports of one protocol open while their plugins are enabled, and starts its service when it is first needed.
+ *
+ * A port that cannot be opened at the start of the node causes a warning: the node still serves its other clients and
+ * its replicas. A command that enables a plugin fails instead, unless the port is a default one.
+ */
+import type { ListenerStatus } from '../../admin/operations.ts';
+import type { Warnings } from '../../alarms/warnings.ts';
+import { StartError } from '../../node-options.ts';
+import type { Plugins } from '../../plugins/plugins.ts';
+import type { NodeTls } from '../../tls/node-tls.ts';
+import type { ServerTls } from '../../tls/server-tls.ts';
+import type { AcceptSteps } from '../accept/acceptor.ts';
+import { ListenFault } from '../listener.ts';
+import { PluginPort } from './plugin-port.ts';
+import type { PortPlan } from './port-plans.ts';
+import type { PluginProtocol, ProtocolPlugin } from './registry.ts';
+import type { ProtocolService, ServiceParts } from './service.ts';
+
+export interface ProtocolPortsParts extends ServiceParts {
+  readonly plugins: Plugins;
+  readonly warnings: Warnings;
+  readonly tls: NodeTls;
+  /** Returns the certificates in `ssl_options`. @throws StartError */
+  sharedCertificates(): Promise<ServerTls>;
+}
+
+export class ProtocolPorts {
+  private readonly protocol: PluginProtocol;
+  private readonly parts: ProtocolPortsParts;
+  private readonly enabled = new Map<ProtocolPlugin, PluginPort[]>();
+  private unsubscribe: (() => void) | null = null;
+  private changing: Promise<void> = Promise.resolve();
+  private service: Promise<ProtocolService> | null = null;
+
+  constructor(protocol: PluginProtocol, parts: ProtocolPortsParts) {
+    this.protocol = protocol;
+    this.parts = parts;
+  }
+
+  async open(): Promise<void> {
+    this.unsubscribe = this.parts.plugins.subscribe(() => this.change('command'));
+    this.parts.metadata.subscribe({
+      onChanges: (changes) => {
+        for (const change of changes)
+          if (change.table === 'queues' && change.after !== null) this.onQueue(change.after.name);
+      },
+    });
+    await this.change('start');
+  }
+
+  status(): readonly ListenerStatus[] {
+    return [...this.enabled.values()].flat().map((port) => port.status());
+  }
+
+  /** Closes all ports. The caller closes the connections, and then calls `stop`. */
+  async close(): Promise<void> {
+    this.unsubscribe?.();
+    await this.changing;
+    for (const plugin of this.enabled.keys()) this.closePorts(plugin);
+  }
+
+  async stop(): Promise<void> {
+    const service = await this.service?.catch(() => null); // a fault that was already logged
+    await service?.stop();
+  }
+
+  private change(cause: 'start' | 'command'): Promise<void> {
+    const done = this.changing.then(async () => {
+      for (const plugin of this.protocol.plugins) {
+        const isWanted = this.parts.plugins.isEnabled(plugin.name);
+        if (isWanted && !this.enabled.has(plugin)) await this.enable(plugin, cause);
+        if (!isWanted && this.enabled.has(plugin)) this.disable(plugin);
+      }
+    });
+    this.changing = done.catch(() => {}); // the caller gets the error
+    return done;
+  }
+
+  /** @throws StartError, after which `Plugins` disables the plugin again */
+  private async enable(plugin: ProtocolPlugin, cause: 'start' | 'command'): Promise<void> {
+    const { values, warnings, metadata } = this.parts;
+    const ports: PluginPort[] = [];
+    const problems: string[] = [];
+    this.enabled.set(plugin, ports);
+    for (const plan of plugin.ports(values)) {
+      try {
+        ports.push(await this.openPort(plan));
+      } catch (error) {
+        if (!(error instanceof StartError) || (cause === 'command' && plan.address.isExplicit)) throw error;
+        problems.push(`${plan.purpose} is not served: ${error.message}`);
+      }
+    }
+    if (problems.length > 0) warnings.raise(warningName(plugin), problems.join('. '));
+    for (const { name } of metadata.view.rows('queues')) this.onQueue(name);
+  }
+
+  private disable(plugin: ProtocolPlugin): void {
+    this.closePorts(plugin);
+    this.parts.warnings.clear(warningName(plugin));
+    for (const connection of [...this.parts.broker.connections.all()]) {
+      if (!connection.status().protocol.startsWith(plugin.connectionProtocol)) continue;
+      connection.close(`plugin ${plugin.name} was disabled`);
+    }
+  }
+
+  /** @throws StartError if the port or its certificates cannot be used */
+  private async openPort(plan: PortPlan): Promise<PluginPort> {
+    const port = new PluginPort(plan, await this.stepsOf(plan), this.parts.context, () => this.startService());
+    try {
+      await port.listen();
+      return port;
+    } catch (error) {
+      this.closePort(port);
+      if (!(error instanceof ListenFault)) throw error;
+      throw new StartError(`${error.message}; set another one with ${plan.key}`, error);
+    }
+  }
+
+  private async stepsOf({ hasProxyProtocol, tls }: PortPlan): Promise<AcceptSteps> {
+    const { trustedProxies, handshakeTimeoutMs, tlsHandshakeTimeoutMs } = this.parts.values;
+    const proxy = hasProxyProtocol ? { trusted: trustedProxies, timeoutMs: handshakeTimeoutMs } : null;
+    if (tls === null) return { proxy, tls };
+    const loading =
+      tls === 'ssl_options' ? this.parts.sharedCertificates() : this.parts.tls.open(tls.prefix, tls.settings);
+    return { proxy, tls: { certificates: await loading, handshakeTimeoutMs: tlsHandshakeTimeoutMs } };
+  }
+
+  private closePorts(plugin: ProtocolPlugin): void {
+    for (const port of this.enabled.get(plugin) ?? []) this.closePort(port);
+    this.enabled.delete(plugin);
+  }
+
+  private closePort(port: PluginPort): void {
+    port.close();
+    if (port.steps.tls !== null && port.plan.tls !== 'ssl_options') this.parts.tls.close(port.steps.tls.certificates);
+  }
+
+  private onQueue(name: string): void {
+    if (this.service !== null || this.enabled.size === 0 || !name.startsWith(this.protocol.queuePrefix)) return;
+    this.startService().catch((fault: unknown) => {
+      this.parts.context.log.warning(`protocol ${this.protocol.name} could not be started: ${fault}`);
+    });
+  }
+
+  private startService(): Promise<ProtocolService> {
+    this.service ??= this.protocol.start(this.parts).catch((fault: unknown) => {
+      this.service = null;
+      throw fault;
+    });
+    return this.service;
+  }
+}
+
+function warningName({ name }: ProtocolPlugin): string {
+  return `listener ${name}`;
+}

@@ -1,0 +1,49 @@
+/** The protocols that have their own ports, and the plugins that open those ports. */
+import type { NodeConfig } from '../../config/config.ts';
+import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from '../../config/settings-mqtt.ts';
+import { type PortPlan, tcpPlans, webSocketPlans } from './port-plans.ts';
+import type { ProtocolService, ServiceParts } from './service.ts';
+
+export interface PluginProtocol {
+  /** Identifies the protocol in the counts of login attempts. */
+  readonly name: string;
+  /** A queue with this prefix holds state that needs the service even without clients, such as a session that expires. */
+  readonly queuePrefix: string;
+  readonly plugins: readonly ProtocolPlugin[];
+  /** Loads the code of the protocol. */
+  start(parts: ServiceParts): Promise<ProtocolService>;
+}
+
+export interface ProtocolPlugin {
+  readonly name: string;
+  /** The beginning of `ConnectionStatus.protocol` of its connections. */
+  readonly connectionProtocol: string;
+  ports(values: NodeConfig): readonly PortPlan[];
+}
+
+export const pluginProtocols: readonly PluginProtocol[] = [
+  {
+    name: 'mqtt',
+    queuePrefix: 'mqtt-',
+    start: () => Promise.reject(new Error('this build has no MQTT front end')),
+    plugins: [
+      {
+        name: 'rabbitmq_mqtt',
+        connectionProtocol: 'MQTT',
+        ports: (values) => tcpPlans('mqtt', mqttPorts.read(values)),
+      },
+      {
+        name: 'rabbitmq_web_mqtt',
+        connectionProtocol: 'Web MQTT',
+        ports: (values) =>
+          webSocketPlans('mqtt', webMqttPorts.read(values), {
+            defaultPorts: WEB_MQTT_PORTS,
+            subProtocols: ['mqtt', 'mqttv3.1'],
+            isText: false,
+            loginBytesMax: values['mqtt.packetBytesMaxBeforeLogin'],
+            bodyBytesMax: Math.min(values.maxMessageBytes, values['mqtt.packetBytesMax']),
+          }),
+      },
+    ],
+  },
+];

@@ -1,0 +1,79 @@
+/**
+ * Reads the HTTP request of an accepted connection and upgrades it to a WebSocket. Any other request gets an error and
+ * closes the connection. Until the upgrade, the connection has a deadline and counts as a pending handshake.
+ */
+import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { WebSocketServer } from 'ws';
+import type { AcceptContext, Acceptor } from '../accept/acceptor.ts';
+import { PendingSocket } from '../accept/pending-socket.ts';
+import { TlsSession } from '../tls-client-socket.ts';
+import { type HttpRefusal, refusalOf, type WebSocketEndpoint } from './endpoint.ts';
+import { WebSocketClient } from './websocket-client.ts';
+
+const HEADER_BYTES_MAX = 16 * 1024;
+
+/** Takes ownership of the socket. The request has the credentials of HTTP authentication. */
+export type ServeWebSocket = (socket: WebSocketClient, request: IncomingMessage) => void;
+
+export class WebSocketAcceptor {
+  private readonly endpoint: WebSocketEndpoint;
+  private readonly context: AcceptContext;
+  private readonly serve: ServeWebSocket;
+  /** Only parses requests; it does not listen. */
+  private readonly http: Server;
+  private readonly webSockets: WebSocketServer;
+  private readonly pending = new WeakMap<Duplex, { pending: PendingSocket; tls: TlsSession | null }>();
+
+  constructor(endpoint: WebSocketEndpoint, context: AcceptContext, serve: ServeWebSocket) {
+    this.endpoint = endpoint;
+    this.context = context;
+    this.serve = serve;
+    this.webSockets = new WebSocketServer({
+      noServer: true,
+      autoPong: false,
+      maxPayload: endpoint.messageBytesMax,
+      handleProtocols: (offered) => endpoint.subProtocols.find((name) => offered.has(name)) ?? false,
+    });
+    this.http = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (_request, response) => {
+      response.writeHead(426, { connection: 'close', upgrade: 'websocket', 'content-type': 'text/plain' });
+      response.end(`expected a WebSocket request for ${endpoint.path}\n`);
+    });
+    this.http.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
+  }
+
+  readonly accept: Acceptor = (accepted) => {
+    const { socket } = accepted;
+    const pending = new PendingSocket(accepted, this.endpoint.requestMs, this.context);
+    this.pending.set(socket, { pending, tls: 'encrypted' in socket ? new TlsSession(socket) : null });
+    this.http.emit('connection', socket);
+    socket.resume();
+  };
+
+  private upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    const { pending, tls } = this.pending.get(socket)!;
+    this.pending.delete(socket);
+    const refusal = refusalOf(request, this.endpoint) ?? this.limitRefusal();
+    if (refusal !== null) {
+      this.refuse(pending, refusal);
+      return;
+    }
+    this.webSockets.handleUpgrade(request, socket, head, (webSocket) => {
+      pending.finish();
+      this.serve(new WebSocketClient(webSocket, pending.accepted, tls, this.endpoint), request);
+    });
+  }
+
+  private limitRefusal(): HttpRefusal | null {
+    const { connectionsMax, prefix } = this.endpoint;
+    if (this.webSockets.clients.size < connectionsMax) return null;
+    return { status: 503, reason: `${prefix}.max_connections (${connectionsMax}) is reached` };
+  }
+
+  /** Also logs the reason, because browsers do not show it. */
+  private refuse({ accepted: { socket, ends }, giveUp }: PendingSocket, { status, reason }: HttpRefusal): void {
+    this.context.log.warning(`${ends.peerHost}:${ends.peerPort}: WebSocket refused: ${reason}`);
+    const headers = `connection: close\r\ncontent-type: text/plain\r\ncontent-length: ${Buffer.byteLength(reason)}`;
+    socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${reason}`, giveUp);
+  }
+}

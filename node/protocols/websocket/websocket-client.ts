@@ -1,0 +1,183 @@
+/**
+ * One client's byte stream inside a WebSocket. The boundaries of messages have no meaning for the protocol.
+ *
+ * `ws` passes on a message only when it is complete, so the protocol cannot apply its size limit for clients that have
+ * not logged in. Reading therefore pauses at that limit until the protocol has written its first answer.
+ */
+import type { Socket } from 'node:net';
+import type { WebSocket } from 'ws';
+import type { CertificateNames } from '../../../proto/x509/certificate-names.ts';
+import type { TlsStatus } from '../../broker/front-end.ts';
+import type { Accepted } from '../accept/acceptor.ts';
+import type { ClientSocket, SocketListener } from '../client-socket.ts';
+import type { TlsSession } from '../tls-client-socket.ts';
+import type { WebSocketEndpoint } from './endpoint.ts';
+
+/** RFC 6455, 7.4.1. */
+const CloseCode = { normal: 1000, unsupportedData: 1003 } as const;
+/** Room for the frame headers around a login. */
+const FRAMING_BYTES_MAX = 4096;
+/** Input that is read while waiting for the client's close frame. */
+const CLOSING_BYTES_MAX = 64 * 1024;
+
+const BINARY = { binary: true, fin: true };
+const TEXT = { binary: false, fin: true };
+/** A piece can end inside a character, so the pieces of a write form one text message. */
+const TEXT_FRAGMENT = { binary: false, fin: false };
+
+export class WebSocketClient implements ClientSocket {
+  readonly peerHost: string;
+  readonly peerPort: number;
+  readonly host: string;
+  readonly port: number;
+  readonly accessHost: string;
+  readonly isTls: boolean;
+  readonly isWebSocket = true;
+  private readonly webSocket: WebSocket;
+  private readonly socket: Socket;
+  private readonly leave: () => void;
+  private readonly tls: TlsSession | null;
+  private readonly isText: boolean;
+  private listener: SocketListener | null = null;
+  private cause = 'closed by the client';
+  private isPaused = false;
+  private isEnded = false;
+  /** Bytes that may still be read. Unlimited from the first write until the WebSocket begins to close. */
+  private allowedBytes: number;
+  /** The latest ping that has no written pong. */
+  private ping: Buffer | null = null;
+
+  constructor(
+    webSocket: WebSocket,
+    { socket, ends, leave }: Accepted,
+    tls: TlsSession | null,
+    endpoint: WebSocketEndpoint,
+  ) {
+    this.peerHost = ends.peerHost;
+    this.peerPort = ends.peerPort;
+    this.host = ends.host;
+    this.port = ends.port;
+    this.accessHost = ends.accessHost;
+    this.tls = tls;
+    this.isTls = this.tls !== null;
+    this.webSocket = webSocket;
+    this.socket = socket;
+    this.leave = leave;
+    this.isText = endpoint.isText;
+    this.allowedBytes = endpoint.loginBytesMax + FRAMING_BYTES_MAX;
+    this.attach(endpoint);
+  }
+
+  tlsStatus(): TlsStatus | null {
+    return this.tls?.status() ?? null;
+  }
+
+  peerNames(): CertificateNames | null {
+    return this.tls?.peerNames() ?? null;
+  }
+
+  listen(listener: SocketListener): void {
+    this.listener = listener;
+  }
+
+  write(pieces: readonly Buffer[], onWritten: () => void): void {
+    const { webSocket, socket, isText } = this;
+    if (!this.isOpen) {
+      // `ws` would call back at once, before the callbacks of earlier writes.
+      if (socket.closed) setImmediate(onWritten);
+      else socket.setMaxListeners(0).once('close', onWritten);
+      return;
+    }
+    const last = pieces.length - 1;
+    socket.cork();
+    for (let i = 0; i < last; i++) webSocket.send(pieces[i]!, isText ? TEXT_FRAGMENT : BINARY);
+    webSocket.send(pieces[last]!, isText ? TEXT : BINARY, onWritten);
+    socket.uncork();
+    if (this.allowedBytes !== Infinity) this.allow(Infinity);
+  }
+
+  /** The remaining messages of the current read are still passed on. */
+  pause(): void {
+    this.isPaused = true;
+    this.webSocket.pause();
+  }
+
+  resume(): void {
+    this.isPaused = false;
+    this.allow(this.allowedBytes);
+  }
+
+  end(): void {
+    this.close(CloseCode.normal, '');
+  }
+
+  destroy(): void {
+    this.webSocket.terminate();
+    this.leave();
+  }
+
+  private get isOpen(): boolean {
+    return this.webSocket.readyState === this.webSocket.OPEN;
+  }
+
+  private attach({ idleMs, prefix }: WebSocketEndpoint): void {
+    const { webSocket, socket } = this;
+    socket.on('data', (chunk: Buffer) => {
+      if (this.allowedBytes !== Infinity) this.allow(this.allowedBytes - chunk.length);
+    });
+    webSocket.on('message', (data: Buffer, isBinary) => this.onMessage(data, isBinary));
+    webSocket.on('ping', (data) => this.onPing(data));
+    webSocket.on('error', (error) => {
+      this.cause = error.message; // an invalid frame: 'close' follows
+    });
+    webSocket.on('close', () => {
+      this.leave();
+      this.listener?.onClosed(this.cause);
+    });
+    if (idleMs === null) return;
+    socket.setTimeout(idleMs).on('timeout', () => {
+      if (this.isPaused) {
+        socket.setTimeout(idleMs);
+        return;
+      }
+      this.cause = `no traffic for ${idleMs} ms (${prefix}.ws_opts.idle_timeout)`;
+      this.destroy();
+    });
+  }
+
+  private onMessage(data: Buffer, isBinary: boolean): void {
+    if (this.isEnded) return;
+    if (isBinary || this.isText) {
+      if (data.length > 0) this.listener?.onData(data);
+      return;
+    }
+    this.cause = 'expected binary WebSocket messages, but got text';
+    this.close(CloseCode.unsupportedData, this.cause);
+  }
+
+  /** At most one pong waits to be written, so a client that does not read cannot fill the memory (RFC 6455, 5.5.3). */
+  private onPing(data: Buffer): void {
+    const isWriting = this.ping !== null;
+    this.ping = data;
+    if (isWriting) return;
+    this.webSocket.pong(data, false, () => {
+      const latest = this.ping;
+      this.ping = null;
+      if (latest !== null && latest !== data) this.onPing(latest);
+    });
+  }
+
+  private close(code: number, reason: string): void {
+    this.isEnded = true;
+    this.webSocket.close(code, reason);
+    this.socket.end();
+    this.isPaused = false;
+    this.allow(CLOSING_BYTES_MAX);
+  }
+
+  private allow(bytes: number): void {
+    this.allowedBytes = bytes;
+    if (bytes <= 0) this.webSocket.pause();
+    else if (!this.isPaused && this.webSocket.isPaused) this.webSocket.resume();
+  }
+}
