@@ -8,6 +8,7 @@
  * Source: AMQP 0-9-1 spec §4.2.3 to §4.2.7; behaviours 35, 36.
  */
 import { ByteWriter } from '../base/byte-writer.ts';
+import { copyBytes } from '../base/copy-bytes.ts';
 import type { Message } from '../entry/message.ts';
 import { FRAME_END_OCTET, FRAME_HEADER_BYTES, FRAME_OVERHEAD_BYTES, FrameType } from './frame-parser.ts';
 import { type Method, writeMethod } from './methods.generated.ts';
@@ -53,16 +54,6 @@ function writeU32(into: Buffer, at: number, value: number): number {
 function writeU64(into: Buffer, at: number, value: number): number {
   writeU32(into, at, value < TWO_TO_32 ? 0 : Math.floor(value / TWO_TO_32));
   return writeU32(into, at + 4, value);
-}
-
-/** Up to this length, a loop copies faster than Buffer.copy. */
-const SHORT_COPY_BYTES = 32;
-
-function copyBytes(into: Buffer, at: number, from: Buffer, start: number, end: number): number {
-  const count = end - start;
-  if (count > SHORT_COPY_BYTES) from.copy(into, at, start, end);
-  else for (let i = 0; i < count; i++) into[at + i] = from[start + i]!;
-  return at + count;
 }
 
 export function writeHeartbeatFrame(into: Buffer, at: number): number {

@@ -1,0 +1,12 @@
+/** Copies ranges of bytes on the hot paths of the protocol writers. */
+
+/** Up to this length, a loop copies faster than Buffer.copy. */
+const SHORT_COPY_BYTES = 32;
+
+/** Returns the offset behind the copy. */
+export function copyBytes(into: Buffer, at: number, from: Buffer, start: number, end: number): number {
+  const count = end - start;
+  if (count > SHORT_COPY_BYTES) from.copy(into, at, start, end);
+  else for (let i = 0; i < count; i++) into[at + i] = from[start + i]!;
+  return at + count;
+}
