@@ -1,0 +1,56 @@
+/**
+ * Converts between MQTT topics and the keys of a topic exchange, as RabbitMQ 3.13 does: `/` is `.`, and `+` is
+ * `*`. So a dot in a topic also separates levels, and a level `*` in a filter is also a wildcard.
+ *
+ * Unlike in RabbitMQ, a subscriber receives the topic as it was published (`exactTopicOf`), and never an invalid
+ * one. These functions create strings: callers cache the results.
+ */
+import { matchesFilter } from '../../../../proto/mqtt/topics.ts';
+
+/** Largest short string of AMQP, and so of a routing key or binding key. */
+export const KEY_BYTES_MAX = 255;
+
+/** The first level of a Sparkplug topic has a version with a dot, as in `spBv1.0`. Keys have `___` instead. */
+const SPARKPLUG_TOPIC = /^(sp[AB]v\d+)\.(?=\d+\/)/;
+const SPARKPLUG_KEY = /^(sp[AB]v\d+)___(?=\d+\/)/;
+
+export class TopicMapping {
+  private readonly isSparkplug: boolean;
+
+  constructor(isSparkplug: boolean) {
+    this.isSparkplug = isSparkplug;
+  }
+
+  /** Returns null if the key would exceed KEY_BYTES_MAX. */
+  routingKeyOf(topic: string): string | null {
+    if (topic.length > KEY_BYTES_MAX) return null;
+    const key = (this.isSparkplug ? topic.replace(SPARKPLUG_TOPIC, '$1___') : topic).replaceAll('/', '.');
+    return Buffer.byteLength(key) > KEY_BYTES_MAX ? null : key;
+  }
+
+  /** Returns null if the key would exceed KEY_BYTES_MAX. @param filter without `$share/<name>/` */
+  bindingKeyOf(filter: string): string | null {
+    return this.routingKeyOf(filter)?.replaceAll('+', '*') ?? null;
+  }
+
+  /** Returns a valid topic for any key: the empty key gives `/`, and forbidden characters become `_`. */
+  topicOf(routingKey: string): string {
+    if (routingKey === '') return '/';
+    const topic = routingKey.replaceAll('.', '/').replace(/[+#\0]/g, '_');
+    return this.isSparkplug ? topic.replace(SPARKPLUG_KEY, '$1.') : topic;
+  }
+
+  /** Returns the topic if a message must carry it because its routing key gives another one, or else null. */
+  exactTopicOf(topic: string): string | null {
+    const key = this.routingKeyOf(topic);
+    return key !== null && this.topicOf(key) === topic ? null : topic;
+  }
+}
+
+/**
+ * Returns whether a result of `bindingKeyOf` matches a routing key. It agrees with the topic exchange, except that
+ * a wildcard at the beginning does not match `$`.
+ */
+export function matchesKey(bindingKey: string, routingKey: string): boolean {
+  return routingKey === '' ? bindingKey === '#' : matchesFilter(bindingKey, routingKey, '.', '*');
+}
