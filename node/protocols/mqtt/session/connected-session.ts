@@ -1,0 +1,170 @@
+/**
+ * The session of one connection, from CONNECT until the connection has ended (MQTT 5, sections 3.1.2.4 and 4.1). It
+ * holds the lock of its client id during that time. A session without expiry, will and shared subscriptions has no
+ * record in the metadata.
+ */
+import { rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { whenDecided } from '../../../access/access.ts';
+import type {
+  MqttSession,
+  SessionClient,
+  SessionEnding,
+  SessionRequest,
+  SubscriptionRequest,
+} from '../interfaces/sessions.ts';
+import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
+import type { Locks } from './locks.ts';
+import type { OfflineSessions } from './offline-sessions.ts';
+import { deleteQueues, ignoreRefusal, queuesOf } from './queues.ts';
+import { connectedRecord, dueAtMs, endRecord, endsAtMs, putRecord, storedExpiry, takenOver } from './records.ts';
+import { Subscriber } from './subscriber.ts';
+import { checkSubscription, storedSubscriptions } from './subscription.ts';
+import { SubscriptionTable } from './subscription-table.ts';
+import type { Claim, Takeover } from './takeover.ts';
+import { isWillAllowed } from './will.ts';
+
+const SUBSCRIPTIONS_PER_TURN = 256;
+
+/** The objects that all sessions of a node share. */
+export interface SessionServices extends SessionsContext {
+  readonly locks: Locks;
+  readonly takeover: Takeover;
+  readonly offline: OfflineSessions;
+}
+
+export class ConnectedSession implements MqttSession {
+  isPresent = false;
+  private readonly services: SessionServices;
+  private readonly request: SessionRequest;
+  private readonly client: SessionClient;
+  private readonly claim: Claim;
+  private readonly unlock: () => void;
+  private subscriber: Subscriber | null = null;
+
+  private constructor(
+    services: SessionServices,
+    request: SessionRequest,
+    client: SessionClient,
+    claim: Claim,
+    unlock: () => void,
+  ) {
+    this.services = services;
+    this.request = request;
+    this.client = client;
+    this.claim = claim;
+    this.unlock = unlock;
+  }
+
+  /** See `MqttSessions.open`. */
+  static async open(services: SessionServices, request: SessionRequest, client: SessionClient): Promise<MqttSession> {
+    const { takeover, locks } = services;
+    const { vhost, connectionId } = request.broker.identity;
+    await whenDecided(() => checkQueues(services, request));
+    const claim = takeover.claim(rowKey(vhost, request.clientId), connectionId, client);
+    if (!request.isIdAssigned) await takeover.announce(claim);
+    if (takeover.holderOf(claim.key) !== claim) throw takenOver();
+    const session = new ConnectedSession(services, request, client, claim, await locks.acquire(claim.key));
+    try {
+      for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) if (await session.start()) return session;
+      throw takenOver();
+    } catch (error) {
+      await session.end({ isWillDue: false, expirySeconds: request.expirySeconds });
+      throw error;
+    }
+  }
+
+  get hasNoLocal(): boolean {
+    return this.subscriber?.table.hasNoLocal ?? false;
+  }
+
+  subscriptions(): Iterable<SubscriptionRequest> {
+    return this.subscriber?.table.values() ?? [];
+  }
+
+  subscribe(request: SubscriptionRequest): Promise<boolean> {
+    this.subscriber ??= new Subscriber(this.services, this.request, this.client);
+    return this.subscriber.subscribe(request);
+  }
+
+  async unsubscribe(filter: string): Promise<boolean> {
+    return this.subscriber?.unsubscribe(filter) ?? false;
+  }
+
+  async close(ending: SessionEnding): Promise<void> {
+    await this.end(ending);
+    await this.request.broker.close();
+  }
+
+  /** Resumes or replaces the previous session. Returns false if another node has changed its record meanwhile. */
+  private async start(): Promise<boolean> {
+    const { services, request, claim } = this;
+    await services.metadata.catchUp();
+    if (services.takeover.holderOf(claim.key) !== claim) throw takenOver();
+    const previous = services.offline.read(claim.key);
+    const queues = queuesOf(services, request);
+    // The time of the node that wrote the record may be slightly ahead.
+    const nowMs = Math.max(services.time.nowMs(), previous?.disconnectedAtMs ?? 0);
+    // Durable queues without a record come from imported definitions.
+    const exists = previous === null ? queues.some((queue) => queue.isDurable) : endsAtMs(previous) > nowMs;
+    this.isPresent = exists && !request.isCleanStart;
+    if (previous !== null && (!this.isPresent || dueAtMs(previous) <= nowMs)) {
+      await services.offline.publishWill(claim.key, previous);
+    }
+    if (this.isPresent) {
+      const table = await loadSubscriptions(services, request);
+      if (!(await putRecord(services, connectedRecord(services, request, previous)))) return false;
+      this.subscriber = new Subscriber(services, request, this.client, table);
+      await this.subscriber.resume();
+      return true;
+    }
+    if (previous === null) await deleteQueues(services, queues);
+    else if (!(await endRecord(services, previous))) return false;
+    if (request.expirySeconds === 0 && request.will === null) return true;
+    request.broker.checkRoom('new session');
+    return putRecord(services, connectedRecord(services, request, null));
+  }
+
+  private async end(ending: SessionEnding): Promise<void> {
+    const { takeover, offline } = this.services;
+    takeover.release(this.claim);
+    // If the metadata is unavailable, `offline` saves the record later, and transient queues delete themselves.
+    await this.save(ending).catch(ignoreRefusal);
+    this.unlock();
+    offline.schedule(this.claim.key);
+  }
+
+  private async save({ isWillDue, expirySeconds }: SessionEnding): Promise<void> {
+    const { services } = this;
+    const { key, connectionId } = this.claim;
+    const queues = (await this.subscriber?.close()) ?? [];
+    const record = services.offline.read(key);
+    if (record === null || services.metadata.view.get('mqttSessions', key)?.owner.connectionId !== connectionId) {
+      return deleteQueues(
+        services,
+        queues.filter((queue) => !queue.isDurable),
+      );
+    }
+    const hasWill = isWillDue && (await isWillAllowed(services, this.request.broker.identity, record));
+    const will = hasWill ? record.will : null;
+    await services.offline.save(key, { ...record, will, expirySeconds: storedExpiry(expirySeconds) });
+  }
+}
+
+/** Refuses a user who may not discard or resume the queues of the client id. @throws Refusal, Undecided */
+function checkQueues(context: SessionsContext, request: SessionRequest): void {
+  for (const { name, isDurable } of queuesOf(context, request)) {
+    if (request.isCleanStart || !isDurable) request.broker.queueForDeleting(name);
+    else request.broker.queueForReading(name);
+  }
+}
+
+/** @throws Refusal access-refused unless the user is allowed to create each of the stored subscriptions */
+async function loadSubscriptions(context: SessionsContext, request: SessionRequest): Promise<SubscriptionTable> {
+  const table = new SubscriptionTable();
+  for (const subscription of storedSubscriptions(context, request)) {
+    await whenDecided(() => checkSubscription(request, subscription));
+    table.set(subscription, true);
+    if (table.size % SUBSCRIPTIONS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+  }
+  return table;
+}

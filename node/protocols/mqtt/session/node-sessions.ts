@@ -1,0 +1,59 @@
+/**
+ * The MQTT sessions of one node. Connects the parts of this folder, and passes changes of the metadata to them.
+ * docs/mqtt-sessions.md describes the behaviour.
+ */
+import type { Change } from '../../../../cluster/metadata/definitions.ts';
+import type { MetadataListener } from '../../../../cluster/metadata-client.ts';
+import type { MqttSession, MqttSessions, SessionClient, SessionRequest } from '../interfaces/sessions.ts';
+import { ConnectedSession, type SessionServices } from './connected-session.ts';
+import { type SessionsContext, waitAtMost } from './context.ts';
+import { Locks } from './locks.ts';
+import { OfflineSessions } from './offline-sessions.ts';
+import { Takeover } from './takeover.ts';
+
+/** Longest wait for sessions to close at a stop. Another node, or the next start, handles the remaining ones. */
+const STOP_WAIT_MS = 2000;
+
+export class NodeSessions implements MqttSessions, MetadataListener {
+  private readonly services: SessionServices;
+
+  constructor(context: SessionsContext) {
+    const locks = new Locks();
+    this.services = {
+      ...context,
+      locks,
+      takeover: new Takeover(context, locks),
+      offline: new OfflineSessions(context, locks),
+    };
+  }
+
+  start(): void {
+    this.services.metadata.subscribe(this);
+    this.services.offline.start();
+  }
+
+  /** Call it after closing the connections. */
+  async stop(): Promise<void> {
+    this.services.offline.stop();
+    await waitAtMost(STOP_WAIT_MS, this.services.locks.allReleased());
+  }
+
+  open(request: SessionRequest, client: SessionClient): Promise<MqttSession> {
+    return ConnectedSession.open(this.services, request, client);
+  }
+
+  onChanges(changes: readonly Change[]): void {
+    const { takeover, offline, nodeId } = this.services;
+    for (const { table, key, before, after } of changes) {
+      if (table === 'mqttSessions') {
+        // Another node has taken the record, because it got no answer from this one or considers it dead.
+        const holder = takeover.holderOf(key)?.connectionId;
+        if (before?.owner.connectionId === holder && after?.owner.connectionId !== holder) takeover.evict(key);
+        offline.schedule(key);
+      } else if (table === 'nodes') {
+        if (key === nodeId && before?.isUp === false) takeover.announceAll();
+        void offline.scheduleAll();
+      }
+    }
+  }
+}

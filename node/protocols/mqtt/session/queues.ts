@@ -1,0 +1,59 @@
+/**
+ * Declares, finds and deletes the queues of sessions. They are not exclusive, so that AMQP clients and operators can
+ * bind and inspect them.
+ */
+import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
+import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
+import { whenDecided } from '../../../access/access.ts';
+import type { Queue } from '../../../broker/queue/queue.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import type { MessageSource, SessionRequest } from '../interfaces/sessions.ts';
+import { propose, type SessionsContext } from './context.ts';
+
+/** Returns the existing queues of a client id, without those of shared subscriptions. */
+export function queuesOf({ metadata }: SessionsContext, { broker, clientId }: SessionRequest): QueueDefinition[] {
+  const { vhost } = broker.identity;
+  return SESSION_QUEUE_KINDS.flatMap(
+    (kind) => metadata.view.get('queues', rowKey(vhost, sessionQueueName(clientId, kind))) ?? [],
+  );
+}
+
+/** Returns a queue, and declares it if necessary. An existing queue keeps its type and arguments. @throws Refusal */
+export async function openQueue(
+  { metadata, durableQueueType }: SessionsContext,
+  { broker, expirySeconds }: SessionRequest,
+  name: string,
+  kind: MessageSource['kind'],
+): Promise<Queue> {
+  if (metadata.view.get('queues', rowKey(broker.identity.vhost, name)) !== null) {
+    return whenDecided(() => broker.queueForReading(name));
+  }
+  const isShared = kind === 'shared';
+  const isDurable = isShared || expirySeconds > 0;
+  // The members of a shared subscription must not depend on the node of the first one.
+  const durableType = isShared && metadata.view.size('nodes') > 1 ? 'quorum' : durableQueueType;
+  const table: FieldTable[number][] = [
+    ['x-queue-type', { t: 'S', v: isDurable && kind !== 'qos0' ? durableType : 'classic' }],
+  ];
+  // After a takeover, the new connection gets no message until the unacknowledged ones are back in the queue.
+  if (isDurable && !isShared) table.push(['x-single-active-consumer', { t: 't', v: true }]);
+  return broker.declareQueue({
+    name,
+    isPassive: false,
+    isDurable,
+    isExclusive: false,
+    isAutoDelete: !isDurable,
+    arguments: table,
+  });
+}
+
+/** Deletes queues, even if their node is down. @throws Refusal */
+export async function deleteQueues(context: SessionsContext, queues: readonly QueueDefinition[]): Promise<void> {
+  await Promise.all(queues.map(({ vhost, name, id }) => propose(context, { type: 'delete-queue', vhost, name, id })));
+}
+
+/** Handles the failure of a cleanup that is repeated elsewhere. Any error but a refusal is a bug. */
+export function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof Refusal)) throw error;
+}

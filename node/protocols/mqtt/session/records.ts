@@ -1,0 +1,65 @@
+/**
+ * Reads and changes the records of sessions in the metadata. A change returns false if another node has changed the
+ * record since it was read, and throws a `Refusal` if the metadata is unavailable.
+ */
+import type { MqttSessionRecord } from '../../../../cluster/metadata/definitions.ts';
+import { hasFeature } from '../../../../cluster/metadata/features.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import type { SessionRequest } from '../interfaces/sessions.ts';
+import { propose, type SessionsContext } from './context.ts';
+import { storedWillOf } from './will.ts';
+
+/** Returns the record for a connected client. @param resumed the record that it replaces */
+export function connectedRecord(
+  { nodeId, incarnation }: SessionsContext,
+  { broker, clientId, expirySeconds, will }: SessionRequest,
+  resumed: MqttSessionRecord | null,
+): MqttSessionRecord {
+  const { vhost, user, connectionId } = broker.identity;
+  return {
+    vhost,
+    clientId,
+    version: resumed?.version ?? 0,
+    owner: { nodeId, incarnation, connectionId },
+    disconnectedAtMs: null,
+    expirySeconds: storedExpiry(expirySeconds),
+    will: will === null ? null : storedWillOf(will, user),
+    sharedQueues: resumed?.sharedQueues ?? [],
+  };
+}
+
+export function storedExpiry(seconds: number): number | null {
+  return Number.isFinite(seconds) ? Math.ceil(seconds) : null;
+}
+
+/** Returns the message time at which the session ends, or Infinity. */
+export function endsAtMs({ disconnectedAtMs, expirySeconds }: MqttSessionRecord): number {
+  return (disconnectedAtMs ?? Infinity) + (expirySeconds ?? Infinity) * 1000;
+}
+
+/** Returns the message time at which the will is due or the session ends, whichever is first. */
+export function dueAtMs(record: MqttSessionRecord): number {
+  const willAtMs = (record.disconnectedAtMs ?? Infinity) + (record.will?.delaySeconds ?? Infinity) * 1000;
+  return Math.min(willAtMs, endsAtMs(record));
+}
+
+export async function putRecord(context: SessionsContext, session: MqttSessionRecord): Promise<boolean> {
+  if (!hasFeature(context.metadata.view, 'mqtt_sessions')) {
+    const what = 'persistent sessions, wills and shared subscriptions';
+    throw new Refusal('unavailable', `${what} need the feature flag mqtt_sessions: upgrade all nodes`);
+  }
+  const reply = await propose(context, { type: 'put-mqtt-session', session });
+  if (reply.type === 'not-found') throw new Refusal('not-found', `no ${reply.what}`);
+  return reply.type === 'ok';
+}
+
+export async function endRecord(
+  context: SessionsContext,
+  { vhost, clientId, version }: MqttSessionRecord,
+): Promise<boolean> {
+  return (await propose(context, { type: 'end-mqtt-session', vhost, clientId, version })).type === 'ok';
+}
+
+export function takenOver(): Refusal {
+  return new Refusal('resource-locked', 'another connection with the same client id has taken over the session');
+}

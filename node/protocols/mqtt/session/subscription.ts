@@ -1,0 +1,125 @@
+/**
+ * Converts between subscriptions and the bindings that store them. The arguments of a binding contain the filter and
+ * the options, so any node can restore the subscriptions of a session from the metadata.
+ */
+import { createHash } from 'node:crypto';
+import {
+  MEMBER_ARGUMENT,
+  memberOf,
+  SESSION_QUEUE_KINDS,
+  sessionQueueName,
+} from '../../../../cluster/metadata/apply-mqtt-session.ts';
+import { type BindingDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
+import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
+import { checkPermission } from '../../../broker/declare/permissions.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import type { MessageSource, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
+import type { SessionsContext } from './context.ts';
+
+const FILTER = 'x-mqtt-filter';
+const QOS = 'x-mqtt-qos';
+const NO_LOCAL = 'x-mqtt-no-local';
+const RETAIN_AS_PUBLISHED = 'x-mqtt-retain-as-published';
+const IDENTIFIER = 'x-mqtt-subscription-id';
+const NAME_BYTES_MAX = 255;
+
+export interface Subscription extends SubscriptionRequest {
+  readonly kind: MessageSource['kind'];
+  readonly binding: BindingDefinition;
+}
+
+/** @throws Refusal if the filter or the client id cannot be part of a binding */
+export function newSubscription(
+  { mapping, exchange }: SessionsContext,
+  { broker, clientId }: SessionRequest,
+  request: SubscriptionRequest,
+): Subscription {
+  const { shareName, filter } = splitSharedFilter(request.filter);
+  const routingKey = mapping.bindingKeyOf(filter);
+  if (routingKey === null || Buffer.byteLength(shareName ?? '') > NAME_BYTES_MAX) {
+    throw new Refusal('command-invalid', `a topic filter or share name may have at most ${NAME_BYTES_MAX} bytes`);
+  }
+  const ownKind = request.qos === 0 ? 'qos0' : 'qos1';
+  const destination = shareName === null ? sessionQueueName(clientId, ownKind) : sharedQueueName(request.filter);
+  if (!isQueueName(destination)) {
+    const bytesMax = NAME_BYTES_MAX - sessionQueueName('', ownKind).length;
+    throw new Refusal(
+      'not-allowed',
+      `the client id of a subscriber may have at most ${bytesMax} bytes and no line break`,
+    );
+  }
+  const table: FieldTable[number][] = [
+    [FILTER, { t: 'S', v: request.filter }],
+    [QOS, { t: 'I', v: request.qos }],
+  ];
+  if (request.isNoLocal) table.push([NO_LOCAL, { t: 't', v: true }]);
+  if (request.isRetainAsPublished) table.push([RETAIN_AS_PUBLISHED, { t: 't', v: true }]);
+  if (request.identifier !== 0) table.push([IDENTIFIER, { t: 'I', v: request.identifier }]);
+  if (shareName !== null) table.push([MEMBER_ARGUMENT, { t: 'S', v: clientId }]);
+  const { vhost, user } = broker.identity;
+  return subscriptionOf(
+    { vhost, source: exchange, destinationKind: 'queue', destination, routingKey, arguments: table, user },
+    shareName === null ? ownKind : 'shared',
+  );
+}
+
+/** Iterates over the stored subscriptions of a session. The caller may wait between two of them. */
+export function* storedSubscriptions(
+  { metadata, exchange }: SessionsContext,
+  { broker, clientId }: SessionRequest,
+): Generator<Subscription> {
+  const { vhost } = broker.identity;
+  const bindingsTo = (queue: string): BindingDefinition[] =>
+    [...metadata.view.bindingsTo(vhost, 'queue', queue)].filter(({ source }) => source === exchange);
+  for (const kind of SESSION_QUEUE_KINDS) {
+    for (const binding of bindingsTo(sessionQueueName(clientId, kind))) {
+      const subscription = subscriptionOf(binding, kind);
+      if (filterProblem(subscription.filter) === null) yield subscription;
+    }
+  }
+  for (const queue of metadata.view.get('mqttSessions', rowKey(vhost, clientId))?.sharedQueues ?? []) {
+    for (const binding of bindingsTo(queue))
+      if (memberOf(binding) === clientId) yield subscriptionOf(binding, 'shared');
+  }
+}
+
+/** Checks the permissions to bind the queue and to consume from it. @throws Refusal access-refused, Undecided */
+export function checkSubscription({ broker, clientId }: SessionRequest, { binding }: Subscription): void {
+  const { identity } = broker;
+  const { vhost, source, destination, routingKey } = binding;
+  checkPermission(identity, 'write', 'queue', destination);
+  checkPermission(identity, 'read', 'queue', destination);
+  checkPermission(identity, 'read', 'exchange', source);
+  if (identity.rights.isTopicAllowed(vhost, source, 'read', routingKey, clientId)) return;
+  const topic = `topic '${routingKey}' in exchange '${source}' in vhost '${vhost}'`;
+  throw new Refusal('access-refused', `access to ${topic} refused for user '${identity.user}'`);
+}
+
+/** AMQP clients and imported definitions also create bindings, so missing or invalid arguments get defaults. */
+function subscriptionOf(binding: BindingDefinition, kind: Subscription['kind']): Subscription {
+  const argument = (name: string): unknown => {
+    const field = findField(binding.arguments, name);
+    return field !== null && 'v' in field ? field.v : null;
+  };
+  const [filter, qos, identifier] = [FILTER, QOS, IDENTIFIER].map(argument);
+  return {
+    filter: typeof filter === 'string' ? filter : binding.routingKey.replaceAll('.', '/').replaceAll('*', '+'),
+    qos: kind === 'qos0' || qos === 0 ? 0 : qos === 2 ? 2 : 1,
+    isNoLocal: argument(NO_LOCAL) === true,
+    isRetainAsPublished: argument(RETAIN_AS_PUBLISHED) === true,
+    identifier: typeof identifier === 'number' ? identifier & 0x0fff_ffff : 0,
+    kind,
+    binding,
+  };
+}
+
+/** The prefix lets the usual permissions and policies apply. The suffix differs from that of a session's queue. */
+function sharedQueueName(filter: string): string {
+  const name = `mqtt-subscription-${filter}.shared`;
+  return isQueueName(name) ? name : sharedQueueName(createHash('sha256').update(filter).digest('hex'));
+}
+
+function isQueueName(name: string): boolean {
+  return Buffer.byteLength(name) <= NAME_BYTES_MAX && !/[\r\n]/.test(name);
+}

@@ -1,0 +1,97 @@
+/**
+ * Stores and publishes wills (MQTT 5, section 3.1.2.5). Any node may have to publish a will, without the login of its
+ * client. So permissions are checked while the client is connected, and not when the will is published.
+ */
+import type { MqttSessionRecord, StoredWill } from '../../../../cluster/metadata/definitions.ts';
+import type { Qos, Will } from '../../../../proto/mqtt/packets.ts';
+import { decodeWillProperties, encodeMqttProperties } from '../../../../proto/mqtt/properties.ts';
+import { noRights, type Rights, whenDecided } from '../../../access/access.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import { type Identity, PublishResult } from '../../../broker/session.ts';
+import { messageOf } from '../mapping/to-message.ts';
+import { type SessionsContext, waitAtMost } from './context.ts';
+
+/** Longest wait for the confirm of a will. An unavailable subscriber must not keep the client from reconnecting. */
+const CONFIRM_WAIT_MS = 5000;
+const VHOST_ONLY: Rights = { ...noRights, mayEnterVhost: () => true };
+
+export function storedWillOf({ topic, qos, isRetain, properties, payload }: Will, user: string): StoredWill {
+  const { willDelaySeconds = 0, ...published } = properties;
+  return {
+    user,
+    topic,
+    qos,
+    isRetain,
+    delaySeconds: willDelaySeconds,
+    properties: encodeMqttProperties(published).toString('base64'),
+    payload: payload.toString('base64'),
+  };
+}
+
+/** Returns false if the permission was withdrawn since CONNECT. The expiry of a token does not withdraw it. */
+export async function isWillAllowed(
+  { broker, mapping, exchange }: SessionsContext,
+  { rights }: Identity,
+  { vhost, clientId, will }: MqttSessionRecord,
+): Promise<boolean> {
+  const key = will === null ? null : mapping.routingKeyOf(will.topic);
+  if (key === null) return false;
+  if (rights.expiresAtMs <= broker.clock.wallMs()) return true;
+  return whenDecided(
+    () =>
+      rights.isAllowed(vhost, 'write', 'exchange', exchange) &&
+      rights.isTopicAllowed(vhost, exchange, 'write', key, clientId),
+  );
+}
+
+/** Publishes the will of a session, if it has one, and waits for the confirm. A refusal is logged. */
+export async function publishWill(
+  context: SessionsContext,
+  { vhost, clientId, will }: MqttSessionRecord,
+): Promise<void> {
+  if (will === null) return;
+  const connectionName = `will of MQTT client ${JSON.stringify(clientId)}`;
+  const identity = { user: will.user, tags: [], rights: VHOST_ONLY, vhost, connectionId: '', connectionName };
+  const published = publish(context, identity, will).catch((error: unknown) => {
+    if (!(error instanceof Refusal)) throw error;
+    context.log.warning(`the ${connectionName} in vhost '${vhost}' was refused: ${error.message}`);
+  });
+  await waitAtMost(CONFIRM_WAIT_MS, published);
+}
+
+async function publish(context: SessionsContext, identity: Identity, will: StoredWill): Promise<void> {
+  const { broker, mapping, retained } = context;
+  const key = mapping.routingKeyOf(will.topic);
+  if (key === null) throw new Refusal('command-invalid', 'its topic is longer than 255 bytes');
+  let onPublishDone = (_token: number, _isAccepted: boolean): void => {};
+  const confirmed = new Promise<boolean>((resolve) => (onPublishDone = (_, isAccepted) => resolve(isAccepted)));
+  const sink = { onPublishDone, onPublisherFlow: () => {} };
+  const publisher = broker.openDeclaringSession(identity, null).createPublisher(sink, 0);
+  try {
+    const route = publisher.routeAgain(context.exchange, key);
+    if (route instanceof Refusal) throw route;
+    const create = () =>
+      messageOf(route.address, willOf(will), mapping.exactTopicOf(will.topic), null, broker.clock.wallMs());
+    const stored = new Promise<boolean>((resolve) => {
+      if (will.isRetain)
+        retained.store(identity.vhost, create(), { onRetained: (_, isStored) => resolve(isStored) }, 1);
+      else resolve(true);
+    });
+    const result = publisher.publish(route, create(), 1);
+    if (result !== PublishResult.pending) onPublishDone(1, result !== PublishResult.rejected);
+    if (!(await stored)) throw new Refusal('unavailable', 'it could not be retained');
+    if (!(await confirmed)) throw new Refusal('unavailable', 'a queue is full or unavailable');
+  } finally {
+    publisher.close();
+  }
+}
+
+function willOf({ topic, qos, isRetain, properties, payload }: StoredWill): Will {
+  return {
+    topic,
+    qos: qos as Qos, // written by `storedWillOf`
+    isRetain,
+    properties: decodeWillProperties(Buffer.from(properties, 'base64')),
+    payload: Buffer.from(payload, 'base64'),
+  };
+}
