@@ -35,6 +35,7 @@ interface PendingQuestion {
 export class PeerQuestions implements PeerListener {
   private readonly network: PeerNetwork;
   private answerer: ReportAnswerer | null = null;
+  private readonly answerersBySubject = new Map<unknown, ReportAnswerer>();
   private readonly questions = new Map<number, PendingQuestion>();
   private lastNumber = 0;
 
@@ -51,6 +52,11 @@ export class PeerQuestions implements PeerListener {
   /** Starts to answer the questions of other nodes. */
   serve(answerer: ReportAnswerer): void {
     this.answerer = answerer;
+  }
+
+  /** Answers the questions whose field `about` is `subject`, for a part that starts later. Replaces its last answerer. */
+  serveAbout(subject: string, answerer: ReportAnswerer): void {
+    this.answerersBySubject.set(subject, answerer);
   }
 
   isLinked(nodeId: string): boolean {
@@ -79,7 +85,9 @@ export class PeerQuestions implements PeerListener {
 
   private onRequest(nodeId: string, link: number, frame: Uint8Array): void {
     const { number, text } = decodeReport(frame);
-    const answer = this.answerer?.(parse(text)) ?? null;
+    const question = parse(text);
+    const { about } = question;
+    const answer = (this.answerersBySubject.get(about) ?? this.answerer)?.(question) ?? null;
     const send = (result: string | null): void => this.answer(nodeId, link, number, result);
     // A fault, such as code that can't be loaded, must not end the process. The asking node reports a missing answer.
     if (answer instanceof Promise) void answer.then(send, () => send(null));
