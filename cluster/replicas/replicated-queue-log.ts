@@ -162,6 +162,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.writeWaiting();
   }
 
+  hasPublish(publisherId: number, sequence: number): boolean {
+    return this.leader.admit(publisherId, sequence) >= 0;
+  }
+
   private write(item: QueuedMessage): void {
     this.hasPublished = true;
     this.turn.markDirty(this);

@@ -118,8 +118,10 @@ export class BrokerPublisher implements Publisher {
 
   publish(route: Route, message: Message, token: number): PublishResult {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
-    message.publisherId = this.publisherId;
-    message.sequence = token;
+    if (!message.isIdempotent) {
+      message.publisherId = this.publisherId;
+      message.sequence = token;
+    }
     const counters = route.exchange.counters;
     counters.publishIn++;
     if (route.isPerMessage || message.extraRoutingKeys.length > 0) return this.publishByMessage(route, message, token);

@@ -27,6 +27,8 @@ export const NO_KEYS: readonly string[] = Object.freeze([]);
 export const HEADER_FRAME_PREFIX_BYTES = 19;
 /** Estimated memory of a message in addition to its bytes. Limits use it; it is not exact. */
 export const MESSAGE_OVERHEAD_BYTES = 400;
+/** Publisher ids from here on, up to 48 bits, are those of idempotent publishers. */
+export const IDEMPOTENT_ID_MIN = 2 ** 47;
 /** Content that fills most of its buffer is not copied, because copying a large one would need twice the memory. */
 const WASTE_FACTOR_MAX = 1.25;
 
@@ -107,6 +109,15 @@ export class Message {
     this.isRepeated = false;
     this.deaths = 0;
     this.isOwned = false;
+  }
+
+  /**
+   * True if the front end has set publisher id and sequence itself. They stay the same on the way to every queue, and a
+   * queue confirms the message without adding it if it has accepted this or a higher sequence of the publisher. So a
+   * publisher may use its next sequence only when it will not repeat the last one. Needs feature level 3.
+   */
+  get isIdempotent(): boolean {
+    return this.publisherId >= IDEMPOTENT_ID_MIN;
   }
 
   get framesStart(): number {

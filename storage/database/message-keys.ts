@@ -5,6 +5,7 @@
  *   a | queue                              counters and settled ranges of one queue
  *   c | number                             commits: see commit-record
  *   i                                      generation, raised at every start; state of the last stop: see clean-stop
+ *   k | queue | publisher                  last sequence of an idempotent publisher: see stored-sequences
  *   m | queue | lane | first position      record of persistent messages
  *   p | queue | lane | position | part     part of a large persistent body
  *   s | queue | lane | page                settled ranges that begin in that page of positions
@@ -23,6 +24,7 @@ export const Prefix = {
   publishers: 0x62,
   deliveryCounts: 0x64,
   info: 0x69,
+  sequences: 0x6b,
   records: 0x6d,
   operations: 0x6f,
   parts: 0x70,
@@ -155,6 +157,7 @@ export function queueRanges(queueId: number, generation: number): (readonly [Buf
     persistentHead(Prefix.parts, queueId),
     persistentHead(Prefix.settled, queueId),
     persistentHead(Prefix.unfinished, queueId),
+    persistentHead(Prefix.sequences, queueId),
     transientHead(Prefix.transientRecords, generation, queueId),
     transientHead(Prefix.transientParts, generation, queueId),
     ...REPLICA_PREFIXES.map((prefix) => persistentHead(prefix, queueId)),

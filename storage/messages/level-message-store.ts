@@ -30,6 +30,7 @@ import type { LogStore, Step } from './log-store.ts';
 import type { MessageStore, MessageStoreEvents, QueueLog, QueueLogListener } from './message-store.ts';
 import { type QueueState, readPage, readQueueState } from './queue-record.ts';
 import { RecentBudget } from './recent-records.ts';
+import { readSequences, type StoredSequences } from './stored-sequences.ts';
 import { Sweeper, type SweepTask } from './sweeper.ts';
 import { findUnknownQueues } from './unknown-queues.ts';
 
@@ -51,6 +52,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   private readonly events: MessageStoreEvents;
   /** State of each queue at the start, until the queue is opened. */
   private readonly states: Map<number, QueueState>;
+  private sequences = new Map<number, StoredSequences>();
   private readonly incarnation: number;
   /** What the previous run recorded at its stop. */
   private readonly handedOut: HandedOut;
@@ -104,10 +106,13 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     const states = options.acceptDamage ? await acceptLoss(kv, options) : await readStates(kv);
     if (!options.acceptDamage) await requireCounters(kv, states);
     const handedOut = await readCleanStop(kv, incarnation, options);
+    const sequences = await readSequences(kv, options);
     const reclaimer = new Reclaimer(database, space, options.writeBufferBytes);
     for (const [queueId, state] of states) addConsumed(reclaimer, queueId, state);
     const store = new LevelMessageStore(database, reclaimer, turn, events, before + 1, states, incarnation, handedOut);
     database.markDirty(new GenerationWrite(before + 1));
+    store.sequences = sequences.byQueue;
+    for (const key of sequences.damagedKeys) store.sweepAway([[key, keyAfter(key)]], 0);
     store.clearTransient(before + 1);
     store.clearUnfinished(await readAll(kv, Buffer.from([Prefix.unfinished]), Buffer.from([Prefix.unfinished + 1])));
     return store;
@@ -155,7 +160,17 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     invariant(!this.logs.has(queueId), 'a queue is opened once');
     const state = this.states.get(queueId) ?? null;
     this.states.delete(queueId);
-    const log = new LevelQueueLog(this, queueId, epoch, listener, state, this.handedOut.get(queueId) ?? null);
+    const handedOut = this.handedOut.get(queueId) ?? null;
+    const log = new LevelQueueLog(
+      this,
+      queueId,
+      epoch,
+      listener,
+      state,
+      handedOut,
+      this.sequences.get(queueId) ?? null,
+    );
+    this.sequences.delete(queueId);
     this.handedOut.delete(queueId);
     this.logs.set(queueId, log);
     return log;
@@ -192,6 +207,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     invariant(!this.logs.has(queueId) && !this.replicas.has(queueId), 'a queue has one log');
     this.states.delete(queueId);
     this.handedOut.delete(queueId);
+    this.sequences.delete(queueId);
     this.replicas.add(queueId);
   }
 
@@ -247,6 +263,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   removeQueue(queueId: number, isOnDisk: boolean, bytes: number): void {
     this.states.delete(queueId);
     this.handedOut.delete(queueId);
+    this.sequences.delete(queueId);
     if (isOnDisk)
       this.sweepAway(queueRanges(queueId, this.generation), bytes, () => this.hasLeft(queueId), { isOrdered: true });
     else this.hasLeft(queueId);

@@ -21,6 +21,7 @@ import { QueueLane } from './queue-lane.ts';
 import type { PositionRange, QueueState } from './queue-record.ts';
 import { putQueueState } from './queue-state-writer.ts';
 import { settleRange } from './range-settler.ts';
+import { StoredSequences } from './stored-sequences.ts';
 
 /** Positions reserved on disk in advance. Messages that are settled before they are written then cause no write. */
 const POSITIONS_RESERVED = 4096;
@@ -44,6 +45,8 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   /** By lane number; null if nothing was ever stored there. */
   private readonly lanes: (QueueLane | null)[] = [];
   private readonly sweeping = new LazySet<PositionRange>();
+  /** Null if the queue has never had an idempotent publisher. */
+  private sequences: StoredSequences | null;
   private dirtyChains: Chain[] = [];
   private runningChains: Chain[] = [];
   private barriers: WaitingBarrier[] = [];
@@ -75,11 +78,13 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     listener: QueueLogListener,
     state: QueueState | null,
     handedOut: ReadonlyMap<number, number> | null,
+    sequences: StoredSequences | null,
   ) {
     this.store = store;
     this.queueId = queueId;
     this.epoch = epoch;
     this.listener = listener;
+    this.sequences = sequences;
     this.nextPositionStored = state === null ? 0 : state.nextPosition;
     this.appended = this.nextPositionStored - 1;
     this.runningAppended = this.appended;
@@ -133,6 +138,14 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     const chain = this.laneOf(item.lane).persistent;
     chain.add(item);
     this.account(item, chain);
+    if (item.message!.isIdempotent) {
+      this.sequences ??= new StoredSequences(this.queueId);
+      this.sequences.add(item);
+    }
+  }
+
+  hasPublish(publisherId: number, sequence: number): boolean {
+    return this.sequences?.written.has(publisherId, sequence) ?? false;
   }
 
   page(item: QueuedMessage): void {
@@ -339,6 +352,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       if (chain.isPersistent) this.isRecordChanged = true;
     }
     this.pendingBytes -= this.runningBytes;
+    if (this.sequences?.writeInto(batch) === true) this.isRecordChanged = true;
     if (this.isRecordChanged || this.appended >= this.nextPositionStored) this.writeState(batch);
   }
 

@@ -89,6 +89,12 @@ export interface QueueLog {
   append(item: QueuedMessage): void;
 
   /**
+   * Returns whether the log has written this or a later message of an idempotent publisher, even if it is settled. Only
+   * logs that outlive their queue object need this call.
+   */
+  hasPublish?(publisherId: number, sequence: number): boolean;
+
+  /**
    * Writes a transient message to free memory. It is not synced, and the next start deletes it. Answered by
    * `onPaged`.
    */

@@ -35,6 +35,8 @@ export interface QueueSettings {
   /** Highest priority level; 0 for a queue without priorities. */
   readonly maxPriority: number;
   readonly isSingleActive: boolean;
+  /** x-committed-delivery: a classic queue with replicas delivers only committed messages, like a quorum queue. */
+  readonly waitsForCommit: boolean;
   readonly deliveryLimit: number | null;
   readonly consumerTimeoutMs: number | null;
 }
@@ -211,6 +213,7 @@ export function effectiveSettings(definition: QueueDefinition, policy: Effective
     isDeadLetterKept: !isDropping && stringSetting(table, policy, 'x-dead-letter-strategy') === 'at-least-once',
     maxPriority: numberSetting(table, policy, 'x-max-priority') ?? 0,
     isSingleActive: isTrue(lookup(table, 'x-single-active-consumer')),
+    waitsForCommit: isTrue(lookup(table, 'x-committed-delivery')),
     deliveryLimit: deliveryLimit !== null && deliveryLimit < 0 ? null : deliveryLimit,
     consumerTimeoutMs: numberSetting(table, policy, 'x-consumer-timeout'),
   };

@@ -23,6 +23,7 @@ import { QueueFlow } from './flow.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
 import { ReadyLanes } from './ready-lanes.ts';
+import { Repeats } from './repeats.ts';
 import type { ReturnRule } from './returns.ts';
 import { Uncommitted } from './uncommitted.ts';
 
@@ -61,6 +62,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   private readonly epoch: number;
   /** Messages expired or were dropped in this turn, so the next ones on disk are needed soon. */
   private isDyingOff = false;
+  /** Null until the first idempotent publish. */
+  private repeats: Repeats | null = null;
 
   constructor(
     queue: ContentsOwner,
@@ -122,6 +125,10 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.flow.isFull) this.pausePublisher(sink);
+    if (message.isIdempotent) {
+      this.repeats ??= new Repeats(this.queue, this.log);
+      if (this.repeats.has(message)) return this.repeats.confirm(sink, token);
+    }
     if (
       this.eviction.limits.isSet &&
       this.settings.overflow !== 'drop-head' &&
@@ -129,6 +136,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     ) {
       return this.eviction.refuse(message);
     }
+    if (message.isIdempotent) this.repeats?.add(message);
     const item = this.enter(message);
     if (this.eviction.limits.isSet && this.isAllReady) this.eviction.enforceLimits();
     if (this.uncommitted === null) {
@@ -175,7 +183,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Appends a message to its lane and to the log. */
   private take(item: QueuedMessage): void {
-    if (this.uncommitted === null || this.mayHandOut(item.bodyBytes)) this.lanes.push(item);
+    if (this.uncommitted === null || this.mayHandOut(item)) this.lanes.push(item);
     else this.uncommitted.push(item);
     if (item.isPersistent || this.uncommitted !== null) this.log.append(item);
   }
@@ -190,7 +198,8 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
-  private mayHandOut(bodyBytes: number): boolean {
+  private mayHandOut({ message, bodyBytes }: QueuedMessage): boolean {
+    if (this.settings.waitsForCommit || message?.isIdempotent === true) return false;
     return this.isAllReady && !this.returns.waitsForCommit && this.positions?.mayHandOut(bodyBytes) === true;
   }
 

@@ -195,6 +195,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   /** Returns whether a replicated log already has the publish (rule 20). If not, sets its publisher and sequence. */
   private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
+    if (message.isIdempotent) return false; // the queue recognises it by its own publisher
     const context = this.context();
     const led = context?.led.find(queueId) ?? null;
     if (context === null || led === null) return false;

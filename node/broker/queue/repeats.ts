@@ -1,0 +1,40 @@
+/**
+ * Recognises an idempotent publish that a queue has accepted before (see `Message.isIdempotent`), and answers it. The
+ * log knows the publishes of earlier leaders and starts. This class also knows those that the log does not store, or
+ * has not stored yet.
+ */
+import { LastSequences } from '../../../proto/entry/last-sequences.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { QueueLog } from '../../../storage/messages/message-store.ts';
+import { PublishOutcome, type PublishSink, type Queue, type QueueReply } from './queue.ts';
+
+export class Repeats {
+  private readonly queue: Queue;
+  private readonly log: QueueLog;
+  private readonly accepted = new LastSequences();
+
+  constructor(queue: Queue, log: QueueLog) {
+    this.queue = queue;
+    this.log = log;
+  }
+
+  has({ publisherId, sequence }: Message): boolean {
+    return this.accepted.has(publisherId, sequence) || this.log.hasPublish?.(publisherId, sequence) === true;
+  }
+
+  add({ publisherId, sequence }: Message): void {
+    this.accepted.add(publisherId, sequence);
+  }
+
+  /** Confirms a repetition when the original is safe. */
+  confirm(sink: PublishSink, token: number): PublishOutcome {
+    if (!this.queue.definition.isDurable) return PublishOutcome.accepted;
+    this.queue.barrier({ onQueueReply: (queue, _, reply) => sink.onPublished(queue, token, outcomeOf(reply)) }, token);
+    return PublishOutcome.pending;
+  }
+}
+
+function outcomeOf({ type }: QueueReply): PublishOutcome {
+  if (type === 'stored') return PublishOutcome.accepted;
+  return type === 'gone' ? PublishOutcome.gone : PublishOutcome.moved;
+}

@@ -1,0 +1,97 @@
+/**
+ * The last sequences of the idempotent publishers of a queue without replicas. A row is written in the commit that
+ * writes its message, or would have written it, and outlives the message.
+ *
+ *   k | queue | publisher    [version u8][crc32 u32] sequence position, as varints
+ */
+import { LastSequences } from '../../proto/entry/last-sequences.ts';
+import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
+import { isSealed, VALUE_HEADER_BYTES } from '../database/checksum.ts';
+import { type DamagePolicy, reportDamage } from '../database/damage.ts';
+import type { KeyValueDatabase, WriteBatch } from '../database/key-value.ts';
+import { Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
+import { readAll } from '../database/read-all.ts';
+import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
+
+const PUBLISHER_AT = 7;
+const KEY_BYTES = 13;
+
+/** Shared by all logs, because it is only used within one call. */
+const writer = new VarintWriter();
+
+export class StoredSequences {
+  /** The rows on disk and in the running commit. */
+  readonly written = new LastSequences();
+  private readonly head: Buffer;
+  private pending: { readonly item: QueuedMessage; readonly publisherId: number; readonly sequence: number }[] = [];
+
+  constructor(queueId: number) {
+    this.head = persistentHead(Prefix.sequences, queueId);
+  }
+
+  add(item: QueuedMessage): void {
+    const { publisherId, sequence } = item.message!;
+    this.pending.push({ item, publisherId, sequence });
+  }
+
+  /** Call it after the messages were added to the batch. Returns whether it has added a row. */
+  writeInto(batch: WriteBatch): boolean {
+    const { pending, written } = this;
+    if (pending.length === 0) return false;
+    this.pending = [];
+    let isChanged = false;
+    for (const row of pending) {
+      const { item, publisherId, sequence } = row;
+      // A large body takes several commits.
+      if (item.storeState === StoreState.pending) this.pending.push(row);
+      else if (!written.has(publisherId, sequence)) {
+        for (const forgotten of written.add(publisherId, sequence)) batch.delete(this.keyOf(forgotten));
+        writer.start();
+        writer.number(sequence);
+        writer.number(item.position);
+        batch.put(this.keyOf(publisherId), writtenValue(batch, writer));
+        isChanged = true;
+      }
+    }
+    return isChanged;
+  }
+
+  private keyOf(publisherId: number): Buffer {
+    const key = Buffer.allocUnsafe(KEY_BYTES);
+    this.head.copy(key);
+    key.writeUIntBE(publisherId, PUBLISHER_AT, 6);
+    return key;
+  }
+}
+
+export interface FoundSequences {
+  readonly byQueue: Map<number, StoredSequences>;
+  readonly damagedKeys: readonly Buffer[];
+}
+
+/** Reads the rows of all queues. @throws DamageError unless damage is accepted */
+export async function readSequences(kv: KeyValueDatabase, policy: DamagePolicy): Promise<FoundSequences> {
+  const rows: { key: Buffer; sequence: number; position: number }[] = [];
+  const damagedKeys: Buffer[] = [];
+  for (const { key, value } of await readAll(
+    kv,
+    Buffer.from([Prefix.sequences]),
+    Buffer.from([Prefix.sequences + 1]),
+  )) {
+    if (key.length === KEY_BYTES && isSealed(key, value)) {
+      const reader = new VarintReader(value, VALUE_HEADER_BYTES);
+      rows.push({ key, sequence: reader.number(), position: reader.number() });
+    } else {
+      reportDamage(policy, `message database: row ${key.toString('hex')} is damaged, so a publish may be stored twice`);
+      damagedKeys.push(key);
+    }
+  }
+  const byQueue = new Map<number, StoredSequences>();
+  for (const { key, sequence } of rows.sort((a, b) => a.position - b.position)) {
+    const queueId = queueIdOf(key);
+    const sequences = byQueue.get(queueId) ?? new StoredSequences(queueId);
+    sequences.written.add(key.readUIntBE(PUBLISHER_AT, 6), sequence);
+    byQueue.set(queueId, sequences);
+  }
+  return { byQueue, damagedKeys };
+}
