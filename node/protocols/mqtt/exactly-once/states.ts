@@ -1,0 +1,111 @@
+/**
+ * Gives each connection the state of its QoS 2 exchanges. A persistent session keeps it in a journal; other sessions
+ * keep it in memory. So do all sessions while the cluster has a member without internal queues.
+ */
+import type { Message } from '../../../../proto/entry/message.ts';
+import type {
+  ExactlyOnce,
+  ExactlyOnceClient,
+  ExactlyOnceRequest,
+  ExactlyOnceState,
+  QueuedDelivery,
+} from '../interfaces/exactly-once.ts';
+import { Incoming } from './incoming.ts';
+import { type JournalRow, OUTGOING_KEY_MIN } from './journal.ts';
+import type { JournalBroker } from './journal-log.ts';
+import { discardJournal, journalName } from './journal-queue.ts';
+import { Outgoing } from './outgoing.ts';
+import { QueueJournal } from './queue-journal.ts';
+
+export class ExactlyOnceStates implements ExactlyOnce {
+  private readonly broker: JournalBroker;
+
+  constructor(broker: JournalBroker) {
+    this.broker = broker;
+  }
+
+  async open(request: ExactlyOnceRequest, client: ExactlyOnceClient): Promise<ExactlyOnceState> {
+    const { clientId, isSessionPresent, expirySeconds, hasReasonCodes } = request;
+    const { identity } = request.broker;
+    const queues = this.broker.internalQueues;
+    if (!isSessionPresent) await discardJournal(queues, identity.vhost, clientId);
+    const isResumed = isSessionPresent && queues.find(identity.vhost, journalName(clientId)) !== null;
+    if (!isResumed && (expirySeconds === 0 || !queues.isSupported)) return new State(client, null, [], hasReasonCodes);
+    const journal = new QueueJournal(this.broker, identity, clientId, (text) => client.fail(text));
+    return new State(client, journal, isResumed ? await journal.open() : [], hasReasonCodes);
+  }
+}
+
+/** Creates each direction on first use, so that a client without QoS 2 needs almost no memory. */
+class State implements ExactlyOnceState {
+  private readonly client: ExactlyOnceClient;
+  private readonly journal: QueueJournal | null;
+  private readonly hasReasonCodes: boolean;
+  private incoming: Incoming | null = null;
+  private outgoing: Outgoing | null = null;
+
+  constructor(
+    client: ExactlyOnceClient,
+    journal: QueueJournal | null,
+    rows: readonly JournalRow[],
+    hasReasonCodes: boolean,
+  ) {
+    this.client = client;
+    this.journal = journal;
+    this.hasReasonCodes = hasReasonCodes;
+    if (rows.length === 0) return;
+    const received = rows.filter(({ key }) => key < OUTGOING_KEY_MIN);
+    const sent = rows.filter(({ key }) => key >= OUTGOING_KEY_MIN);
+    this.incoming = new Incoming(client, journal, received, hasReasonCodes);
+    this.outgoing = new Outgoing(client, journal, sent);
+  }
+
+  start(): void {
+    this.outgoing?.start();
+  }
+
+  onPublish(packetId: number, message: Message, isRetained: boolean): void {
+    this.useIncoming().onPublish(packetId, message, isRetained);
+  }
+
+  onForwarded(packetId: number, reasonCode: number): void {
+    this.incoming?.onForwarded(packetId, reasonCode);
+  }
+
+  onPubrel(packetId: number): void {
+    this.useIncoming().onPubrel(packetId);
+  }
+
+  wasReceived(delivery: QueuedDelivery): boolean {
+    return this.outgoing?.wasReceived(delivery) ?? false;
+  }
+
+  maySend(packetId: number, delivery: QueuedDelivery | null): boolean {
+    this.outgoing ??= new Outgoing(this.client, this.journal, []);
+    return this.outgoing.maySend(packetId, delivery);
+  }
+
+  onPubrec(packetId: number): void {
+    this.outgoing?.onPubrec(packetId);
+  }
+
+  onRefused(packetId: number): void {
+    this.outgoing?.onRefused(packetId);
+  }
+
+  onPubcomp(packetId: number): void {
+    this.outgoing?.onPubcomp(packetId);
+    this.client.freePacketId(packetId);
+  }
+
+  close(): void {
+    this.incoming?.close();
+    this.outgoing?.close();
+    this.journal?.close();
+  }
+
+  private useIncoming(): Incoming {
+    this.incoming ??= new Incoming(this.client, this.journal, [], this.hasReasonCodes);
+    return this.incoming;
+  }
+}
