@@ -3,7 +3,7 @@ import { Secret } from './secret.ts';
 import { type Setting, scalar } from './setting.ts';
 import { settingGroup } from './setting-group.ts';
 import { tcpPortSettings, timeLimit, webSocketSettings } from './settings-ports.ts';
-import { boolean, filledText, integer, oneOf, orInfinity, secret, text } from './values.ts';
+import { boolean, byteSize, filledText, integer, oneOf, orInfinity, secret, text } from './values.ts';
 
 export const MQTT_PORTS = [1883, 8883] as const;
 export const WEB_MQTT_PORTS = [15675, 15676] as const;
@@ -109,6 +109,19 @@ const mqtt = settingGroup('mqtt', {
     default: true,
     defaultText: 'rabbit_mqtt_retained_msg_store_dets',
     doc: '`rabbit_mqtt_retained_msg_store_noop` keeps no retained messages. All other names select the built-in store.',
+  }),
+  retainedCountMax: scalar({
+    key: 'mqtt.max_retained_messages',
+    type: integer(1, 10_000_000),
+    default: 200_000,
+    doc: 'Maximum number of retained messages in a vhost. RabbitMQ has no such setting.',
+  }),
+  retainedBytesMax: scalar({
+    key: 'mqtt.max_retained_bytes',
+    type: byteSize,
+    default: 128 * 1024 * 1024,
+    defaultText: '128MiB',
+    doc: 'Maximum total size of the retained messages in a vhost. RabbitMQ has no such setting.',
   }),
 });
 
