@@ -42,7 +42,7 @@ export class ClusterQuestions {
         const question = { of: kind, keys: own.slice(at, at + countMax(this.times)), times: this.times };
         const answer = await this.ask(member, question, layouts[kind]);
         if (answer === null) return false;
-        addRows(sum, answer);
+        addRows(layouts[kind], sum, answer);
       }
       return true;
     });
@@ -57,7 +57,7 @@ export class ClusterQuestions {
         const question: StatisticsQuestion = { of: kind, keys, after, times: this.times };
         const answer = await this.ask(member, question, layouts[kind]);
         if (answer === null) return false;
-        addRows(sum, answer);
+        addRows(layouts[kind], sum, answer);
         after = answer.after !== null && answer.after > after ? answer.after : null;
       }
       return true;
@@ -71,7 +71,7 @@ export class ClusterQuestions {
     await this.ofMembers(async (member) => {
       const answer = await this.ask(member, { of: 'totals', vhosts, times: this.times }, layouts.vhosts);
       if (answer === null) return false;
-      for (const [, measured] of answer.rows) addMeasured(sum, measured);
+      for (const [, measured] of answer.rows) addMeasured(layouts.vhosts, sum, measured);
       return true;
     });
     return sum;
@@ -139,10 +139,10 @@ function inOrder({ values, rates, samples }: Measured, places: readonly number[]
   };
 }
 
-function addRows(sum: Map<string, Measured>, { rows }: StatisticsAnswer): void {
+function addRows(layout: Layout, sum: Map<string, Measured>, { rows }: StatisticsAnswer): void {
   for (const [key, measured] of rows) {
     const known = sum.get(key);
     if (known === undefined) sum.set(key, measured);
-    else addMeasured(known, measured);
+    else addMeasured(layout, known, measured);
   }
 }

@@ -122,7 +122,7 @@ export class ClusterStatistics implements StatisticsOperations {
     const questions = new ClusterQuestions(this.parts, times);
     const sum: Measured = nothingMeasured(layouts.nodes);
     for (const answer of await Promise.all(questions.members().map((member) => questions.node(member)))) {
-      for (const [, measured] of answer?.rows ?? []) addMeasured(sum, measured);
+      for (const [, measured] of answer?.rows ?? []) addMeasured(layouts.nodes, sum, measured);
     }
     return only(statisticsOf(layouts.nodes, sum, times).counters, churnNames);
   }

@@ -53,17 +53,29 @@ function numbersOf(row: Row): number[] {
   return numbers;
 }
 
-/** Adds what another node says of the same object. */
-export function addMeasured(sum: Measured, other: Measured): void {
-  addNumbers(sum.values, other.values);
-  addNumbers(sum.rates, other.rates);
+/**
+ * Adds another node's statistics of the same object.
+ *
+ * The history of one node can be shorter, for example after a reset. Before it begins, that node's lengths count as 0,
+ * and its counters have their oldest known value. A counter that jumped from 0 would appear as a burst of traffic.
+ */
+export function addMeasured(layout: Layout, sum: Measured, other: Measured): void {
   for (const [column, samples] of other.samples.entries()) {
     const own = sum.samples[column]!;
+    const isLength = layout.ranges.lengths.includes(column);
+    const ownDefault = isLength ? 0 : oldestValue(sum, column);
+    const otherDefault = isLength ? 0 : oldestValue(other, column);
     for (const [i, sample] of samples.entries()) {
       const before = own[i] ?? null;
-      own[i] = sample === null ? before : sample + (before ?? 0);
+      own[i] = before === null && sample === null ? null : (before ?? ownDefault) + (sample ?? otherDefault);
     }
   }
+  addNumbers(sum.values, other.values);
+  addNumbers(sum.rates, other.rates);
+}
+
+function oldestValue({ samples, values }: Measured, column: number): number {
+  return samples[column]!.reduce<number>((newer, sample) => sample ?? newer, values[column]!);
 }
 
 function addNumbers(sum: number[], other: readonly number[]): void {

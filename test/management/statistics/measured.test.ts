@@ -1,0 +1,32 @@
+/** Sums of the histories of several nodes. Samples are listed newest first. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { columnOf, layouts } from '../../../node/management/statistics/layouts.ts';
+import { addMeasured, nothingMeasured } from '../../../node/management/statistics/measured.ts';
+
+const LONG = { value: 30, samples: [30, 20, 10, null] };
+const SHORT = { value: 905, samples: [905, 900, null, null] };
+const EMPTY = { value: 900, samples: [null, null, null, null] };
+
+for (const [claim, name, other, expected] of [
+  ['a shorter history causes no jump in a counter', 'publish', SHORT, [935, 920, 910, null]],
+  ['a node without samples adds its current counter', 'publish', EMPTY, [930, 920, 910, null]],
+  ['unknown lengths count as 0', 'messages_ready', SHORT, [935, 920, 10, null]],
+] as const) {
+  test(`${claim}, whichever node answers first`, () => {
+    const column = columnOf('vhosts', name);
+    for (const nodes of [
+      [LONG, other],
+      [other, LONG],
+    ]) {
+      const sum = nothingMeasured(layouts.vhosts);
+      for (const { value, samples } of nodes) {
+        const measured = nothingMeasured(layouts.vhosts);
+        measured.values[column] = value;
+        measured.samples[column] = samples;
+        addMeasured(layouts.vhosts, sum, measured);
+      }
+      assert.deepEqual(sum.samples[column], expected);
+    }
+  });
+}
