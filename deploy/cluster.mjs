@@ -25,6 +25,7 @@ import { parseArgs } from 'node:util';
 const nodesMax = 9;
 const readyWithinMs = 60_000;
 const pollMs = 50;
+const httpServices = ['management', 'prometheus', 'web_mqtt'];
 // Peer ports must stay free while their nodes are down, so they are below the range from which the system assigns
 // ports. The process id separates clusters that start at the same time.
 const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
@@ -121,8 +122,21 @@ async function startAgain(plan, cookieFile) {
   // Wait briefly: the exit of a process may be reported after a signal that was sent later.
   await new Promise((resume) => setTimeout(resume, pollMs));
   if (values.demo) await clearRemovedNodes(plan).catch((error) => console.error(`cluster: ${error.message}`));
-  for (const node of plan) if (!children.has(node.name)) start(node, plan, cookieFile);
+  for (const node of plan) {
+    const ports = await reusablePorts(node);
+    if (!isStopping && !children.has(node.name)) start(node, plan, cookieFile, ports);
+  }
   publish(await Promise.all(plan.map(ready)));
+}
+
+/** Returns the previous ports of a node that are free, so that browsers and clients find it again after a restart. */
+async function reusablePorts({ name }) {
+  const { ports } = currentNodes.find(({ nodeName }) => nodeName === name);
+  const free = {};
+  for (const service of ['amqp', 'mqtt', ...httpServices]) {
+    if (ports[service] && (await isFree(ports[service]))) free[service] = ports[service];
+  }
+  return free;
 }
 
 function publish(nodes) {
@@ -150,7 +164,7 @@ function isFree(port) {
   });
 }
 
-function start(node, plan, cookieFile) {
+function start(node, plan, cookieFile, ports = {}) {
   const folder = folderOf(node.name);
   mkdirSync(folder, { recursive: true });
   rmSync(join(folder, 'ready.json'), { force: true });
@@ -158,17 +172,15 @@ function start(node, plan, cookieFile) {
     ...plan.map(({ name, peerPort }, i) => `cluster_formation.classic_config.nodes.${i + 1}=${name}:${peerPort}`),
     `cluster.port=${node.peerPort}`,
     'cluster.interface=127.0.0.1',
-    ...['management', 'prometheus', 'web_mqtt'].flatMap((service) => [
-      `${service}.tcp.ip=127.0.0.1`,
-      `${service}.tcp.port=0`,
-    ]),
-    'mqtt.listeners.tcp.default=127.0.0.1:0',
+    ...httpServices.flatMap((service) => [`${service}.tcp.ip=127.0.0.1`, `${service}.tcp.port=${ports[service] ?? 0}`]),
+    `mqtt.listeners.tcp.default=127.0.0.1:${ports.mqtt ?? 0}`,
     'log.console.level=warning',
     // The demo has no node to spare, so it must not mistake a busy machine for a second failure.
     ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),
     ...values.set,
   ];
-  const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', '127.0.0.1:0'];
+  const address = `127.0.0.1:${ports.amqp ?? 0}`;
+  const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', address];
   const words = [...flags, '--ready-file', join(folder, 'ready.json'), ...settings.flatMap((set) => ['--set', set])];
   const child = spawn(process.execPath, [values.program, ...words], { stdio: ['ignore', 'ignore', 'inherit'] });
   children.set(node.name, child);

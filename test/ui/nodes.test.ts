@@ -163,6 +163,10 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
     await page.getByText('No data from').waitFor({ state: 'detached' });
   });
 
+  await context.test('the restarted node has its previous HTTP port', async () => {
+    assert.equal((await new ApiClient(b.ports.management).ok('GET', '/api/overview')).node, b.nodeName);
+  });
+
   await context.test(
     'if the node that serves the UI fails, the page keeps its data and says how old it is',
     async () => {
