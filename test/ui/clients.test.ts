@@ -65,7 +65,7 @@ test('connections and channels', async (context) => {
   await context.test('closing states the loss first, and the client gets the reason', async () => {
     await open(address);
     await page.getByRole('button', { name: 'Close…' }).click();
-    await page.getByText('3 unacknowledged messages will be requeued').waitFor();
+    await page.getByText('3 unacknowledged messages will be requeued, except in queues that are deleted').waitFor();
     await page.getByText('1 exclusive or auto-delete queue will be deleted with 2 messages').waitFor();
     assert.equal(await page.locator(':focus').innerText(), 'Cancel');
     await page.getByLabel('Reason').fill('점검 중');

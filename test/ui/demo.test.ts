@@ -25,7 +25,7 @@ const problems = [
     what: 'stuck consumer',
     symptom: /20 of 20 messages unacknowledged/,
     fix: 'Close the connection',
-    consequence: '20 unacknowledged messages will return to this queue',
+    consequence: /20 unacknowledged messages will return to this queue.*No queue will be deleted. Queues on warren3/,
     isFixed: () => isConsumed('orders.eu'),
   },
   {

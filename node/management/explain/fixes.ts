@@ -18,7 +18,7 @@ export function closeConnection({ connection, user }: ConsumerState, consumers: 
     consequences: [
       `Connection ${connection} of user '${user}' is closed with all its channels. Its application has to connect again.`,
       `${count(held, 'unacknowledged message')} will return to this queue.`,
-      'Exclusive queues of the connection, and auto-delete queues without other consumers, are deleted with their messages.',
+      'If it has exclusive queues, or is the last consumer of auto-delete queues, they are deleted with their messages.',
     ],
     requests: [request('DELETE', ['connections', connection])],
     tag: 'administrator',

@@ -1,10 +1,13 @@
 /** Buttons for the fixes that the user may apply. Each one shows its consequences before it sends its requests. */
-import type { Fix } from '../../explain/finding-types.ts';
+import type { Fix, FixRequest } from '../../explain/finding-types.ts';
 import { refresh, request } from '../api/client.ts';
+import { useApi } from '../api/use-api.ts';
 import { navigate } from '../app/address.ts';
 import { currentUser, hasTag } from '../app/user.ts';
 import { Button } from '../components/buttons.tsx';
 import { confirmAction } from '../components/dialog.tsx';
+import { Loaded } from '../components/page.tsx';
+import { CloseLoss, type ClosePreview } from '../pages/clients/close-loss.tsx';
 import { Sentence } from './finding-text.tsx';
 
 const DESTRUCTIVE: readonly Fix['action'][] = ['close-connection', 'correct-binding', 'remove-node'];
@@ -33,11 +36,16 @@ export function FixButtons({ fixes, isFirst }: { readonly fixes: readonly Fix[];
 function confirmFix(fix: Fix): void {
   confirmAction({
     title: `${fix.label}?`,
-    text: fix.consequences.map((text) => (
-      <p class="consequence" key={text}>
-        <Sentence text={text} />
-      </p>
-    )),
+    text: (
+      <>
+        {fix.consequences.map((text) => (
+          <p class="consequence" key={text}>
+            <Sentence text={text} />
+          </p>
+        ))}
+        {fix.action === 'close-connection' && <ConnectionLoss deletion={fix.requests[0]!} />}
+      </>
+    ),
     button: fix.label,
     kind: DESTRUCTIVE.includes(fix.action) ? 'danger' : 'primary',
     run: () => apply(fix).finally(refresh),
@@ -45,9 +53,22 @@ function confirmFix(fix: Fix): void {
   });
 }
 
+function ConnectionLoss({ deletion }: { readonly deletion: FixRequest }) {
+  const preview = useApi<ClosePreview>(`${belowApi(deletion.path)}/close-preview`);
+  return (
+    <Loaded from={preview} what="connection">
+      {(loaded) => <CloseLoss preview={loaded} />}
+    </Loaded>
+  );
+}
+
+function belowApi(path: string): string {
+  return path.slice('/api/'.length);
+}
+
 async function apply({ action, requests }: Fix): Promise<void> {
   for (const { method, path, body } of requests) {
-    await request(method, path.slice('/api/'.length), body === '' ? {} : { body: JSON.parse(body) });
+    await request(method, belowApi(path), body === '' ? {} : { body: JSON.parse(body) });
   }
   if (action === 'remove-node') navigate('#/'); // a removed node has no page
 }

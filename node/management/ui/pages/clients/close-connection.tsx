@@ -8,16 +8,11 @@ import { DialogButton } from '../../components/dialog.tsx';
 import { Form, TextField } from '../../components/form.tsx';
 import { Loaded } from '../../components/page.tsx';
 import { plural } from '../../format.ts';
+import { CloseLoss, type ClosePreview } from './close-loss.tsx';
 import type { Connection } from './types.ts';
 
 interface Props {
   readonly connection: Connection;
-}
-
-interface ClosePreview {
-  readonly messages_unacknowledged: number;
-  readonly queues_deleted: number;
-  readonly messages_lost: number;
 }
 
 export function CloseConnection({ connection }: Props) {
@@ -48,12 +43,14 @@ function CloseForm({ connection }: Props) {
   );
 }
 
-function consequences({ messages_unacknowledged, queues_deleted, messages_lost }: ClosePreview) {
-  const loss = `${plural(queues_deleted, 'exclusive or auto-delete queue')} will be deleted with ${plural(messages_lost, 'message')}.`;
+function consequences(preview: ClosePreview) {
   return (
-    <p>
-      {plural(messages_unacknowledged, 'unacknowledged message')} will be requeued.{' '}
-      {queues_deleted === 0 ? 'No queue will be deleted.' : <b>{loss}</b>}
-    </p>
+    <>
+      <p>
+        {plural(preview.messages_unacknowledged, 'unacknowledged message')} will be requeued
+        {preview.queues_deleted > 0 && ', except in queues that are deleted'}.
+      </p>
+      <CloseLoss preview={preview} />
+    </>
   );
 }
