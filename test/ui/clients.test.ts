@@ -5,7 +5,7 @@ import { bodies, publish } from '../clustered/support/local-cluster.ts';
 import { userWithTag } from '../management/administration/steps.ts';
 import { amqpClient } from '../management/objects/support.ts';
 import { eventually } from '../support/wait-for.ts';
-import { startUi } from './support/ui.ts';
+import { GUEST, startUi } from './support/ui.ts';
 
 test('connections and channels', async (context) => {
   const { page, api, nodes, open, newPage } = await startUi(context);
@@ -51,6 +51,20 @@ test('connections and channels', async (context) => {
       .click();
     await consumer.waitFor();
     assert.equal(await link('client of guest').getAttribute('href'), address);
+  });
+
+  await context.test('a chart without data has round labels', async () => {
+    const own = await newPage(GUEST);
+    await own.route('**/api/channels/*', async (route) => {
+      await route.fulfill({ json: { ...(await (await route.fetch()).json()), message_stats: {} } });
+    });
+    await own.addInitScript('CanvasRenderingContext2D.prototype.fillText = (text) => console.log(text)');
+    const labels = new Set<string>();
+    own.on('console', (message) => labels.add(message.text()));
+    await open(`#/channels/${encodeURIComponent(`${name} (1)`)}`, own);
+    await eventually(['0/s', '1/s', '2/s'], async () => [...labels].filter((text) => text.endsWith('/s')));
+    await own.unrouteAll({ behavior: 'wait' });
+    await own.close();
   });
 
   await context.test('a monitoring user cannot close the connection of another user', async () => {

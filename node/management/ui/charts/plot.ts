@@ -43,7 +43,8 @@ export class Plot {
       padding: [MARGINS.top, 0, 0, MARGINS.left],
       legend: { show: false },
       cursor: { show: false },
-      scales: { y: { auto: false } },
+      // By default, uPlot adds a margin to the range of a chart without data.
+      scales: { y: { auto: false, range: (_plot, min, max) => [min, max] } },
       axes: [timeAxis, valueAxis],
       series: [{}, ...lines.map((line) => seriesOf(line, colorOf(element, line.color)))],
     };
