@@ -67,6 +67,12 @@ test('connections and channels', async (context) => {
     await own.close();
   });
 
+  await context.test('a long time range says how much history a connection has', async () => {
+    await open(address);
+    await page.getByRole('button', { name: 'Day', exact: true }).click();
+    await page.getByText('This history covers one minute').waitFor();
+  });
+
   await context.test('a monitoring user cannot close the connection of another user', async () => {
     await userWithTag(api, 'monitoring');
     const other = await newPage({ user: 'monitoring', password: 'pw' });

@@ -17,9 +17,11 @@ interface ChartsProps {
   readonly queue?: { readonly vhost: string; readonly name: string };
   /** Marks only the events of this node. */
   readonly node?: string;
+  /** Set for queues, exchanges, connections and channels, of which nodes keep few samples. */
+  readonly hasShortHistory?: boolean;
 }
 
-export function Charts({ charts, queue, node }: ChartsProps) {
+export function Charts({ charts, queue, node, hasShortHistory }: ChartsProps) {
   const { ageSeconds, incrementSeconds } = range.value;
   const call = queue === undefined ? 'timeline' : path`queues/${queue.vhost}/${queue.name}/timeline`;
   const timeline = useApi<readonly TimelineEvent[]>(withQuery(call, { age: ageSeconds + incrementSeconds }));
@@ -45,6 +47,12 @@ export function Charts({ charts, queue, node }: ChartsProps) {
         />
         {isPartial && <span class="dim end">No samples before {formatTime(times[0])}</span>}
       </div>
+      {hasShortHistory && range.value !== RANGES[0] && (
+        <p class="dim">
+          This history covers one minute. While the page is open, it grows to 10 minutes by default. The Overview has a
+          longer history of the totals.
+        </p>
+      )}
       <div class="charts">
         {charts.map((spec) => (
           <Chart key={spec.title} spec={spec} period={period} marks={marks} />

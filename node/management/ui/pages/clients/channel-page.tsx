@@ -35,7 +35,7 @@ export function ChannelPage({ name }: { readonly name: string }) {
                 <Facts items={messageFacts(channel)} />
               </Section>
             </div>
-            <Charts charts={[messageRates(channel.message_stats)]} />
+            <Charts charts={[messageRates(channel.message_stats)]} hasShortHistory />
             <Section title="Consumers">
               <ConsumersTable consumers={channel.consumer_details} of="client" />
             </Section>

@@ -33,7 +33,7 @@ export function ConnectionPage({ name }: { readonly name: string }) {
         {(connection) => (
           <>
             <Explain path={path`explain/connection/${name}`} />
-            <Charts charts={[dataRates(connection)]} />
+            <Charts charts={[dataRates(connection)]} hasShortHistory />
             <Section title="Consumers">
               <Loaded from={consumers} what="connection">
                 {(all) => <ConsumersTable consumers={all} of="client" />}

@@ -42,7 +42,7 @@ export function ExchangePage({ vhost, name }: Pick<Exchange, 'vhost' | 'name'>) 
         {(loaded) => (
           <>
             <Explain path={path`explain/exchange/${vhost}/${name}`} />
-            <Charts charts={[exchangeRates(loaded.message_stats)]} />
+            <Charts charts={[exchangeRates(loaded.message_stats)]} hasShortHistory />
             <BindingSections {...loaded} />
             <Settings {...loaded} />
           </>

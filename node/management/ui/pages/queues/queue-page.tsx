@@ -51,7 +51,11 @@ export function QueuePage({ vhost, name }: QueueName) {
           <Explain path={path`explain/queue/${vhost}/${name}`} />
           <Figures queue={queue} />
           {queue.consumers !== undefined && (
-            <Charts queue={{ vhost, name }} charts={[messageRates(queue.message_stats), backlog(queue)]} />
+            <Charts
+              queue={{ vhost, name }}
+              charts={[messageRates(queue.message_stats), backlog(queue)]}
+              hasShortHistory
+            />
           )}
           <MessageFlow queue={queue} />
           {queue.consumers !== undefined && (
