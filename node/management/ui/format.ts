@@ -24,6 +24,11 @@ export function formatBytes(bytes: Figure): string {
   return `${rounded(bytes / 1024 ** power)} ${BYTE_UNITS[power]}`;
 }
 
+/** `1.5 MiB/s` */
+export function formatByteRate(perSecond: Figure): string {
+  return typeof perSecond === 'number' ? `${formatBytes(perSecond)}/s` : UNKNOWN;
+}
+
 /** `250 ms`, `14 min`, `3 days` */
 export function formatDuration(ms: Figure): string {
   if (typeof ms !== 'number') return UNKNOWN;

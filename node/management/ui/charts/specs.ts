@@ -1,5 +1,5 @@
 /** The charts that several pages show. Traffic into the broker and traffic out of it each have one colour everywhere. */
-import { type Figure, formatBytes, formatCount, formatRate } from '../format.ts';
+import { formatByteRate, formatCount, formatRate } from '../format.ts';
 import { type ChartSpec, type Counted, levelLine, rateLine } from './series.ts';
 
 /** @param stats `message_stats` of the cluster, a virtual host, a queue or a channel */
@@ -57,11 +57,6 @@ export function churn(rates: Counted): readonly ChartSpec[] {
       lines: [...inAndOut(rates, ['queue_created', 'Created'], ['queue_deleted', 'Deleted']), declared],
     },
   ].map((chart) => ({ ...chart, format: formatRate }));
-}
-
-/** `1.5 MiB/s` */
-export function formatByteRate(perSecond: Figure): string {
-  return `${formatBytes(perSecond)}${typeof perSecond === 'number' ? '/s' : ''}`;
 }
 
 type Counter = readonly [key: string, label: string];

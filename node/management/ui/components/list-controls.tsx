@@ -25,12 +25,12 @@ const PAGE_SIZES = [50, 100, 250, 500] as const;
 const TYPING_PAUSE_MS = 150;
 
 /** Returns `text` once the user has stopped typing, so that not every key causes a request. */
-export function useSettled(text: string): string {
+export function useSettled(text: string, pauseMs = TYPING_PAUSE_MS): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {
-    const timer = setTimeout(() => setSettled(text), TYPING_PAUSE_MS);
+    const timer = setTimeout(() => setSettled(text), pauseMs);
     return () => clearTimeout(timer);
-  }, [text]);
+  }, [text, pauseMs]);
   return settled;
 }
 

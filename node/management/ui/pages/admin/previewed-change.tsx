@@ -3,13 +3,14 @@
  * one, and asks for confirmation if messages would be lost.
  */
 import type { ComponentChildren } from 'preact';
-import { useContext, useEffect, useState } from 'preact/hooks';
+import { useContext } from 'preact/hooks';
 import type { Preview } from '../../../../admin/previews/preview.ts';
 import { ApiError, api, messageOf } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { ActionButton, type ButtonProps } from '../../components/buttons.tsx';
 import { confirmAction } from '../../components/dialog.tsx';
 import { CloseDialog, Form } from '../../components/form.tsx';
+import { useSettled } from '../../components/list-controls.tsx';
 import { ErrorText } from '../../components/page.tsx';
 import { Name } from '../../components/text.tsx';
 import { PreviewResult, type Review, reviewOf } from './preview.tsx';
@@ -93,11 +94,7 @@ function LivePreview({ read }: Pick<PreviewedFormProps, 'read'>) {
 }
 
 function PolledPreview({ wanted }: { readonly wanted: string }) {
-  const [requested, setRequested] = useState(wanted);
-  useEffect(() => {
-    const timer = setTimeout(() => setRequested(wanted), TYPING_PAUSE_MS);
-    return () => clearTimeout(timer);
-  }, [wanted]);
+  const requested = useSettled(wanted, TYPING_PAUSE_MS);
   const { data, error, path } = useApi<Preview>(requested);
   if (error !== null) return <ErrorText error={error} />;
   if (data === null) return <p class="loading">Loading…</p>;

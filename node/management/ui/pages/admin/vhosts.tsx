@@ -11,7 +11,7 @@ import { List } from '../../components/list.tsx';
 import { Empty, Loaded, Page } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Badge, Facts, Name } from '../../components/text.tsx';
-import { type Figure, formatBytes, formatCount, formatRate } from '../../format.ts';
+import { type Figure, formatByteRate, formatCount, formatRate } from '../../format.ts';
 import { Limits } from './limits.tsx';
 import { OwnerLink } from './parts.tsx';
 import { Permissions, TopicPermissions, useAccessColumn } from './permissions.tsx';
@@ -28,7 +28,6 @@ interface Vhost extends VhostSettings, Rates<'recv_oct' | 'send_oct'> {
 }
 
 const COMMAND = 'list_vhosts name description tags default_queue_type tracing';
-const byteRate = (rate: Figure): string => `${formatBytes(rate)}${typeof rate === 'number' ? '/s' : ''}`;
 
 const NAME: Column<Vhost> = { title: 'Name', sort: 'name', cell: ({ name }) => <OwnerLink kind="vhost" name={name} /> };
 const COLUMNS: readonly Column<Vhost>[] = [
@@ -66,11 +65,11 @@ const COLUMNS: readonly Column<Vhost>[] = [
     formatRate,
   ),
   {
-    ...figure('From clients', 'recv_oct_details.rate', (vhost) => vhost.recv_oct_details?.rate, byteRate),
+    ...figure('From clients', 'recv_oct_details.rate', (vhost) => vhost.recv_oct_details?.rate, formatByteRate),
     isOptional: true,
   },
   {
-    ...figure('To clients', 'send_oct_details.rate', (vhost) => vhost.send_oct_details?.rate, byteRate),
+    ...figure('To clients', 'send_oct_details.rate', (vhost) => vhost.send_oct_details?.rate, formatByteRate),
     isOptional: true,
   },
   { title: 'Last minute', priority: 3, cell: (vhost) => <Sparkline chart={messageRates(vhost.message_stats)} /> },

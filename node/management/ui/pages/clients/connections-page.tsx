@@ -2,12 +2,12 @@
 import { hasTag } from '../../app/user.ts';
 import { sparklineQuery } from '../../charts/range.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
-import { dataRates, formatByteRate } from '../../charts/specs.ts';
+import { dataRates } from '../../charts/specs.ts';
 import { List } from '../../components/list.tsx';
 import { Empty, Page } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Count, Name } from '../../components/text.tsx';
-import { formatBytes, formatCount, formatTime } from '../../format.ts';
+import { formatByteRate, formatBytes, formatCount, formatTime } from '../../format.ts';
 import { ClientState, listPath, OWNER_COLUMNS, productOf, throttleText } from './client-parts.tsx';
 import { ConnectionLink, shortName } from './links.tsx';
 import type { Connection } from './types.ts';

@@ -7,14 +7,7 @@ import { type Column, sum, Table } from '../../components/table.tsx';
 import { type Fact, Facts, Meter } from '../../components/text.tsx';
 import { formatBytes, formatCount, plural } from '../../format.ts';
 import { MemoryMeter } from './nodes-table.tsx';
-import type { ClusterNode } from './types.ts';
-
-interface Listener {
-  readonly node: string;
-  readonly protocol: string;
-  readonly ip_address: string;
-  readonly port: number;
-}
+import type { ClusterNode, Listener } from './types.ts';
 
 /** The keys are RabbitMQ's. `docs/statistics.md` says what they stand for. */
 const MEMORY_PARTS = [

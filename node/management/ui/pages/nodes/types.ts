@@ -38,3 +38,10 @@ export interface Replication {
   readonly out_of_sync_queues: readonly { readonly vhost: string; readonly name: string }[];
   readonly entries_behind: number | null;
 }
+
+export interface Listener {
+  readonly node: string;
+  readonly protocol: string;
+  readonly ip_address: string;
+  readonly port: number;
+}

@@ -1,4 +1,5 @@
 /** The Overview: the health of the cluster, its traffic, its nodes, and general facts. */
+
 import { withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { inVhost, selectedVhost, stored } from '../../app/preferences.ts';
@@ -12,17 +13,11 @@ import { type Column, Table } from '../../components/table.tsx';
 import { Facts, Name } from '../../components/text.tsx';
 import { formatCount } from '../../format.ts';
 import { NodesTable } from '../nodes/nodes-table.tsx';
+import type { Listener } from '../nodes/types.ts';
 import { type ClusterHealth, Health } from './health.tsx';
 import './overview.css';
 
 const COUNTED = ['connections', 'channels', 'exchanges', 'queues', 'consumers'] as const;
-
-interface Listener {
-  readonly node: string;
-  readonly protocol: string;
-  readonly ip_address: string;
-  readonly port: number;
-}
 
 interface Overview {
   readonly cluster_name: string;
