@@ -1,19 +1,19 @@
-/** Runs long computations that are written as generators. Each `yield` is a point at which they may be paused. */
+/**
+ * Runs long computations that are written as generators, either at once or in slices. Each `yield` is a point at which
+ * they may be paused. Code without synchronous callers uses `Slices` directly.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Slices } from '../objects/slices.ts';
 
 export type Steps<Result> = Generator<void, Result, void>;
 
-/** Time after which a computation is paused until the next turn of the event loop. */
-const SLICE_MS = 2;
-
 export async function runInSlices<Result>(steps: Steps<Result>): Promise<Result> {
+  await nextTurn();
+  const slices = new Slices();
   for (;;) {
-    await nextTurn();
-    const endMs = performance.now() + SLICE_MS;
-    do {
-      const step = steps.next();
-      if (step.done === true) return step.value;
-    } while (performance.now() < endMs);
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    if (slices.isOver) await slices.pause();
   }
 }
 

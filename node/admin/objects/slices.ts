@@ -8,9 +8,13 @@ const STEP_COUNT = 250;
 export class Slices {
   private endsMs = performance.now() + SLICE_MS;
 
+  get isOver(): boolean {
+    return performance.now() >= this.endsMs;
+  }
+
   /** Waits for the next turn of the event loop if the current slice is over. */
   async pause(): Promise<void> {
-    if (performance.now() < this.endsMs) return;
+    if (!this.isOver) return;
     await nextTurn();
     this.endsMs = performance.now() + SLICE_MS;
   }
