@@ -31,7 +31,7 @@ export interface Access {
    * throws for a wrong login.
    */
   authenticate(user: string, password: string, peerAddress: string): Promise<AuthResult>;
-  /** The same for a client that has proven its name in another way, such as by certificate. */
+  /** Checks the login of a client that has proven its name without a password, such as by certificate. */
   authenticateProven(user: string, peerAddress: string): Promise<AuthResult>;
 }
 
@@ -49,11 +49,11 @@ export interface Rights {
     /** The value of {client_id}. Null if the protocol has no client ids. */
     clientId: string | null,
   ): boolean;
-  /** Wall clock milliseconds from which on nothing is allowed; Infinity for never. */
+  /** The time at which all permissions expire, in Unix ms; Infinity for never. */
   readonly expiresAtMs: number;
   /**
    * Takes a new password or token for the same user.
-   * @returns null, or why it was refused: for the log
+   * @returns null on success, otherwise the reason for the log
    */
   renew(secret: string): Promise<string | null>;
 }

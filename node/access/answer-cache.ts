@@ -1,5 +1,5 @@
 /**
- * Answers of other servers to "may this user do that?", kept for a limited time.
+ * Caches the permission decisions of external servers for a limited time.
  *
  *   ask -> known: the answer
  *       -> not known: Undecided, and one request for all who ask the same
@@ -67,7 +67,7 @@ export class AnswerCache {
     throw new Undecided(answered);
   }
 
-  /** Drops everything: users or their passwords have changed. */
+  /** Drops all answers. Called when users or their passwords have changed. */
   clear(): void {
     this.clearCount++;
     for (const listener of this.clearedListeners) listener();

@@ -1,9 +1,9 @@
-/** The rights of a user whose permissions are on another server: asked for one by one, and kept by the answer cache. */
+/** The rights of a user whose permissions are on another server. Each permission is requested separately and cached. */
 import { rowKey } from '../../cluster/metadata/definitions.ts';
 import { type PermissionKind, type Rights, whenDecided } from './access.ts';
 import type { AnswerCache } from './answer-cache.ts';
 
-/** Questions that one caller has in flight, so that it leaves connections to the server for others. */
+/** Maximum number of concurrent requests of one caller, so that other callers still get a connection. */
 const QUESTIONS_AT_ONCE = 16;
 
 export interface TopicQuestion {

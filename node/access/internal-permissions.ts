@@ -109,7 +109,7 @@ export class InternalPermissions implements MetadataListener {
     }
   }
 
-  /** Kept verdicts, for tests of the bound. */
+  /** The number of cached verdicts, for tests of the limit. */
   get verdictCount(): number {
     return this.verdicts.size;
   }

@@ -49,7 +49,7 @@ export class NodeAccess implements Access {
     const { peerAddress } = login;
     const result = await askInOrder(this.entries, login, this.clock);
     if (result.type === 'refused') return result;
-    // After the password, so that the time taken tells nothing; by the name the backend knows, not the one given.
+    // Check this after the password, so that the timing reveals nothing. Use the backend's spelling of the name.
     if (this.loopbackUsers.some((name) => isLoginOf(name, result)) && !isLoopbackAddress(peerAddress)) {
       const reason = `user '${result.user}' can only connect via localhost, not from ${peerAddress}`;
       return { type: 'refused', reason };

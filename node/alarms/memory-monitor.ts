@@ -23,7 +23,7 @@ const HEAP_SHARE_CRITICAL = 0.9;
 const CLEAR_GAP_SHARE = 0.05;
 const CLEAR_GAP_BYTES = 32 * 1024 * 1024;
 const CLEAR_GAP_SHARE_MAX = 0.2;
-/** Time between two collections as a multiple of what the last one took. */
+/** Time between two collections, as a multiple of the duration of the last one. */
 const COLLECT_PAUSE_FACTOR = 20;
 const CHECKS_BETWEEN_COLLECTS_MIN = 4;
 

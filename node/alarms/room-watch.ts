@@ -45,7 +45,7 @@ export class RoomWatch {
     return repeater.every(LOOK_INTERVAL_MS, () => this.look(room));
   }
 
-  /** A new connection of a client found no room. */
+  /** Records that a client connection was refused because of a limit. */
   onShortage(shortage: Shortage, room: ConnectionRoom): void {
     this.calmLooks[shortage] = 0;
     this.warnings.raise(`no-room-${shortage}`, this.textOf(shortage, room));
@@ -101,10 +101,10 @@ export const systemDescriptors: DescriptorReaders = {
   },
   used: () => {
     try {
-      // Linux 6.2 and later have the number there. A list takes many milliseconds with many connections.
-      return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1; // without that of the listing
+      // Since Linux 6.2, the size of the folder is the count. Listing it is slow with many connections.
+      return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1; // the listing uses one
     } catch {
-      return -1; // expected: another system than Linux, or none is left
+      return -1; // expected: not Linux, or no free descriptor
     }
   },
 };

@@ -80,7 +80,7 @@ export class Ledger {
     return stream;
   }
 
-  /** Adds the messages of another run, of which neither the numbers nor the count are known. */
+  /** Adds the messages of another run. Their sequence numbers and count are unknown. */
   addUnknownStream(publisher: number, queue: number): void {
     this.receptions[publisher * this.queues + queue] = new Reception(new Stream(publisher, [queue], true));
   }

@@ -1,6 +1,6 @@
 /**
- * Short random byte sequences from a pool. The system needs as long for 16 bytes as for 4096, which matters
- * for short connections with a queue of their own. No byte is used twice.
+ * Short random byte sequences from a pool. Getting 16 bytes from the system takes as long as getting 4096, which
+ * matters for short-lived connections that each declare a queue. No byte is used twice.
  */
 const POOL_BYTES = 4096;
 

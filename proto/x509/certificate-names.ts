@@ -96,7 +96,7 @@ function nameText(parts: readonly (readonly Attribute[])[]): string {
   return texts.reverse().join(',');
 }
 
-/** Escapes what separates attributes, and every byte that is no printable ASCII character: `\C3\B6`. */
+/** Escapes separators of attributes, and all bytes outside printable ASCII: `\C3\B6`. */
 function escaped(value: string): string {
   const characters = [...value];
   const last = characters.length - 1;

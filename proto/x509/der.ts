@@ -1,6 +1,6 @@
 /** Reads ASN.1 values in DER, the encoding of certificates: tag, length, content. */
 
-/** The input is no DER. */
+/** The input is not valid DER. */
 export class MalformedDer extends Error {
   constructor(text: string) {
     super(text);
@@ -64,7 +64,7 @@ export function objectIdText(content: Buffer): string {
   return [root, first - root * 40, ...parts].join('.');
 }
 
-/** Returns the characters of a string type. Of an unknown one, each byte is a character. */
+/** Decodes a string. If its type is unknown, each byte becomes one character. */
 export function stringText({ tag, content }: DerValue): string {
   if (tag === Tag.utf8) return content.toString('utf8');
   if (tag === Tag.bmp)

@@ -19,7 +19,7 @@ export interface HttpLimits {
 export interface HttpRequest {
   readonly method: 'GET' | 'POST';
   readonly url: URL;
-  /** Of a form; null for none. */
+  /** The encoded form; null for a request without a body. */
   readonly body: string | null;
   /** Replaces the headers of a form. */
   readonly headers?: Readonly<Record<string, string>>;

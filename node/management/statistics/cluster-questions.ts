@@ -1,6 +1,6 @@
 /**
- * Asks all members about statistics, this node included, and adds up what they say. Members that do not answer are
- * named; the result has everything else.
+ * Requests statistics from all members, including this node, and adds them up. Members that do not answer are
+ * listed in `silentNodes`.
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
@@ -20,7 +20,7 @@ export interface AskedCluster {
   answer(question: StatisticsQuestion): object;
 }
 
-/** What one operator's request asks. */
+/** The questions for one request of an operator. */
 export class ClusterQuestions {
   /** Names of members that did not answer. */
   readonly silentNodes: string[] = [];
@@ -130,7 +130,7 @@ export class ClusterQuestions {
   }
 }
 
-/** The columns of this release; those that the other one does not know are 0. */
+/** Reorders the columns of another release. Missing columns are 0. */
 function inOrder({ values, rates, samples }: Measured, places: readonly number[]): Measured {
   return {
     values: places.map((place) => values[place] ?? 0),

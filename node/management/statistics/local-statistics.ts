@@ -19,10 +19,10 @@ export type MeasuredObject = readonly [key: string, measured: Measured];
 
 /** Objects that every member knows from the metadata. */
 export type NamedKind = 'queues' | 'exchanges' | 'vhosts';
-/** Objects that only the node knows that has them. */
+/** Objects that are known only to their own node. */
 export type ClientKind = 'connections' | 'channels';
 
-/** An operator who asks for more objects does not look at each of them. */
+/** A request for more objects than this does not mark them as viewed. */
 const VIEWED_COUNT_MAX = 10;
 
 export class LocalStatistics {
@@ -96,7 +96,7 @@ export class LocalStatistics {
     }
   }
 
-  /** What the objects of these vhosts have done together. @param vhosts null: the whole node */
+  /** Returns the totals of these vhosts. @param vhosts null: the whole node */
   totals(vhosts: readonly string[] | null, times: HistoryTimes): Measured {
     const sum = vhosts === null ? this.sampler.deleted.slice() : newVhostRow();
     const rows = this.sampler.present();

@@ -1,13 +1,13 @@
 /**
- * The statistics of one object by the columns of its layout: what nodes tell each other, what is added up for the
- * cluster, and what becomes the counters that operators see.
+ * The statistics of one object, in the columns of its layout. Nodes exchange them in this form. The requesting node
+ * adds them up and converts them to the counters that operators see.
  */
 import type { CounterStatistics, ObjectStatistics } from '../../admin/statistics-operations.ts';
 import type { HistoryTimes, SampleTimes } from './history-times.ts';
 import type { CounterGroup, CounterSpec, Layout } from './layouts.ts';
 import type { Row } from './live-objects.ts';
 
-/** A sample is taken this much later at most than the moment that it is for. */
+/** Maximum delay between the scheduled and the actual time of a sample. */
 const LATE_MS_MAX = 500;
 
 export interface Measured {

@@ -11,7 +11,7 @@ import type { Samples } from './measured.ts';
 import { SampleRing } from './sample-ring.ts';
 import { SampleStore } from './sample-store.ts';
 
-/** The history of an object begins to be longer when it is viewed, and is dropped this long after the last time. */
+/** An object keeps its longer history for this long after it was last viewed. */
 const VIEWED_MS = 10 * 60_000;
 const MINUTE_MS = 60_000;
 
@@ -131,7 +131,7 @@ export class ObjectSamples<K extends object> {
     }
   }
 
-  /** Frees what only histories need. */
+  /** Drops the histories, and keeps only the samples that rates need. */
   shrink(): void {
     for (const { ring } of this.entries.values()) ring.moveTo(ring.rows === 1 ? this.single : this.pair);
   }

@@ -35,7 +35,7 @@ export class SampleRing {
 
   /** @param sinceMs when the object got these values, if that is known: for the first sample only */
   push(timeMs: number, row: Row, sinceMs = timeMs): void {
-    // The clock was set back: what is here can't be compared with what follows.
+    // If the clock was set back, the stored samples can't be compared with new ones.
     if (timeMs <= this.newestMs) this.length = 0;
     this.head = (this.head + 1) % this.store.rows;
     const isFull = this.length === this.store.rows;
@@ -89,7 +89,7 @@ export class SampleRing {
     for (let i = 0; i < into.length; i++) into[i] = (array[newest + 1 + i]! - array[former + 1 + i]!) / seconds;
   }
 
-  /** Goes on in a block of another size, with the newest samples that fit. */
+  /** Moves the ring to a block of another size, and keeps the newest samples that fit. */
   moveTo(store: SampleStore): void {
     if (store === this.store) return;
     const block = store.take();
@@ -116,7 +116,7 @@ export class SampleRing {
     this.length = 0;
   }
 
-  /** How long before its time the sample `age` had the same values. */
+  /** Returns the time since which the object has had the values of the sample `age`. */
   private validSince(age: number): number {
     let older = age;
     while (older < this.length - 1 && this.areSame(older + 1, age)) older++;

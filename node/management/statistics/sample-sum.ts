@@ -13,7 +13,7 @@ export class SampleSum implements Samples {
     this.add(into, (part, row) => part.readRates(row));
   }
 
-  /** What one of the objects does not know counts as 0. */
+  /** Unknown values of an object count as 0. */
   readAt(timeMs: number, into: Row): boolean {
     let isKnown = this.parts.length === 0;
     this.add(into, (part, row) => {

@@ -50,7 +50,7 @@ export interface SamplerLimits extends SampleLimits {
   readonly retention: readonly Retention[];
 }
 
-/** What the objects of one vhost have done together. */
+/** The totals of one vhost. */
 class Totals {
   readonly samples: TieredSamples;
   /** Levels are those of the last pass. */
@@ -80,7 +80,7 @@ export class Sampler implements EndedCounters {
   >[];
   private readonly node: TieredSamples;
   private readonly vhosts = new Map<string, Totals>();
-  /** What has happened in vhosts that are deleted. */
+  /** The totals of deleted vhosts. */
   readonly deleted = newVhostRow();
   private readonly broker: SampledBroker;
   private readonly tiers: readonly Tier[];
@@ -157,7 +157,7 @@ export class Sampler implements EndedCounters {
     return new SampleSum(only.flatMap((vhost) => this.vhosts.get(vhost)?.samples ?? []));
   }
 
-  /** What has happened in each vhost up to this moment. If there are very many objects, up to the last pass. */
+  /** Returns the current totals of each vhost. Above `PRESENT_COUNT_MAX` objects, returns those of the last pass. */
   present(): ReadonlyMap<string, Row> {
     const rows = new Map<string, Row>();
     for (const [name, { row }] of this.vhosts) rows.set(name, row.slice());
