@@ -11,8 +11,7 @@
  * When a link ends, raft sends the lost messages again. If the link to the leader was closed, the next
  * election starts early. This class reads only the type of a message.
  *
- * Source: etcd raft 3.5, doc.go (ReportUnreachable, ReportSnapshot); docs/replication.md, last lines of "A
- * queue's log".
+ * Source: etcd raft 3.5, doc.go (ReportUnreachable, ReportSnapshot).
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import {
