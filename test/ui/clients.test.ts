@@ -82,6 +82,12 @@ test('connections and channels', async (context) => {
     await other.close();
   });
 
+  await context.test('deleting a connected user warns about its queues', async () => {
+    await open('#/users/guest');
+    await page.getByRole('button', { name: 'Delete…' }).click();
+    await page.getByText(/closes 1 connection. Exclusive queues.* will be lost/).waitFor();
+  });
+
   await context.test('closing states the loss first, and the client gets the reason', async () => {
     await open(address);
     await page.getByRole('button', { name: 'Close…' }).click();

@@ -88,13 +88,17 @@ export function UserPage({ name }: { readonly name: string }) {
 async function askToDelete(name: string): Promise<void> {
   const { length } = await api.get<readonly unknown[]>(path`connections/username/${name}?columns=name`);
   const own = name === currentUser.value?.name ? ' This is your own user: you will be logged out.' : '';
+  const loss =
+    length === 0
+      ? ''
+      : ' Exclusive queues, and auto-delete queues without other consumers, will be lost with their messages.';
   confirmAction({
     title: (
       <>
         Delete user <Name text={name} />?
       </>
     ),
-    text: `This removes its permissions and closes ${plural(length, 'connection')}.${own}`,
+    text: `This removes its permissions and closes ${plural(length, 'connection')}.${loss}${own}`,
     button: 'Delete user',
     run: () => api.delete(path`users/${name}`).then(() => navigate('#/users')),
     done: 'User deleted',
