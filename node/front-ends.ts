@@ -15,6 +15,7 @@ import { type DescriptorStatus, RoomWatch, systemDescriptors } from './alarms/ro
 import { totalMemoryBytes } from './alarms/total-memory.ts';
 import type { Warnings } from './alarms/warnings.ts';
 import type { Broker } from './broker/broker.ts';
+import { SHUTDOWN_TEXT } from './broker/front-end.ts';
 import type { NodeConfig } from './config/config.ts';
 import type { ListenAddress } from './config/values.ts';
 import type { Log } from './log.ts';
@@ -41,8 +42,6 @@ import type { ServerTls } from './tls/server-tls.ts';
 import type { TrustStore } from './tls/trust-store.ts';
 import { warrenVersion } from './version.ts';
 
-/** RabbitMQ's text of connection.close at a stop (behaviour 149). */
-const SHUTDOWN_TEXT = "broker forced connection closure with reason 'shutdown'";
 /** Clients have this long to answer connection.close; then the sockets end with the process. */
 const CLOSE_MS_MAX = 3000;
 

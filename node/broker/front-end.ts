@@ -133,6 +133,9 @@ export interface OpenChannel {
   status(): ChannelStatus;
 }
 
+/** RabbitMQ's text for closing connections when the node stops (behaviour 149). */
+export const SHUTDOWN_TEXT = "broker forced connection closure with reason 'shutdown'";
+
 export interface ClientConnection {
   readonly identity: Identity;
   readonly counters: ConnectionCounters;

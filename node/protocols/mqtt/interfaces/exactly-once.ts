@@ -18,6 +18,8 @@ export interface ExactlyOnceRequest {
   readonly broker: Session;
   readonly clientId: string;
   readonly isSessionPresent: boolean;
+  /** False before MQTT 5. A PUBREC that reports a failure then disconnects the client. */
+  readonly hasReasonCodes: boolean;
   /** 0: the session ends with the connection. Infinity: it never expires. */
   readonly expirySeconds: number;
 }
@@ -29,6 +31,10 @@ export interface ExactlyOnceClient {
   /** Call it once for each `onPublish`, in their order. */
   sendPubrec(packetId: number, reasonCode: number): void;
   sendPubcomp(packetId: number, reasonCode: number): void;
+  /** Back-pressure: with false, no `onPublish` follows until true. */
+  setPublishFlow(isOpen: boolean): void;
+  /** Sends a PUBLISH that `maySend` has deferred. */
+  sendPublish(packetId: number): void;
   /** The packet id stays in use until `freePacketId`, even if this connection has not sent its PUBLISH. */
   sendPubrel(packetId: number): void;
   /** Ends an outgoing exchange. */
@@ -43,30 +49,35 @@ export interface QueuedDelivery {
   readonly holder: HolderId;
   readonly epoch: number;
   readonly position: number;
+  readonly isShared: boolean;
 }
 
 export interface ExactlyOnceState {
   /** Called after CONNACK and before any delivery. Repeats the PUBREL packets of a resumed session. */
   start(): void;
 
-  onPublish(packetId: number, message: Message, isRetained: boolean, isDuplicate: boolean): void;
+  onPublish(packetId: number, message: Message, isRetained: boolean): void;
   /** Called in the order of the `forward` calls, when all queues have answered. */
   onForwarded(packetId: number, reasonCode: number): void;
   onPubrel(packetId: number): void;
 
   /**
-   * Called before a message of a queue is sent with QoS 2. Returns true if the client has already answered it with
-   * PUBREC. The connection then does not send it, and the state settles it.
+   * Called in queue order for each message with QoS 2, possibly several times. Returns true if the client already has
+   * the message. The connection then does not send it, and the state settles it.
    */
   wasReceived(delivery: QueuedDelivery): boolean;
   /**
-   * The client has accepted a PUBLISH. The state settles the delivery, and sends PUBREL when that is safe.
+   * Called once when a delivery has its packet id. Returns false if the PUBLISH must wait for `sendPublish`.
    * @param delivery null for a retained message
    */
-  onPubrec(packetId: number, delivery: QueuedDelivery | null): void;
+  maySend(packetId: number, delivery: QueuedDelivery | null): boolean;
+  /** The client has accepted a PUBLISH. The state settles the delivery, and sends PUBREL when that is safe. */
+  onPubrec(packetId: number): void;
+  /** The client has refused a PUBLISH, or it could not be sent. The connection settles it and frees the packet id. */
+  onRefused(packetId: number): void;
   /** Called only after `sendPubrel`. */
   onPubcomp(packetId: number): void;
 
   /** Called before the consumers are released and the session is closed. No call of the client may follow. */
-  close(expirySeconds: number): void;
+  close(): void;
 }

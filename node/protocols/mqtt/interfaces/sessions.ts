@@ -2,8 +2,7 @@
  * The interface between an MQTT connection and its session (MQTT 5, section 4.1). The session owns queues,
  * subscriptions and the will. The connection owns the socket, and consumes from the queues that the session gives it.
  */
-import type { Message } from '../../../../proto/entry/message.ts';
-import type { Qos } from '../../../../proto/mqtt/packets.ts';
+import type { Qos, Will } from '../../../../proto/mqtt/packets.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import type { Session } from '../../../broker/session.ts';
 
@@ -25,15 +24,8 @@ export interface SessionRequest {
   readonly isCleanStart: boolean;
   /** Within the configured maximum. 0: the session ends with the connection. Infinity: it never expires. */
   readonly expirySeconds: number;
-  readonly will: SessionWill | null;
-}
-
-/** A will that the client is allowed to publish. */
-export interface SessionWill {
-  /** Ready to be published to `message.address`. */
-  readonly message: Message;
-  readonly isRetained: boolean;
-  readonly delaySeconds: number;
+  /** The connection has checked that the client may publish it. */
+  readonly will: Will | null;
 }
 
 /** The connection, as its session sees it. All methods may be called during `open`. */

@@ -1,0 +1,220 @@
+/**
+ * A client that has logged in. It holds the parts that serve the client, connects them with the session and the QoS 2
+ * state, and releases all of them when the connection ends.
+ *
+ *   MqttConnection -> Requests -> Publishing -> exchange -> queues -> Deliveries -> Outbox
+ */
+import type { Message } from '../../../../proto/entry/message.ts';
+import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
+import { type AckType, type Connect, type Disconnect, PacketType } from '../../../../proto/mqtt/packets.ts';
+import { whenDecided } from '../../../access/access.ts';
+import {
+  ChannelCounters,
+  type ClientConnection,
+  type ConnectionCounters,
+  type ConnectionStatus,
+  type OpenChannel,
+  SHUTDOWN_TEXT,
+} from '../../../broker/front-end.ts';
+import type { Identity, Session } from '../../../broker/session.ts';
+import { CHANNEL_NUMBER, type MqttContext } from '../context.ts';
+import { Deliveries } from '../delivery/deliveries.ts';
+import type { ExactlyOnceClient, ExactlyOnceState } from '../interfaces/exactly-once.ts';
+import type { MessageSource, MqttSession, SessionClient } from '../interfaces/sessions.ts';
+import { Publishing } from '../publishing/publishing.ts';
+import type { MqttConnection } from './connection.ts';
+import { Requests } from './requests.ts';
+import { channelStatus, connectionStatus } from './status.ts';
+import { grantedExpiry, type Terms } from './terms.ts';
+
+export class MqttClient implements ClientConnection, SessionClient, ExactlyOnceClient {
+  readonly context: MqttContext;
+  readonly connection: MqttConnection;
+  readonly broker: Session;
+  readonly terms: Terms;
+  readonly mechanism: string;
+  readonly connectedAtMs: number;
+  readonly channel: OpenChannel = {
+    number: CHANNEL_NUMBER,
+    counters: new ChannelCounters(),
+    status: () => channelStatus(this),
+  };
+  readonly requests: Requests;
+  readonly publishing: Publishing;
+  readonly deliveries: Deliveries;
+  private openSession: MqttSession | null = null;
+  private openExactlyOnce: ExactlyOnceState | null = null;
+  private isOpening = true;
+  private isWillDue = false;
+  private expirySeconds: number;
+
+  constructor(connection: MqttConnection, broker: Session, terms: Terms, mechanism: string) {
+    this.context = connection.context;
+    this.connection = connection;
+    this.broker = broker;
+    this.terms = terms;
+    this.mechanism = mechanism;
+    this.connectedAtMs = this.context.node.broker.clock.wallMs();
+    this.expirySeconds = terms.expirySeconds;
+    this.requests = new Requests(this);
+    this.publishing = new Publishing(this);
+    this.deliveries = new Deliveries(this);
+  }
+
+  /** Exists while the connection is running. */
+  get session(): MqttSession {
+    return this.openSession!;
+  }
+
+  /** Exists while the connection is running. */
+  get exactlyOnce(): ExactlyOnceState {
+    return this.openExactlyOnce!;
+  }
+
+  /** Opens the session. The connection may end meanwhile. @throws MqttError, Refusal */
+  async open(connect: Connect): Promise<void> {
+    const { broker, expirySeconds, publishing, connection } = this;
+    const { clientId, isCleanStart } = this.terms;
+    const { parts, exchangeCheck } = this.context;
+    try {
+      await exchangeCheck.check(broker, publishing.publisher);
+      const { will } = connect;
+      if (will !== null) await whenDecided(() => publishing.checkWill(will));
+      if (connection.isEnded) return;
+      const isIdAssigned = connect.clientId === '';
+      this.openSession = await parts.sessions.open(
+        { broker, clientId, isIdAssigned, isCleanStart, expirySeconds, will },
+        this,
+      );
+      const isSessionPresent = this.openSession.isPresent;
+      const request = { broker, clientId, isSessionPresent, expirySeconds, hasReasonCodes: connect.version === 5 };
+      this.openExactlyOnce = await parts.exactlyOnce.open(request, this);
+    } finally {
+      this.isOpening = false;
+      if (connection.isEnded) this.closeSession();
+    }
+  }
+
+  /** Called after CONNACK. */
+  start(): void {
+    this.isWillDue = true;
+    this.exactlyOnce.start();
+    this.deliveries.updateFlow();
+  }
+
+  onAck(type: AckType, packetId: number, reasonCode: number): void {
+    if (type === PacketType.puback) this.deliveries.onPuback(packetId, reasonCode);
+    else if (type === PacketType.pubrec) this.deliveries.onPubrec(packetId, reasonCode);
+    else if (type === PacketType.pubcomp) this.deliveries.onPubcomp(packetId);
+    else this.requests.onRequest({ type: 'pubrel', packetId });
+  }
+
+  /** @throws MqttError */
+  onDisconnect({ reasonCode, properties: { sessionExpirySeconds } }: Disconnect): void {
+    if (sessionExpirySeconds !== undefined) {
+      const seconds = grantedExpiry(sessionExpirySeconds, this.context.settings);
+      if (seconds > 0 && this.expirySeconds === 0) {
+        const text = `session expiry of ${sessionExpirySeconds} s in DISCONNECT, expected 0 as in CONNECT`;
+        throw new MqttError(ReasonCode.protocolError, text);
+      }
+      this.expirySeconds = seconds;
+    }
+    this.isWillDue = reasonCode !== ReasonCode.success;
+    this.context.node.log.info(`${this.identity.connectionName}: closed by the client`);
+    this.connection.end();
+  }
+
+  /** Called once, when the connection ends. */
+  release(): void {
+    this.context.node.broker.connections.remove(this);
+    this.requests.close();
+    this.publishing.close();
+    this.deliveries.updateFlow();
+    if (!this.isOpening) this.closeSession();
+  }
+
+  private closeSession(): void {
+    const { isWillDue, expirySeconds } = this;
+    this.openExactlyOnce?.close();
+    this.context.node.endings.begin(this.deliveries, () => {
+      void (this.openSession?.close({ isWillDue, expirySeconds }) ?? this.broker.close());
+    });
+  }
+
+  // SessionClient.
+
+  consume(source: MessageSource): Promise<void> {
+    return this.deliveries.consume(source);
+  }
+
+  stopConsuming(source: MessageSource): void {
+    this.deliveries.stopConsuming(source);
+  }
+
+  onTakenOver(): void {
+    this.disconnect(ReasonCode.sessionTakenOver, 'another client has connected with the same client id');
+  }
+
+  // ExactlyOnceClient.
+
+  forward(packetId: number, message: Message, isRetained: boolean): void {
+    this.publishing.forward(packetId, message, isRetained);
+  }
+
+  sendPubrec(packetId: number, reasonCode: number): void {
+    this.publishing.sendPubrec(packetId, reasonCode);
+  }
+
+  sendPubcomp(packetId: number, reasonCode: number): void {
+    this.connection.sendAck(PacketType.pubcomp, packetId, reasonCode);
+    this.publishing.onCompleted(packetId);
+  }
+
+  setPublishFlow(isOpen: boolean): void {
+    this.publishing.onExactlyOnceFlow(isOpen);
+  }
+
+  sendPublish(packetId: number): void {
+    this.deliveries.sendDeferred(packetId);
+  }
+
+  sendPubrel(packetId: number): void {
+    this.deliveries.sendPubrel(packetId);
+  }
+
+  freePacketId(packetId: number): void {
+    this.deliveries.freePacketId(packetId);
+  }
+
+  fail(text: string): void {
+    this.disconnect(ReasonCode.implementationSpecificError, text);
+  }
+
+  // ClientConnection.
+
+  get identity(): Identity {
+    return this.broker.identity;
+  }
+
+  get counters(): ConnectionCounters {
+    return this.connection.counters;
+  }
+
+  status(): ConnectionStatus {
+    return connectionStatus(this);
+  }
+
+  *channels(): IterableIterator<OpenChannel> {
+    yield this.channel;
+  }
+
+  close(text: string): void {
+    this.disconnect(text === SHUTDOWN_TEXT ? ReasonCode.serverShuttingDown : ReasonCode.administrativeAction, text);
+  }
+
+  /** @param reasonCode for DISCONNECT; CONNACK does not have these codes */
+  private disconnect(reasonCode: ReasonCode, text: string): void {
+    const isRunning = this.connection.state === 'running';
+    this.connection.fail(new MqttError(isRunning ? reasonCode : ReasonCode.serverUnavailable, text));
+  }
+}

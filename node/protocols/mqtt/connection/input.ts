@@ -1,0 +1,125 @@
+/**
+ * Passes the bytes of one socket to the parser, within the connection's share of a turn.
+ *
+ * While parsing is stopped, the socket is paused only if more data arrives. Most stops, such as for the login, thus
+ * need no system call. The end of the stream is reported after the last packet, because many clients publish and then
+ * close without waiting.
+ */
+import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
+import { PacketParser, type PacketSink } from '../../../../proto/mqtt/packet-parser.ts';
+import type { ConnectionCounters } from '../../../broker/front-end.ts';
+import type { ClientSocket, SocketListener } from '../../client-socket.ts';
+import { ReadingGate, type ReadingGateOwner } from '../../input/reading-gate.ts';
+import { type UnfinishedOwner, UnfinishedShare } from '../../unfinished-contents.ts';
+import type { MqttContext } from '../context.ts';
+
+export interface InputOwner extends PacketSink {
+  readonly socket: ClientSocket;
+  readonly counters: ConnectionCounters;
+  fail(error: unknown): void;
+  /** Called when the stream has ended, and again whenever parsing has continued after that. */
+  onInputEnd(): void;
+  onSocketClosed(): void;
+}
+
+export class MqttInput implements SocketListener, ReadingGateOwner, UnfinishedOwner {
+  readonly parser: PacketParser;
+  readonly gate: ReadingGate;
+  /** Why the stream has ended; null while it is open. */
+  endCause: string | null = null;
+  isParsing = true;
+  isSocketPaused = false;
+  /** Monotonic time of the last input. */
+  receivedAtMs = 0;
+  private readonly context: MqttContext;
+  private readonly owner: InputOwner;
+  private readonly unfinished: UnfinishedShare;
+  private isDiscarding = false;
+
+  constructor(context: MqttContext, owner: InputOwner) {
+    const { broker, inputTurn, unfinished } = context.node;
+    this.context = context;
+    this.owner = owner;
+    this.parser = new PacketParser(owner, context.settings.packetBytesMaxBeforeLogin);
+    this.gate = new ReadingGate(this, broker.turn, broker.clock, inputTurn);
+    this.unfinished = new UnfinishedShare(unfinished, this);
+  }
+
+  /** Stops after the current packet. @param what shown to operators */
+  pause(reason: string, what: string): void {
+    this.gate.pauseReading(reason, what, this.context.node.broker.clock.wallMs());
+  }
+
+  resume(reason: string): void {
+    this.gate.resumeReading(reason);
+  }
+
+  /** Ignores all further input. It is still read, because unread input makes the kernel reset the connection. */
+  discard(): void {
+    this.isDiscarding = true;
+    this.parser.stop();
+    this.unfinished.remove(this.unfinished.bytes);
+    this.setSocketPaused(false);
+  }
+
+  onData(chunk: Buffer): void {
+    if (this.isDiscarding) return;
+    this.owner.counters.receivedBytes += chunk.length;
+    this.gate.count(chunk.length);
+    if (!this.isParsing) this.setSocketPaused(true);
+    this.parse(chunk);
+  }
+
+  borrow(): boolean {
+    return this.isDiscarding;
+  }
+
+  onEnd(): void {
+    this.endCause ??= 'closed by the client without DISCONNECT';
+    this.owner.onInputEnd();
+  }
+
+  onClosed(cause: string): void {
+    this.endCause ??= cause;
+    this.owner.onSocketClosed();
+    this.owner.onInputEnd();
+  }
+
+  stopReading(): void {
+    this.isParsing = false;
+    this.parser.stop();
+  }
+
+  goOnReading(): void {
+    if (this.isDiscarding) return;
+    this.isParsing = true;
+    this.parse(null);
+    if (this.endCause !== null) this.owner.onInputEnd();
+    else if (this.isParsing) this.setSocketPaused(false);
+  }
+
+  onUnfinishedOverflow(text: string): void {
+    this.owner.fail(new MqttError(ReasonCode.quotaExceeded, text));
+  }
+
+  /** @param chunk null to continue with the buffered input */
+  private parse(chunk: Buffer | null): void {
+    this.receivedAtMs = this.context.node.broker.clock.monotonicMs();
+    try {
+      if (chunk === null) this.parser.resume();
+      else this.parser.push(chunk);
+    } catch (error) {
+      // Expected: an invalid packet or a refusal. The owner throws a bug again.
+      this.owner.fail(error);
+    }
+    const addedBytes = this.parser.bufferedBytes - this.unfinished.bytes;
+    if (addedBytes !== 0 && !this.isDiscarding) this.unfinished.add(addedBytes);
+  }
+
+  private setSocketPaused(isPaused: boolean): void {
+    if (isPaused === this.isSocketPaused) return;
+    this.isSocketPaused = isPaused;
+    if (isPaused) this.owner.socket.pause();
+    else this.owner.socket.resume();
+  }
+}

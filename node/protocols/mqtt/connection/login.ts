@@ -1,0 +1,123 @@
+/**
+ * Finds the user and the vhost of a CONNECT, and checks the credentials. The first of each line that exists counts:
+ *
+ *   user    name and password; the client's certificate (mqtt.ssl_cert_login); mqtt.default_user
+ *   vhost   `vhost:user`; the mapping of certificates; the mapping of ports; mqtt.vhost
+ *
+ * Source: the behaviour of RabbitMQ's MQTT plugin.
+ */
+import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
+import type { Connect } from '../../../../proto/mqtt/packets.ts';
+import type { AuthResult } from '../../../access/access.ts';
+import type { Identity } from '../../../broker/session.ts';
+import { certificateUser } from '../../../tls/certificate-user.ts';
+import { type ClientSocket, connectionName } from '../../client-socket.ts';
+import type { MqttContext } from '../context.ts';
+
+const PORT_MAPPING = 'mqtt_port_to_vhost_mapping';
+const CERTIFICATE_MAPPING = 'mqtt_default_vhosts';
+const PROTOCOL_LABELS = { 3: 'mqtt310', 4: 'mqtt311', 5: 'mqtt50' } as const;
+
+export interface Login {
+  readonly identity: Identity;
+  readonly mechanism: 'PLAIN' | 'EXTERNAL' | 'ANONYMOUS';
+}
+
+/** The client learns only that the login was refused. */
+export class LoginRefused extends MqttError {
+  /** For the log. */
+  readonly detail: string;
+
+  constructor(detail: string) {
+    super(ReasonCode.badUsernameOrPassword, 'the login was refused; for details see the log of the broker');
+    this.detail = detail;
+  }
+}
+
+interface Attempt {
+  readonly mechanism: Login['mechanism'];
+  readonly user: string;
+  /** Null if the credentials do not select one. */
+  readonly vhost: string | null;
+  readonly result: AuthResult | Promise<AuthResult>;
+}
+
+/** @throws MqttError */
+export async function logIn(
+  context: MqttContext,
+  socket: ClientSocket,
+  connect: Connect,
+  clientId: string,
+): Promise<Login> {
+  if (connect.properties.authenticationMethod !== undefined) {
+    const text = 'authentication methods are not supported, expected a password, a token as password, or a certificate';
+    throw new MqttError(ReasonCode.badAuthenticationMethod, text);
+  }
+  const attempt =
+    byPassword(context, socket, connect) ?? byCertificate(context, socket) ?? anonymously(context, socket);
+  const result = await attempt.result;
+  const { broker } = context.node;
+  const { mechanism } = attempt;
+  const name = connectionName(socket);
+  broker.events.listener?.onLogin({
+    user: attempt.user,
+    connectionName: name,
+    mechanism,
+    peerHost: socket.peerHost,
+    peerPort: socket.peerPort,
+    host: socket.host,
+    isTls: socket.isTls,
+    error: result.type === 'refused' ? result.reason : null,
+  });
+  if (result.type === 'refused') throw new LoginRefused(result.reason);
+  const { user, tags, rights } = result;
+  const vhost = attempt.vhost ?? mappedVhost(context, PORT_MAPPING, String(socket.port)) ?? context.settings.vhost;
+  const connectionId = broker.nextConnectionId();
+  const protocol = PROTOCOL_LABELS[connect.version];
+  const identity = { user, tags, rights, vhost, connectionId, connectionName: name, clientId, protocol };
+  return { mechanism, identity };
+}
+
+/** The name may be missing, because a token contains it. */
+function byPassword({ node }: MqttContext, socket: ClientSocket, { username, password }: Connect): Attempt | null {
+  if (username === null && password === null) return null;
+  const name = username ?? '';
+  const colon = name.lastIndexOf(':');
+  const user = name.slice(colon + 1);
+  const result =
+    password === null
+      ? refused(`user ${JSON.stringify(user)} gave no password`)
+      : node.access.authenticate(user, password.toString(), socket.accessHost);
+  return { mechanism: 'PLAIN', user, vhost: colon > 0 ? name.slice(0, colon) : null, result };
+}
+
+function byCertificate(context: MqttContext, socket: ClientSocket): Attempt | null {
+  const names = context.settings.isCertificateLogin ? socket.peerNames() : null;
+  if (names === null) return null;
+  const { access, settings } = context.node;
+  const user = certificateUser(names, settings.certificateLogin);
+  if (user === null) {
+    const result = refused(`the certificate has no ${settings.certificateLogin.from} (ssl_cert_login_from)`);
+    return { mechanism: 'EXTERNAL', user: '', vhost: null, result };
+  }
+  const vhost =
+    mappedVhost(context, CERTIFICATE_MAPPING, user) ?? mappedVhost(context, CERTIFICATE_MAPPING, names.subject);
+  return { mechanism: 'EXTERNAL', user, vhost, result: access.authenticateProven(user, socket.accessHost) };
+}
+
+function anonymously({ node, settings }: MqttContext, socket: ClientSocket): Attempt {
+  const result = settings.isAnonymousAllowed
+    ? node.access.authenticate(settings.defaultUser, settings.defaultPass.expose(), socket.accessHost)
+    : refused('the client gave no credentials, and mqtt.allow_anonymous is false');
+  return { mechanism: 'ANONYMOUS', user: settings.isAnonymousAllowed ? settings.defaultUser : '', vhost: null, result };
+}
+
+function refused(reason: string): AuthResult {
+  return { type: 'refused', reason };
+}
+
+function mappedVhost({ parts }: MqttContext, parameter: string, key: string): string | null {
+  const mapping = parts.globalParameter(parameter);
+  const vhost: unknown = typeof mapping === 'object' && mapping !== null ? Reflect.get(mapping, key) : null;
+  return typeof vhost === 'string' ? vhost : null;
+}

@@ -1,0 +1,85 @@
+/** Describes an MQTT client for lists and statistics, with RabbitMQ's names. */
+import type { ChannelStatus, ConnectionStatus } from '../../../broker/front-end.ts';
+import type { MqttClient } from './client.ts';
+
+const VERSION_NAMES = { 3: '3-1', 4: '3-1-1', 5: '5-0' } as const;
+
+export function connectionStatus(client: MqttClient): ConnectionStatus {
+  const { connection, identity, terms } = client;
+  const { socket } = connection;
+  return {
+    id: identity.connectionId,
+    name: identity.connectionName,
+    protocol: `${connection.isWebSocket ? 'Web MQTT' : 'MQTT'} ${VERSION_NAMES[terms.version]}`,
+    user: identity.user,
+    vhost: identity.vhost,
+    host: socket.host,
+    port: socket.port,
+    peerHost: socket.peerHost,
+    peerPort: socket.peerPort,
+    isTls: socket.isTls,
+    tls: () => socket.tlsStatus(),
+    authMechanism: client.mechanism,
+    state: stateOf(client),
+    heldBy: connection.state === 'running' ? (client.requests.heldBy ?? connection.input.gate.heldBy) : null,
+    heartbeatSeconds: terms.keepAliveSeconds,
+    frameMax: 0,
+    channelMax: 0,
+    channels: 1,
+    connectedAtMs: client.connectedAtMs,
+    sendPendingBytes: connection.outbox.unsentBytes,
+    counters: connection.counters,
+    clientProperties: { ...Object.fromEntries(terms.userProperties ?? []), client_id: terms.clientId },
+    details: () => detailsOf(client),
+  };
+}
+
+export function channelStatus({
+  identity,
+  channel,
+  terms,
+  deliveries,
+  publishing,
+  requests,
+}: MqttClient): ChannelStatus {
+  return {
+    connectionName: identity.connectionName,
+    number: channel.number,
+    user: identity.user,
+    vhost: identity.vhost,
+    isConfirm: channel.counters.publishToConfirm > 0,
+    isTransactional: false,
+    prefetch: terms.inFlightMax,
+    globalPrefetch: 0,
+    consumers: deliveries.remaining,
+    unsettled: deliveries.inFlightCount,
+    unconfirmed: publishing.unconfirmedCount,
+    uncommitted: 0,
+    acksUncommitted: 0,
+    state: requests.heldBy === null ? 'running' : 'flow',
+    counters: channel.counters,
+  };
+}
+
+/** The columns of list_mqtt_connections that other protocols do not have. */
+function detailsOf(client: MqttClient): Record<string, unknown> {
+  const { terms } = client;
+  const subscriptions = client.connection.state === 'running' ? client.session.subscriptions() : [];
+  return {
+    client_id: terms.clientId,
+    clean_sess: terms.isCleanStart,
+    will_msg: terms.hasWill,
+    exchange: client.context.settings.exchange,
+    prefetch: terms.inFlightMax,
+    messages_unconfirmed: client.publishing.unconfirmedCount,
+    messages_unacknowledged: client.deliveries.inFlightCount,
+    subscriptions: Array.from(subscriptions, ({ filter, qos }) => ({ topic_filter: filter, qos })),
+  };
+}
+
+function stateOf({ connection, requests, context }: MqttClient): ConnectionStatus['state'] {
+  if (connection.state !== 'running') return connection.isEnded ? 'closing' : 'starting';
+  const isHeld = requests.heldBy !== null;
+  if (context.node.broker.alarms.reason !== null) return isHeld ? 'blocked' : 'blocking';
+  return isHeld ? 'flow' : 'running';
+}

@@ -1,0 +1,195 @@
+/**
+ * Publishes the messages of one client to the exchange, and acknowledges them.
+ *
+ *   QoS 0   to the queues
+ *   QoS 1   to the queues -> all have confirmed -> PUBACK
+ *   QoS 2   to the QoS 2 state, which detects duplicates and calls `forward` and `sendPubrec`
+ *
+ * A message with the retain flag also waits until it is stored as the retained message of its topic.
+ */
+import { LazySet } from '../../../../proto/base/lazy-map.ts';
+import { RingQueue } from '../../../../proto/base/ring-queue.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
+import { type AckType, PacketType, type PublishView, type Qos, type Will } from '../../../../proto/mqtt/packets.ts';
+import type { ChannelCounters } from '../../../broker/front-end.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
+import type { MqttClient } from '../connection/client.ts';
+import { RECEIVE_MAXIMUM } from '../connection/terms.ts';
+import { CHANNEL_NUMBER } from '../context.ts';
+import type { RetainSink } from '../interfaces/retained.ts';
+import { messageOf, messageOfPublish } from '../mapping/to-message.ts';
+import { isFailure } from '../reason-codes.ts';
+import { type PendingPublish, PendingPublishes } from './pending-publishes.ts';
+import { stamped } from './stamped.ts';
+import { TopicRoutes } from './topic-routes.ts';
+
+/** Memory of unanswered publishes above which further ones wait. Clients before MQTT 5 have no receive maximum. */
+const PENDING_BYTES_MAX = 4 * 1024 * 1024;
+
+export class Publishing implements PublisherSink, RetainSink {
+  readonly publisher: Publisher;
+  private readonly client: MqttClient;
+  private readonly counters: ChannelCounters;
+  private readonly routes: TopicRoutes;
+  private readonly pending = new PendingPublishes();
+  private readonly awaitingPubrec = new RingQueue<Message>();
+  /** Packet ids of QoS 2 publishes until their PUBCOMP, for the receive maximum. */
+  private readonly awaitingPubcomp = new LazySet<number>();
+  private awaitingPubackCount = 0;
+  private pendingBytes = 0;
+  private lastToken = 0;
+  private isFlowOpen = true;
+  private isExactlyOnceOpen = true;
+
+  constructor(client: MqttClient) {
+    this.client = client;
+    this.counters = client.channel.counters;
+    this.publisher = client.broker.createPublisher(this, CHANNEL_NUMBER);
+    this.routes = new TopicRoutes(client.context, this.publisher);
+  }
+
+  /** False during back-pressure. */
+  get hasRoom(): boolean {
+    return this.isFlowOpen && this.isExactlyOnceOpen && this.pendingBytes < PENDING_BYTES_MAX;
+  }
+
+  get unconfirmedCount(): number {
+    return this.awaitingPubackCount + this.awaitingPubrec.length;
+  }
+
+  /** Hot path. @throws MqttError, Refusal; Undecided, after which the call can be repeated */
+  publish(view: PublishView): void {
+    const { client } = this;
+    const { qos, packetId, isRetain } = view;
+    this.checkSize(view.payloadEnd - view.payloadStart);
+    const { route, exactTopic } = this.routes.ofPublish(view);
+    const origin = client.session.hasNoLocal ? client.terms.clientId : null;
+    const nowMs = view.properties.messageExpirySeconds === undefined ? 0 : client.context.node.broker.clock.wallMs();
+    const message = stamped(messageOfPublish(route.address, view, exactTopic, origin, nowMs), client.broker.stamp);
+    this.counters.publish++;
+    if (qos > 0) this.countIncomplete(qos, packetId);
+    if (qos === 2) {
+      this.awaitingPubrec.push(message);
+      this.pendingBytes += message.memoryBytes;
+      client.exactlyOnce.onPublish(packetId, message, isRetain);
+    } else if (qos === 1 || isRetain) {
+      this.publishTracked(route, message, qos, packetId, isRetain);
+    } else if (this.publisher.publish(route, message, ++this.lastToken) === PublishResult.unroutable) {
+      this.counters.dropped++;
+    }
+  }
+
+  /** Checks a will like a publish. @throws MqttError, Refusal, Undecided */
+  checkWill(will: Will): void {
+    this.checkSize(will.payload.length);
+    const { route, exactTopic } = this.routes.ofTopic(will.topic);
+    messageOf(route.address, will, exactTopic, null, 0); // checks the size of the properties
+  }
+
+  close(): void {
+    this.publisher.close();
+  }
+
+  // Calls of the QoS 2 state.
+
+  forward(packetId: number, message: Message, isRetained: boolean): void {
+    const route = this.routes.ofAllowed(message.address);
+    if (route instanceof Refusal) this.client.connection.fail(route);
+    else this.publishTracked(route, message, 2, packetId, isRetained);
+  }
+
+  sendPubrec(packetId: number, reasonCode: number): void {
+    this.releaseBytes(this.awaitingPubrec.shift()!.memoryBytes);
+    if (isFailure(reasonCode)) this.onCompleted(packetId);
+    this.acknowledge(PacketType.pubrec, packetId, reasonCode);
+  }
+
+  onExactlyOnceFlow(isOpen: boolean): void {
+    this.isExactlyOnceOpen = isOpen;
+    if (isOpen) this.client.requests.proceed();
+  }
+
+  onCompleted(packetId: number): void {
+    this.awaitingPubcomp.delete(packetId);
+  }
+
+  // Answers of the broker.
+
+  onPublishDone(token: number, isAccepted: boolean): void {
+    const publish = this.pending.find(token);
+    if (publish !== null) this.answer(publish, isAccepted);
+  }
+
+  onRetained(token: number, isStored: boolean): void {
+    this.onPublishDone(token, isStored);
+  }
+
+  onPublisherFlow(isOpen: boolean): void {
+    this.isFlowOpen = isOpen;
+    if (isOpen) this.client.requests.proceed();
+  }
+
+  private publishTracked(route: Route, message: Message, qos: Qos, packetId: number, isRetained: boolean): void {
+    const token = ++this.lastToken;
+    const bytes = message.memoryBytes;
+    const missingAnswers = isRetained ? 2 : 1;
+    const publish: PendingPublish = { token, qos, packetId, bytes, missingAnswers, reasonCode: ReasonCode.success };
+    this.pending.add(publish);
+    this.pendingBytes += bytes;
+    const result = this.publisher.publish(route, message, token);
+    if (result === PublishResult.unroutable) {
+      publish.reasonCode = ReasonCode.noMatchingSubscribers;
+      if (!isRetained) this.counters.dropped++;
+    }
+    if (isRetained) this.client.context.parts.retained.store(this.client.identity.vhost, message, this, token);
+    if (result !== PublishResult.pending) this.answer(publish, result !== PublishResult.rejected);
+  }
+
+  private answer(publish: PendingPublish, isAccepted: boolean): void {
+    if (!isAccepted) publish.reasonCode = ReasonCode.quotaExceeded;
+    publish.missingAnswers--;
+    while (!this.client.connection.isEnded) {
+      const complete = this.pending.takeComplete();
+      if (complete === null) return;
+      this.releaseBytes(complete.bytes);
+      if (complete.qos === 1) {
+        this.awaitingPubackCount--;
+        this.acknowledge(PacketType.puback, complete.packetId, complete.reasonCode);
+      } else if (complete.qos === 2) this.client.exactlyOnce.onForwarded(complete.packetId, complete.reasonCode);
+    }
+  }
+
+  private acknowledge(type: AckType, packetId: number, reasonCode: number): void {
+    if (!isFailure(reasonCode)) this.counters.confirm++;
+    else if (this.client.terms.version < 5) {
+      // These versions have no negative acknowledgement. The client repeats the message when it has reconnected.
+      this.client.fail('a message was rejected, because a queue is full or unavailable');
+      return;
+    }
+    this.client.connection.sendAck(type, packetId, reasonCode);
+  }
+
+  private releaseBytes(bytes: number): void {
+    if (this.pendingBytes >= PENDING_BYTES_MAX) this.client.requests.proceed();
+    this.pendingBytes -= bytes;
+  }
+
+  private countIncomplete(qos: Qos, packetId: number): void {
+    this.counters.publishToConfirm++;
+    if (qos === 1) this.awaitingPubackCount++;
+    if (this.client.terms.version < 5) return;
+    if (qos === 2) this.awaitingPubcomp.add(packetId);
+    if (this.awaitingPubackCount + this.awaitingPubcomp.size <= RECEIVE_MAXIMUM) return;
+    const text = `too many unacknowledged messages, expected at most the receive maximum of ${RECEIVE_MAXIMUM}`;
+    throw new MqttError(ReasonCode.receiveMaximumExceeded, text);
+  }
+
+  private checkSize(payloadBytes: number): void {
+    const { maxMessageBytes } = this.client.context.node.settings;
+    if (payloadBytes <= maxMessageBytes) return;
+    const text = `payload of ${payloadBytes} bytes, expected at most ${maxMessageBytes} (max_message_size)`;
+    throw new MqttError(ReasonCode.packetTooLarge, text);
+  }
+}
