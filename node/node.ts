@@ -41,6 +41,7 @@ import { FrontEnds } from './front-ends.ts';
 import { HttpServices } from './management/http-services.ts';
 import { NodeMetrics } from './metrics/node-metrics.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
+import { OnDemandRetained } from './protocols/mqtt/retained/on-demand.ts';
 import { SystemTimers } from './protocols/timers.ts';
 import { referencedTimers } from './referenced-timers.ts';
 import { type NodeStores, nameOf, openStores } from './stores.ts';
@@ -188,6 +189,14 @@ export class WarrenNode implements RunningNode {
         alarms,
       });
       stopParts.push(() => announcements.stop());
+      const retained = new OnDemandRetained({
+        options,
+        broker,
+        metadata,
+        warnings,
+        questions: peers?.questions ?? null,
+      });
+      stopParts.push(() => retained.stop());
       const frontEnds = await FrontEnds.open({
         options,
         nodeId: stores.nodeId,
@@ -222,6 +231,7 @@ export class WarrenNode implements RunningNode {
         policies,
         placement,
         peers,
+        retained,
         atStop: (stop) => void stopParts.push(stop),
       });
       const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers, spans });

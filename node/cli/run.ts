@@ -33,6 +33,7 @@ import { CommandFailure, ExitCode } from './exit-code.ts';
 import { createTableSink, isForPeople } from './formatters.ts';
 import { type CliOptions, flagOfOwnOption, type ParsedLine, parseLine, UsageMistake } from './options.ts';
 import { pluginCommands } from './plugins/commands-plugins.ts';
+import { retainedCommands } from './plugins/commands-retained.ts';
 import { traceCommands } from './plugins/commands-traces.ts';
 
 export const cliCommands: readonly CliCommand[] = [
@@ -51,6 +52,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...listCommands,
   ...accessCommands,
   ...loginCommands,
+  ...retainedCommands,
   ...reportCommands(commandOf),
   ...limitCommands,
   ...changeCommands,

@@ -98,11 +98,11 @@ export class ClusterSurvey {
   /** Returns null if this node does not lead the queue. */
   private ofLedQueue(
     kind: 'queues' | 'consumers',
-    { leader, vhost, name }: QueueDefinition,
+    { leader, id }: QueueDefinition,
     columns: readonly string[],
   ): Iterable<readonly Cell[]> | null {
-    const queue = leader === this.parts.nodeId ? this.parts.finder.find(vhost, name) : null;
-    return queue === null ? null : this.parts.rows.ofQueue(kind, queue, columns);
+    const queue = leader === this.parts.nodeId ? this.parts.broker.topology.queuesById.get(id)?.queue : undefined;
+    return queue === undefined ? null : this.parts.rows.ofQueue(kind, queue, columns);
   }
 
   private async askLeaders(

@@ -3,7 +3,6 @@
  * objects of a kind; these read only the objects of one page, and change objects with the permissions of a user.
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { PeerQuestions } from '../peers/peer-questions.ts';
@@ -28,7 +27,7 @@ export interface ObjectOperations {
 export interface ObjectParts {
   readonly nodeId: string;
   readonly metadata: MetadataClient;
-  readonly broker: Pick<Broker, 'connections' | 'nextConnectionId' | 'openDeclaringSession'>;
+  readonly broker: Pick<Broker, 'topology' | 'connections' | 'nextConnectionId' | 'openDeclaringSession'>;
   readonly finder: QueueFinder;
   readonly rows: LocalTables;
   readonly policies: PolicyNames;
@@ -55,10 +54,7 @@ export class NodeObjectOperations implements ObjectOperations {
   }
 
   sortedQueues(): Promise<readonly QueueDefinition[]> {
-    this.sorted ??= new Slices().sorted(
-      [...this.declared.rows('queues')].filter((queue) => !isInternalQueue(queue)),
-      byVhostAndName,
-    );
+    this.sorted ??= new Slices().sorted([...this.declared.rows('queues')], byVhostAndName);
     return this.sorted;
   }
 

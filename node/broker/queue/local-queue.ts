@@ -61,6 +61,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   isDeleted = false;
   /** While true, the queue accepts messages and consumers, but delivers and expires nothing. Set before `start`. */
   isOpening = false;
+  /** Lets the user of an internal queue reject publishes. Null for other queues. */
+  admit: ((message: Message) => boolean) | null = null;
   private isRetired = false;
   private readonly upkeep: Upkeep;
   readonly waiters: Waiters;
@@ -192,6 +194,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.isRetired) return PublishOutcome.moved;
     if (this.isDeleted) return PublishOutcome.gone;
+    if (this.admit !== null && !this.admit(message)) return PublishOutcome.rejected;
     if (!this.isDirty) this.wake();
     this.counters.publish++;
     return this.contents.publish(message, sink, token);

@@ -13,6 +13,7 @@ import {
   queuePublished,
   replicaMetrics,
 } from './queues.ts';
+import { retainedMetrics } from './retained.ts';
 import { exchangeBindings, exchangeName, exchangePublished, vhostStatus } from './topology.ts';
 
 /** Families that describe the node as a whole. */
@@ -23,6 +24,7 @@ export const nodeFamilies: ReadonlyMap<string, (node: NodeReading) => readonly M
   ['node_persister_metrics', storeMetrics],
   ['auth_attempt_metrics', loginMetrics],
   ['ra_metrics', raftMetrics],
+  ['mqtt_retained_metrics', retainedMetrics],
 ]);
 
 /** Families with one series for each object of this node. */

@@ -94,7 +94,9 @@ export async function listedQueues(
   operations: BrokerOperations,
 ): Promise<readonly QueueDefinition[]> {
   const vhosts = new Set(await listedVhosts(request, operations));
-  return (await operations.objects.sortedQueues()).filter(({ vhost }) => vhosts.has(vhost));
+  return (await operations.objects.sortedQueues()).filter(
+    (queue) => vhosts.has(queue.vhost) && !isInternalQueue(queue),
+  );
 }
 
 function queueList(path: string, summary: string, form: QueueForm): Route {

@@ -1,0 +1,189 @@
+/**
+ * The retained messages of one vhost, in the memory of the node that leads their queue.
+ *
+ * The table is the only consumer of the queue. It leaves the last record of each topic unsettled, and settles the
+ * others. After a restart or a failover, the queue delivers the remaining records again, which rebuilds the table.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Clock } from '../../../../proto/base/clock.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import { DeadlineHeap } from '../../../broker/deadlines.ts';
+import type { DeadlineItem } from '../../../broker/queue/context.ts';
+import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
+import type { ConsumerSink, HolderId } from '../../../broker/queue/queue.ts';
+import { Compaction, type RecordId } from './compaction.ts';
+import { Quota, type RetainedLimits } from './quota.ts';
+import { summaryOf } from './record.ts';
+import { TopicIndex } from './topic-index.ts';
+
+/** Topics that are examined for one page. This takes less than a millisecond. */
+const PAGE_STEPS_MAX = 256;
+/** A page ends with the record that exceeds this size. */
+const PAGE_BYTES = 64 * 1024;
+/** Longest wait for the table to catch up with its queue. The reader then asks again. */
+const CATCH_UP_MS = 2000;
+const CATCH_UP_POLL_MS = 1;
+/** Interval in which expired messages are removed, and the end of the leadership is noticed. */
+const UPKEEP_MS = 1000;
+
+export interface Page {
+  readonly records: readonly Buffer[];
+  /** Where the next page begins; null after the last one. */
+  readonly next: string | null;
+}
+
+export interface TableOwner {
+  /** Called for each message that exceeds the limits. */
+  onRefused(table: LeaderTable): void;
+  onStopped(table: LeaderTable): void;
+}
+
+interface Entry extends RecordId {
+  readonly record: Buffer;
+  readonly expiry: DeadlineItem | null;
+}
+
+export class LeaderTable implements ConsumerSink {
+  readonly queue: LocalQueue;
+  readonly quota: Quota;
+  private readonly clock: Clock;
+  private readonly owner: TableOwner;
+  private readonly entries = new Map<string, Entry>();
+  private readonly index = new TopicIndex();
+  /** By wall clock. */
+  private readonly expiries = new DeadlineHeap(() => {});
+  private readonly compaction: Compaction;
+  private timer: NodeJS.Timeout;
+  /** All records below this position were applied. */
+  private appliedEnd = 0;
+  /** Shared by the readers that wait in `catchUp`. */
+  private poll: Promise<void> | null = null;
+
+  constructor(clock: Clock, limits: RetainedLimits, queue: LocalQueue, holder: HolderId, owner: TableOwner) {
+    this.clock = clock;
+    this.queue = queue;
+    this.owner = owner;
+    this.quota = new Quota(limits);
+    this.compaction = new Compaction(queue, holder);
+    this.timer = setTimeout(() => this.upkeep(), UPKEEP_MS).unref();
+    queue.admit = (message) => this.admit(message.body());
+    const request = {
+      holder,
+      isCancelledOnFailover: true,
+      consumerTag: 'retained',
+      isAutoAck: false,
+      isExclusive: false,
+      priority: 0,
+      prefetch: 0,
+      ackTimeoutMs: 0,
+      description: { connectionName: '', channelNumber: 0, user: queue.definition.user, arguments: {} },
+    };
+    queue.subscribe(request, this, { onQueueReply: () => {} }, 0);
+  }
+
+  /**
+   * Returns a page that reflects every record that the queue has received so far. Returns null if the table is still
+   * loading or the leadership has ended. The arguments are those of `TopicIndex.search`.
+   */
+  async page(filter: string | null, from: string): Promise<Page | null> {
+    if (!(await this.catchUp())) return null;
+    const nowMs = this.clock.wallMs();
+    const records: Buffer[] = [];
+    let bytes = 0;
+    const next = this.index.search(filter, from, PAGE_STEPS_MAX, (topic) => {
+      const { record, expiry } = this.entries.get(topic)!;
+      if (expiry !== null && expiry.deadlineAtMs <= nowMs) return true;
+      records.push(record);
+      bytes += record.length;
+      return bytes < PAGE_BYTES;
+    });
+    return { records, next };
+  }
+
+  onDelivery(_holder: HolderId, epoch: number, position: number, message: Message): void {
+    message.own();
+    const record = message.body();
+    const { topic, payloadBytes, expiresAtMs } = summaryOf(record);
+    this.appliedEnd = position + 1;
+    const former = this.entries.get(topic);
+    if (former !== undefined) {
+      this.compaction.remove('replaced', former);
+      if (former.expiry !== null) this.expiries.set(former.expiry, Infinity);
+    }
+    if (payloadBytes === 0) {
+      this.delete(topic, { epoch, position });
+      return;
+    }
+    this.quota.onTableChange(topic, position, this.bytesOf(topic), record.length);
+    const expiry = expiresAtMs === null ? null : this.expireAt(topic, expiresAtMs);
+    this.entries.set(topic, { epoch, position, record, expiry });
+    if (former === undefined) this.index.add(topic);
+  }
+
+  onCancelled(): void {
+    this.stop();
+  }
+
+  /** Never called: the subscription has no timeout. */
+  onAckTimeout(): void {}
+
+  stop(): void {
+    clearTimeout(this.timer);
+    this.compaction.stop();
+    this.owner.onStopped(this);
+  }
+
+  private admit(record: Buffer): boolean {
+    const { topic, payloadBytes } = summaryOf(record);
+    const bytes = payloadBytes === 0 ? 0 : record.length;
+    const isAdmitted = this.quota.admit(topic, this.queue.contents.nextPosition, this.bytesOf(topic), bytes);
+    if (!isAdmitted) this.owner.onRefused(this);
+    return isAdmitted;
+  }
+
+  private bytesOf(topic: string): number {
+    return this.entries.get(topic)?.record.length ?? 0;
+  }
+
+  private delete(topic: string, final: RecordId): void {
+    this.quota.onTableChange(topic, final.position, this.bytesOf(topic), 0);
+    this.entries.delete(topic);
+    this.index.delete(topic);
+    this.compaction.remove('final', final);
+  }
+
+  private expireAt(topic: string, atMs: number): DeadlineItem {
+    const expiry = {
+      deadlineIndex: -1,
+      deadlineAtMs: atMs,
+      advance: () => this.delete(topic, this.entries.get(topic)!),
+    };
+    this.expiries.set(expiry, atMs);
+    return expiry;
+  }
+
+  private upkeep(): void {
+    if (this.queue.isDeleted) {
+      this.stop();
+      return;
+    }
+    const nowMs = this.clock.wallMs();
+    const isMoreDue = this.expiries.advance(nowMs) <= nowMs;
+    this.timer = setTimeout(() => this.upkeep(), isMoreDue ? 0 : UPKEEP_MS).unref();
+  }
+
+  private async catchUp(): Promise<boolean> {
+    const { queue, clock } = this;
+    const end = queue.contents.nextPosition;
+    const untilMs = clock.monotonicMs() + CATCH_UP_MS;
+    while (!queue.isDeleted && clock.monotonicMs() < untilMs) {
+      const reached = queue.readyCount === 0 ? queue.contents.readyEnd : this.appliedEnd;
+      if (!queue.isOpening && reached >= end) return true;
+      this.poll ??= pause(CATCH_UP_POLL_MS).then(() => {
+        this.poll = null;
+      });
+      await this.poll;
+    }
+    return false;
+  }
+}

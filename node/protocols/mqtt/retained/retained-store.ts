@@ -1,0 +1,185 @@
+/**
+ * The retained messages of all vhosts, as one node sees them (MQTT 5, section 3.3.1.3).
+ *
+ * A change is a record that is published to the internal queue of the vhost. A read asks the leader of that queue for
+ * one page at a time. The leader keeps no state for a reader, so a read continues after a failover.
+ */
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import type { Message } from '../../../../proto/entry/message.ts';
+import { ANSWER_MS, RETRY_MS, unavailable, within } from '../../../admin/messages/waiting.ts';
+import type { Report } from '../../../admin/peers/peer-questions.ts';
+import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
+import type { RetainedMessages, RetainedReader, RetainSink } from '../interfaces/retained.ts';
+import { publicationOf } from '../mapping/from-message.ts';
+import { TopicMapping } from '../mapping/topic-mapping.ts';
+import { LeaderTable, type Page, type TableOwner } from './leader-table.ts';
+import { RETAINED_QUEUE, type RetainedParts } from './on-demand.ts';
+import type { RetainedTotals } from './operations.ts';
+import type { RetainedLimits } from './quota.ts';
+import { encodeDeletion, encodeRecord, messageOfRecord } from './record.ts';
+import { RecordWriter } from './record-writer.ts';
+import { RemotePages } from './remote-pages.ts';
+
+/** The warning about refused messages ends this long after the last refusal. */
+const WARNING_MS = 60_000;
+
+export class RetainedStore implements RetainedMessages, TableOwner {
+  private readonly parts: RetainedParts;
+  private readonly isEnabled: boolean;
+  private readonly limits: RetainedLimits;
+  private readonly mapping: TopicMapping;
+  private readonly remote: RemotePages;
+  /** By vhost. */
+  private readonly writers = new Map<string, RecordWriter>();
+  private readonly warningTimers = new Map<string, NodeJS.Timeout>();
+  /** By queue id. */
+  private readonly tables = new Map<number, LeaderTable>();
+  private refusedCount = 0;
+  private isStopped = false;
+
+  constructor(parts: RetainedParts) {
+    const { values } = parts.options.config;
+    this.parts = parts;
+    this.isEnabled = values['mqtt.isRetainedStored'];
+    this.limits = { countMax: values['mqtt.retainedCountMax'], bytesMax: values['mqtt.retainedBytesMax'] };
+    this.mapping = new TopicMapping(values['mqtt.isSparkplug']);
+    this.remote = new RemotePages(parts.questions, (queueId, filter, from) => this.ledPage(queueId, filter, from));
+    parts.metadata.subscribe({
+      onChanges: (changes) => {
+        for (const { table, key, after } of changes) if (table === 'vhosts' && after === null) this.writers.delete(key);
+      },
+    });
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    for (const table of this.tables.values()) table.stop();
+    for (const timer of this.warningTimers.values()) clearTimeout(timer);
+  }
+
+  hasVhost(vhost: string): boolean {
+    return this.parts.broker.topology.vhosts.has(vhost);
+  }
+
+  // Writing
+
+  store(vhost: string, message: Message, sink: RetainSink, token: number): void {
+    if (!this.isEnabled || !this.hasVhost(vhost)) {
+      sink.onRetained(token, !this.isEnabled);
+      return;
+    }
+    const { mapping } = this;
+    const nowMs = this.parts.broker.clock.wallMs();
+    const topic = publicationOf(message, mapping, nowMs).exactTopic ?? mapping.topicOf(message.address.routingKey);
+    this.writerOf(vhost).write(encodeRecord(topic, message, nowMs), sink, token);
+  }
+
+  /** Resolves with true when the deletion is stored. */
+  delete(vhost: string, topic: string): Promise<boolean> {
+    return new Promise((resolve) => {
+      this.writerOf(vhost).write(encodeDeletion(topic), { onRetained: (_token, isStored) => resolve(isStored) }, 0);
+    });
+  }
+
+  private writerOf(vhost: string): RecordWriter {
+    let writer = this.writers.get(vhost);
+    if (writer === undefined) {
+      writer = new RecordWriter(this.parts.broker.internalQueues, vhost, (reason) => this.warn(vhost, reason));
+      this.writers.set(vhost, writer);
+    }
+    return writer;
+  }
+
+  private warn(vhost: string, reason: string): void {
+    this.refusedCount++;
+    if (this.warningTimers.get(vhost)?.refresh() !== undefined) return;
+    const name = `mqtt-retained ${vhost}`;
+    this.parts.warnings.raise(name, `Retained MQTT messages in vhost '${vhost}' were refused: ${reason}.`);
+    const end = (): void => {
+      this.warningTimers.delete(vhost);
+      this.parts.warnings.clear(name);
+    };
+    this.warningTimers.set(vhost, setTimeout(end, WARNING_MS).unref());
+  }
+
+  // Reading
+
+  read(vhost: string, filter: string): RetainedReader {
+    if (!this.isEnabled) return { next: async () => null };
+    const pages = this.pages(vhost, filter);
+    return {
+      next: async () => {
+        const page = await pages.next();
+        const nowMs = this.parts.broker.clock.wallMs();
+        return page.done === true ? null : page.value.map((record) => messageOfRecord(record, nowMs));
+      },
+    };
+  }
+
+  /** Yields the matching records, at most one page per turn. @throws Refusal unavailable */
+  async *pages(vhost: string, filter: string | null): AsyncGenerator<readonly Buffer[]> {
+    // A client that publishes with QoS 0 and then subscribes expects its own message.
+    const written = this.writers.get(vhost)?.whenAnswered() ?? null;
+    if (written !== null) await within(ANSWER_MS, written);
+    // Another node may just have created the queue.
+    await this.parts.metadata.catchUp();
+    for (let from: string | null = ''; from !== null; ) {
+      if (from !== '') await nextTurn();
+      const { records, next }: Page = await this.page(vhost, filter, from);
+      if (records.length > 0 || next !== null) yield records;
+      from = next;
+    }
+  }
+
+  private async page(vhost: string, filter: string | null, from: string): Promise<Page> {
+    const { clock, internalQueues } = this.parts.broker;
+    const untilMs = clock.monotonicMs() + ANSWER_MS;
+    for (;;) {
+      const queue = internalQueues.find(vhost, RETAINED_QUEUE);
+      if (queue === null) return { records: [], next: null };
+      const page = await (queue.isLed ? this.ledPage(queue.id, filter, from) : this.remote.page(queue, filter, from));
+      if (page !== null) return page;
+      if (this.isStopped || queue.status().state === 'down' || clock.monotonicMs() > untilMs) {
+        throw unavailable(`the node with the retained messages of vhost '${vhost}' is down or does not answer`);
+      }
+      await pause(RETRY_MS);
+    }
+  }
+
+  // Leading
+
+  lead(queue: LocalQueue): void {
+    if (this.isStopped || queue.isDeleted) return;
+    const { broker } = this.parts;
+    this.tables.set(queue.id, new LeaderTable(broker.clock, this.limits, queue, broker.nextHolderId(), this));
+  }
+
+  /** Answers the question of another node with JSON. */
+  answer(question: Report): Promise<string | null> {
+    return this.remote.answer(question);
+  }
+
+  totals(): RetainedTotals {
+    const totals = { count: 0, bytes: 0, refusedCount: this.refusedCount };
+    for (const { queue, quota } of this.tables.values()) {
+      if (queue.isDeleted) continue;
+      totals.count += quota.count;
+      totals.bytes += quota.bytes;
+    }
+    return totals;
+  }
+
+  onRefused({ queue }: LeaderTable): void {
+    const { countMax, bytesMax } = this.limits;
+    const limits = `mqtt.max_retained_messages (${countMax}) or mqtt.max_retained_bytes (${bytesMax})`;
+    this.warn(queue.definition.vhost, `${limits} is reached. Raise it, or run warrenctl clear_retained_messages`);
+  }
+
+  onStopped(table: LeaderTable): void {
+    if (this.tables.get(table.queue.id) === table) this.tables.delete(table.queue.id);
+  }
+
+  private async ledPage(queueId: number, filter: string | null, from: string): Promise<Page | null> {
+    return this.tables.get(queueId)?.page(filter, from) ?? null;
+  }
+}
