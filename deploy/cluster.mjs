@@ -25,7 +25,8 @@ import { parseArgs } from 'node:util';
 const nodesMax = 9;
 const readyWithinMs = 60_000;
 const pollMs = 50;
-const httpServices = ['management', 'prometheus', 'web_mqtt'];
+// The prefix of the settings of each HTTP listener, by its name in the ready file.
+const httpServices = { management: 'management', prometheus: 'prometheus', webMqtt: 'web_mqtt' };
 // Peer ports must stay free while their nodes are down, so they are below the range from which the system assigns
 // ports. The process id separates clusters that start at the same time.
 const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
@@ -133,7 +134,7 @@ async function startAgain(plan, cookieFile) {
 async function reusablePorts({ name }) {
   const { ports } = currentNodes.find(({ nodeName }) => nodeName === name);
   const free = {};
-  for (const service of ['amqp', 'mqtt', ...httpServices]) {
+  for (const service of ['amqp', 'mqtt', ...Object.keys(httpServices)]) {
     if (ports[service] && (await isFree(ports[service]))) free[service] = ports[service];
   }
   return free;
@@ -172,7 +173,10 @@ function start(node, plan, cookieFile, ports = {}) {
     ...plan.map(({ name, peerPort }, i) => `cluster_formation.classic_config.nodes.${i + 1}=${name}:${peerPort}`),
     `cluster.port=${node.peerPort}`,
     'cluster.interface=127.0.0.1',
-    ...httpServices.flatMap((service) => [`${service}.tcp.ip=127.0.0.1`, `${service}.tcp.port=${ports[service] ?? 0}`]),
+    ...Object.entries(httpServices).flatMap(([service, prefix]) => [
+      `${prefix}.tcp.ip=127.0.0.1`,
+      `${prefix}.tcp.port=${ports[service] ?? 0}`,
+    ]),
     `mqtt.listeners.tcp.default=127.0.0.1:${ports.mqtt ?? 0}`,
     'log.console.level=warning',
     // The demo has no node to spare, so it must not mistake a busy machine for a second failure.
