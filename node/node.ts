@@ -203,6 +203,7 @@ export class WarrenNode implements RunningNode {
         incarnation: stores.incarnation,
         time,
         questions: peers?.questions ?? null,
+        retained,
         broker,
         access,
         metadata,

@@ -30,6 +30,7 @@ export class ProtocolPorts {
   private readonly parts: ProtocolPortsParts;
   private readonly enabled = new Map<ProtocolPlugin, PluginPort[]>();
   private unsubscribe: (() => void) | null = null;
+  private isClosed = false;
   private changing: Promise<void> = Promise.resolve();
   private service: Promise<ProtocolService> | null = null;
 
@@ -40,12 +41,8 @@ export class ProtocolPorts {
 
   async open(): Promise<void> {
     this.unsubscribe = this.parts.plugins.subscribe(() => this.change('command'));
-    this.parts.metadata.subscribe({
-      onChanges: (changes) => {
-        for (const change of changes)
-          if (change.table === 'queues' && change.after !== null) this.onQueue(change.after.name);
-      },
-    });
+    this.parts.metadata.subscribe({ onChanges: () => this.startIfNeeded() });
+    this.startIfNeeded();
     await this.change('start');
   }
 
@@ -55,6 +52,7 @@ export class ProtocolPorts {
 
   /** Closes all ports. The caller closes the connections, and then calls `stop`. */
   async close(): Promise<void> {
+    this.isClosed = true;
     this.unsubscribe?.();
     await this.changing;
     for (const plugin of this.enabled.keys()) this.closePorts(plugin);
@@ -79,7 +77,7 @@ export class ProtocolPorts {
 
   /** @throws StartError, after which `Plugins` disables the plugin again */
   private async enable(plugin: ProtocolPlugin, cause: 'start' | 'command'): Promise<void> {
-    const { values, warnings, metadata } = this.parts;
+    const { values, warnings } = this.parts;
     const ports: PluginPort[] = [];
     const problems: string[] = [];
     this.enabled.set(plugin, ports);
@@ -92,7 +90,6 @@ export class ProtocolPorts {
       }
     }
     if (problems.length > 0) warnings.raise(warningName(plugin), problems.join('. '));
-    for (const { name } of metadata.view.rows('queues')) this.onQueue(name);
   }
 
   private disable(plugin: ProtocolPlugin): void {
@@ -136,8 +133,9 @@ export class ProtocolPorts {
     if (port.steps.tls !== null && port.plan.tls !== 'ssl_options') this.parts.tls.close(port.steps.tls.certificates);
   }
 
-  private onQueue(name: string): void {
-    if (this.service !== null || this.enabled.size === 0 || !name.startsWith(this.protocol.queuePrefix)) return;
+  private startIfNeeded(): void {
+    const { table } = this.protocol;
+    if (this.service !== null || this.isClosed || table === null || this.parts.metadata.view.size(table) === 0) return;
     this.startService().catch((fault: unknown) => {
       this.parts.context.log.warning(`protocol ${this.protocol.name} could not be started: ${fault}`);
     });

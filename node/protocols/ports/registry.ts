@@ -1,4 +1,5 @@
 /** The protocols that have their own ports, and the plugins that open those ports. */
+import type { TableName } from '../../../cluster/metadata/definitions.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from '../../config/settings-mqtt.ts';
 import { type PortPlan, tcpPlans, webSocketPlans } from './port-plans.ts';
@@ -7,8 +8,8 @@ import type { ProtocolService, ServiceParts } from './service.ts';
 export interface PluginProtocol {
   /** Identifies the protocol in the counts of login attempts. */
   readonly name: string;
-  /** A queue with this prefix holds state that needs the service even without clients, such as a session that expires. */
-  readonly queuePrefix: string;
+  /** Rows of this table need the service even without clients or plugins, for example to expire. */
+  readonly table: TableName | null;
   readonly plugins: readonly ProtocolPlugin[];
   /** Loads the code of the protocol. */
   start(parts: ServiceParts): Promise<ProtocolService>;
@@ -24,8 +25,8 @@ export interface ProtocolPlugin {
 export const pluginProtocols: readonly PluginProtocol[] = [
   {
     name: 'mqtt',
-    queuePrefix: 'mqtt-',
-    start: () => Promise.reject(new Error('this build has no MQTT front end')),
+    table: 'mqttSessions',
+    start: async (parts) => (await import('../mqtt/start.ts')).startMqtt(parts),
     plugins: [
       {
         name: 'rabbitmq_mqtt',

@@ -1,4 +1,5 @@
 /** The interface of a protocol that has its own ports, such as MQTT. One service handles the clients of all of them. */
+
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { MessageTime } from '../../../proto/base/clock.ts';
 import type { PeerQuestions } from '../../admin/peers/peer-questions.ts';
@@ -6,6 +7,7 @@ import type { Broker } from '../../broker/broker.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
+import type { OnDemandRetained } from '../mqtt/retained/on-demand.ts';
 
 /** The parts of the node that a protocol needs for state that outlives its connections. */
 export interface NodeServices {
@@ -16,6 +18,7 @@ export interface NodeServices {
   readonly time: MessageTime;
   /** Null on a single node. */
   readonly questions: PeerQuestions | null;
+  readonly retained: OnDemandRetained;
 }
 
 export interface ServiceParts extends NodeServices {

@@ -50,7 +50,7 @@ export class WarrenProcess {
     pid: 0,
     nodeName: '',
     cookieFile: '',
-    ports: { amqp: 0, admin: 0, management: 0, prometheus: 0 },
+    ports: { amqp: 0, mqtt: 0, webMqtt: 0, admin: 0, management: 0, prometheus: 0 },
   };
   private said = '';
 
