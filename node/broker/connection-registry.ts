@@ -3,6 +3,7 @@
  * user for limits, and closed together when their user or vhost is deleted
  * (behaviour 149).
  */
+
 import type { Churn } from './churn.ts';
 import { ClientEvents } from './client-events.ts';
 import {
@@ -13,7 +14,8 @@ import {
   type EndedCounters,
   type OpenChannel,
 } from './front-end.ts';
-import { addCounters, sumsOf } from './meters/counter-sums.ts';
+import { DEFAULT_PROTOCOL } from './meters/broker-meters.ts';
+import { addCounters, type CounterSums, sumsOf } from './meters/counter-sums.ts';
 
 export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly connections = new Set<ClientConnection>();
@@ -27,7 +29,8 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   endedCounters: EndedCounters | null = null;
   /** The sums of the counters of closed connections and channels, for metrics. */
   readonly closedConnections = sumsOf(new ConnectionCounters());
-  readonly closedChannels = sumsOf(new ChannelCounters());
+  /** By protocol. */
+  readonly closedChannels = new Map([[DEFAULT_PROTOCOL, sumsOf(new ChannelCounters())]]);
 
   constructor(churn: Churn, events = new ClientEvents()) {
     this.churn = churn;
@@ -59,17 +62,23 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
 
   removeChannel(connection: ClientConnection, { counters }: OpenChannel): void {
     if (!this.connections.has(connection)) return;
-    addCounters(this.closedChannels, counters);
+    addCounters(this.closedChannelsOf(connection), counters);
     this.endedCounters?.onChannelEnd(connection.identity.vhost, counters);
   }
 
   private endCounters(connection: ClientConnection): void {
     addCounters(this.closedConnections, connection.counters);
-    for (const { counters } of connection.channels()) addCounters(this.closedChannels, counters);
+    for (const { counters } of connection.channels()) addCounters(this.closedChannelsOf(connection), counters);
     if (this.endedCounters === null) return;
     const { vhost } = connection.identity;
     this.endedCounters.onConnectionEnd(vhost, connection.counters);
     for (const { counters } of connection.channels()) this.endedCounters.onChannelEnd(vhost, counters);
+  }
+
+  private closedChannelsOf({ identity }: ClientConnection): CounterSums<ChannelCounters> {
+    const { protocol = DEFAULT_PROTOCOL } = identity;
+    if (!this.closedChannels.has(protocol)) this.closedChannels.set(protocol, sumsOf(new ChannelCounters()));
+    return this.closedChannels.get(protocol)!;
   }
 
   all(): IterableIterator<ClientConnection> {

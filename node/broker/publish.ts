@@ -19,7 +19,7 @@ import type { Router } from './exchange/router.ts';
 import { unknownTypeRefusal } from './exchange/unknown-type.ts';
 import { UnroutableKeys } from './exchange/unroutable-keys.ts';
 import type { Firehose } from './firehose.ts';
-import type { BrokerMeters } from './meters/broker-meters.ts';
+import type { BrokerMeters, PublishMeters } from './meters/broker-meters.ts';
 import type { PublishTarget } from './publish-target.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 import { Refusal } from './refusal.ts';
@@ -64,6 +64,7 @@ class PublisherRoute implements Route {
 export class BrokerPublisher implements Publisher {
   private readonly context: PublisherContext;
   private readonly identity: Identity;
+  private readonly meters: PublishMeters;
   /** Stored in each message. Together with the sequence number, it identifies the message on this node. */
   private readonly publisherId: number;
   /** For the firehose; 0 if the protocol has no channels. */
@@ -80,6 +81,7 @@ export class BrokerPublisher implements Publisher {
   ) {
     this.context = context;
     this.identity = identity;
+    this.meters = context.meters.ofProtocol(identity.protocol);
     this.publisherId = publisherId;
     this.channelNumber = channelNumber;
     this.writer = new QueueWriter(context, sink);
@@ -128,7 +130,7 @@ export class BrokerPublisher implements Publisher {
     const targets = route.targets;
     if (targets.length > 1) message.lentParts = NO_PARTS;
     counters.publishOut += targets.length;
-    this.context.meters.onPublish(this.identity.vhost, message, targets.length);
+    this.meters.onPublish(this.identity.vhost, message, targets.length);
     return targets.length === 0 ? this.unroutable(route) : this.writer.write(targets, message, token);
   }
 
@@ -162,7 +164,7 @@ export class BrokerPublisher implements Publisher {
     for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
     const replies = matches.replies.length;
     route.exchange.counters.publishOut += targets.length + replies;
-    this.context.meters.onPublish(this.identity.vhost, message, targets.length + replies);
+    this.meters.onPublish(this.identity.vhost, message, targets.length + replies);
     for (let i = 0; i < replies; i++) matches.replies[i]!.deliver(message);
     if (route.vhost.isTraced) this.trace(route.vhost, message, targets);
     if (targets.length > 0) return this.writer.write(targets, message, token);

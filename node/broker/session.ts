@@ -20,6 +20,8 @@ import type { Refusal } from './refusal.ts';
 
 /** The authenticated user of a connection, and its vhost. */
 export interface Identity {
+  /** The label in metrics, such as `mqtt311`. Default: `amqp091`. */
+  readonly protocol?: string;
   readonly user: string;
   readonly tags: readonly string[];
   readonly rights: Rights;

@@ -9,6 +9,7 @@ import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import type { ReplicasStatus } from '../../cluster/replicas/replicas-status.ts';
 import type { Exchange } from '../broker/exchange/exchange.ts';
 import type { ChannelStatus, ClientConnection } from '../broker/front-end.ts';
+import { DEFAULT_PROTOCOL } from '../broker/meters/broker-meters.ts';
 import type { LiveQueue } from '../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../broker/queue/queue.ts';
 import type { Labels } from './metric.ts';
@@ -34,6 +35,7 @@ export interface ConnectionRow extends Row {
 
 export interface ChannelRow extends Row {
   readonly status: ChannelStatus;
+  readonly protocol: string;
 }
 
 export interface ExchangeRow extends Row {
@@ -91,9 +93,10 @@ export function* connectionRows({ broker }: MetricSources, { vhosts }: Selection
 
 export function* channelRows(sources: MetricSources, selection: Selection): Generator<ChannelRow | null> {
   for (const row of connectionRows(sources, selection)) {
+    const protocol = row?.connection.identity.protocol ?? DEFAULT_PROTOCOL;
     for (const channel of [...(row?.connection.channels() ?? [])]) {
       const status = channel.status();
-      yield { status, labels: { channel: `${status.connectionName} (${status.number})` } };
+      yield { status, protocol, labels: { channel: `${status.connectionName} (${status.number})` } };
     }
     yield null;
   }

@@ -5,11 +5,13 @@
  * during the pass can be missed, but is never counted twice. Prometheus takes any decrease for a restart, so a total
  * keeps its previous value in that case, and the next pass corrects it.
  */
+
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
+import { isSubscriptionQueue } from '../../cluster/metadata/subscription-queue.ts';
 import type { Pattern } from '../../proto/base/pattern.ts';
 import { isRunning } from '../admin/peers/cluster-operations.ts';
-import type { ChannelCounters, ConnectionCounters } from '../broker/front-end.ts';
-import { addCounters, type CounterSums } from '../broker/meters/counter-sums.ts';
+import { ChannelCounters, type ConnectionCounters } from '../broker/front-end.ts';
+import { addCounters, type CounterSums, sumsOf } from '../broker/meters/counter-sums.ts';
 import type { QueueCounters } from '../broker/queue/queue.ts';
 import { channelMetrics } from './families/clients.ts';
 import { queueCoarseMetrics, queueMetrics, replicaMetrics } from './families/queues.ts';
@@ -17,10 +19,21 @@ import type { ObjectMetric } from './object-metric.ts';
 import { channelRows, clusterQueues, connectionRows, EVERYTHING, QueueRow } from './rows.ts';
 import type { MetricSources } from './sources.ts';
 
+export interface ProtocolTotals {
+  readonly channels: CounterSums<ChannelCounters>;
+  consumerCount: number;
+  /** Open channels that have published. */
+  publisherCount: number;
+}
+
 export interface Totals {
+  /** AMQP 0-9-1, and each other protocol that a client has used. */
+  readonly protocols: Map<string, ProtocolTotals>;
   readonly connections: CounterSums<ConnectionCounters>;
   readonly channels: CounterSums<ChannelCounters>;
   readonly queues: Readonly<Record<QueueDefinition['type'], CounterSums<QueueCounters>>>;
+  /** The same without the queues of MQTT subscriptions. */
+  readonly amqpQueues: Totals['queues'];
   /** The sum or maximum of each object metric, by its name. Absent means 0. */
   readonly gauges: Map<string, number>;
   queueCount: number;
@@ -29,8 +42,6 @@ export interface Totals {
   sendPendingBytes: number;
   channelCount: number;
   consumerCount: number;
-  /** Open channels that have published. */
-  publisherCount: number;
   /** Connections that the node does not read from. */
   readonly throttled: { flow: number; alarm: number };
 }
@@ -51,27 +62,34 @@ export class TotalsReader {
   /** Yields after each object. */
   *read(): Generator<void, Totals> {
     const { connections, meters } = this.sources.broker;
+    const { classic, quorum } = meters.queueTypes;
     const totals: Totals = {
+      protocols: new Map(),
       connections: { ...connections.closedConnections },
-      channels: { ...connections.closedChannels },
-      queues: { classic: { ...meters.queueTypes.classic.ended }, quorum: { ...meters.queueTypes.quorum.ended } },
+      channels: sumsOf(new ChannelCounters()),
+      queues: { classic: { ...classic.ended }, quorum: { ...quorum.ended } },
+      amqpQueues: { classic: { ...classic.endedOfDefaultProtocol }, quorum: { ...quorum.endedOfDefaultProtocol } },
       gauges: new Map(),
       queueCount: 0,
       unavailableQueueCount: 0,
       sendPendingBytes: 0,
       channelCount: 0,
       consumerCount: 0,
-      publisherCount: 0,
       throttled: { flow: 0, alarm: 0 },
     };
+    for (const [protocol, closed] of connections.closedChannels)
+      addCounters(totalsOf(protocol, totals).channels, closed);
     yield* this.addChannels(totals);
     yield* this.addConnections(totals);
     yield* this.addQueues(totals);
     const previous = this.previous ?? totals;
     raiseTo(totals.connections, previous.connections);
-    raiseTo(totals.channels, previous.channels);
-    raiseTo(totals.queues.classic, previous.queues.classic);
-    raiseTo(totals.queues.quorum, previous.queues.quorum);
+    for (const [protocol, { channels }] of previous.protocols) raiseTo(totalsOf(protocol, totals).channels, channels);
+    for (const { channels } of totals.protocols.values()) addCounters(totals.channels, channels);
+    for (const type of ['classic', 'quorum'] as const) {
+      raiseTo(totals.queues[type], previous.queues[type]);
+      raiseTo(totals.amqpQueues[type], previous.amqpQueues[type]);
+    }
     this.previous = totals;
     return totals;
   }
@@ -80,11 +98,13 @@ export class TotalsReader {
     for (const row of channelRows(this.sources, EVERYTHING)) {
       if (row !== null) {
         const { counters, consumers } = row.status;
-        addCounters(totals.channels, counters);
+        const own = totalsOf(row.protocol, totals);
+        addCounters(own.channels, counters);
         addGauges(totals, channelMetrics, row);
         totals.channelCount++;
         totals.consumerCount += consumers;
-        if (counters.publish > 0) totals.publisherCount++;
+        own.consumerCount += consumers;
+        if (counters.publish > 0) own.publisherCount++;
       }
       yield;
     }
@@ -116,6 +136,7 @@ export class TotalsReader {
     const { definition, counters } = row.queue;
     totals.queueCount++;
     addCounters(totals.queues[definition.type], counters);
+    if (!isSubscriptionQueue(definition)) addCounters(totals.amqpQueues[definition.type], counters);
     if (this.hiddenQueues?.test(definition.name) !== 'match') addGauges(totals, allQueueMetrics, row);
   }
 
@@ -124,6 +145,12 @@ export class TotalsReader {
     const node = metadata.view.get('nodes', nodeId);
     return node !== null && isRunning(node, stores.nodeId, peers?.questions ?? null);
   }
+}
+
+function totalsOf(protocol: string, { protocols }: Totals): ProtocolTotals {
+  if (!protocols.has(protocol))
+    protocols.set(protocol, { channels: sumsOf(new ChannelCounters()), consumerCount: 0, publisherCount: 0 });
+  return protocols.get(protocol)!;
 }
 
 function addGauges<R>({ gauges }: Totals, metrics: readonly ObjectMetric<R>[], row: R): void {

@@ -3,8 +3,10 @@
  *
  * The data plane calls these methods for each message, so they only add to numbers. `node/metrics` reads the numbers.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { Histogram } from '../../../proto/base/histogram.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -12,6 +14,9 @@ import type { DeathReason } from '../queue/context.ts';
 import { type Queue, QueueCounters } from '../queue/queue.ts';
 import { addCounters, sumsOf } from './counter-sums.ts';
 import type { MessageObserver } from './message-observer.ts';
+
+/** The label of clients whose identity names no protocol. */
+export const DEFAULT_PROTOCOL = 'amqp091';
 
 /** The buckets that RabbitMQ's Overview dashboard expects. */
 const BODY_BOUNDS_BYTES = [100, 1000, 10_000, 100_000, 1_000_000, 10_000_000, 50_000_000, 100_000_000];
@@ -21,10 +26,7 @@ const WAIT_BOUNDS_MS = [
 ];
 
 export class BrokerMeters {
-  /** Body sizes of the messages that clients published. */
-  readonly bodyBytes = new Histogram(BODY_BOUNDS_BYTES);
-  /** Published messages, counted once for each queue that they were routed to. */
-  routed = 0;
+  private readonly publishers = new Map<string, PublishMeters>();
   readonly queueTypes: Readonly<Record<QueueDefinition['type'], QueueTypeMeters>> = {
     classic: new QueueTypeMeters(this),
     quorum: new QueueTypeMeters(this),
@@ -37,10 +39,28 @@ export class BrokerMeters {
     return (isInternalQueue(queue) ? new BrokerMeters() : this).queueTypes[queue.type];
   }
 
+  ofProtocol(protocol = DEFAULT_PROTOCOL): PublishMeters {
+    if (!this.publishers.has(protocol)) this.publishers.set(protocol, new PublishMeters(this));
+    return this.publishers.get(protocol)!;
+  }
+}
+
+/** Shared by the publishers of one protocol. */
+export class PublishMeters {
+  /** Body sizes of the messages that clients published. */
+  readonly bodyBytes = new Histogram(BODY_BOUNDS_BYTES);
+  /** Published messages, counted once for each queue that they were routed to. */
+  routed = 0;
+  private readonly broker: BrokerMeters;
+
+  constructor(broker: BrokerMeters) {
+    this.broker = broker;
+  }
+
   onPublish(vhost: string, message: Message, queueCount: number): void {
     this.bodyBytes.observe(message.bodyBytes);
     this.routed += queueCount;
-    this.observer?.onPublish(vhost, message, queueCount);
+    this.broker.observer?.onPublish(vhost, message, queueCount);
   }
 }
 
@@ -54,6 +74,8 @@ export class QueueTypeMeters {
   readonly discarded = noDeaths();
   /** The counters of queues that were deleted, or that another node took over. */
   readonly ended = sumsOf(new QueueCounters());
+  /** The same without subscription queues, whose deliveries belong to another protocol. */
+  readonly endedOfDefaultProtocol = sumsOf(new QueueCounters());
   private readonly broker: BrokerMeters;
 
   constructor(broker: BrokerMeters) {
@@ -76,6 +98,7 @@ export class QueueTypeMeters {
 
   onQueueEnd(queue: Queue): void {
     addCounters(this.ended, queue.counters);
+    if (!isSubscriptionQueue(queue.definition)) addCounters(this.endedOfDefaultProtocol, queue.counters);
   }
 }
 

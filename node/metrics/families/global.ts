@@ -1,51 +1,80 @@
 /** The counts of objects and messages of a whole node. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
-import type { BrokerMeters } from '../../broker/meters/broker-meters.ts';
+import { type BrokerMeters, DEFAULT_PROTOCOL } from '../../broker/meters/broker-meters.ts';
 import type { DeathReason } from '../../broker/queue/context.ts';
 import { bucketSamples, counter, gauge, histogram, type Metric, type Sample } from '../metric.ts';
 import type { MetricSources } from '../sources.ts';
-import type { Totals } from '../totals.ts';
+import type { ProtocolTotals, Totals } from '../totals.ts';
 
-const PROTOCOL = { protocol: 'amqp091' };
 const DEATH_REASONS: readonly DeathReason[] = ['rejected', 'expired', 'maxlen', 'delivery_limit'];
 
 const typeLabel = (type: string): { queue_type: string } => ({ queue_type: `rabbit_${type}_queue` });
-const ofProtocol = (value: number): Sample[] => [{ labels: PROTOCOL, value }];
 
-export function globalMetrics({ broker }: MetricSources, totals: Totals): Metric[] {
+function byProtocol({ protocols }: Totals, read: (own: ProtocolTotals, protocol: string) => number): Sample[] {
+  return [...protocols].map(([protocol, own]) => ({ labels: { protocol }, value: read(own, protocol) }));
+}
+
+export function globalMetrics({ broker, options }: MetricSources, totals: Totals): Metric[] {
+  const consumers = byProtocol(totals, ({ consumerCount }) => consumerCount);
+  const publishers = byProtocol(totals, ({ publisherCount }) => publisherCount);
   const throttled = Object.entries(totals.throttled).map(([reason, value]) => ({ labels: { reason }, value }));
   return [
     gauge('rabbitmq_connections', 'Open client connections', broker.connections.count),
     gauge('rabbitmq_channels', 'Open channels', totals.channelCount),
     gauge('rabbitmq_consumers', 'Consumers connected to this node', totals.consumerCount),
     gauge('rabbitmq_queues', 'Queues that this node leads', totals.queueCount),
-    gauge('rabbitmq_global_consumers', 'Consumers connected to this node', ofProtocol(totals.consumerCount)),
-    gauge('rabbitmq_global_publishers', 'Open channels that have published', ofProtocol(totals.publisherCount)),
+    gauge('rabbitmq_global_consumers', 'Consumers connected to this node', consumers),
+    gauge('rabbitmq_global_publishers', 'Open channels that have published', publishers),
     gauge('warren_throttled_publishers', 'Connections paused by flow control or by an alarm', throttled),
     gauge('warren_unavailable_queues', 'Queues without a reachable leader', totals.unavailableQueueCount),
     ...publishMetrics(broker.meters, totals),
-    ...deliveryMetrics(broker.meters, totals),
+    ...deliveryMetrics(broker.meters, totals, options.config.values['mqtt.durableQueueType']),
     ...DEATH_REASONS.map((reason) => deathMetric(broker.meters, reason)),
   ];
 }
 
-function publishMetrics({ routed, bodyBytes }: BrokerMeters, { channels }: Totals): Metric[] {
-  const total = (name: string, help: string, value: number): Metric =>
-    counter(`rabbitmq_global_messages_${name}_total`, help, ofProtocol(value));
+function publishMetrics(meters: BrokerMeters, totals: Totals): Metric[] {
+  const total = (name: string, help: string, key: keyof ProtocolTotals['channels']): Metric =>
+    counter(
+      `rabbitmq_global_messages_${name}_total`,
+      help,
+      byProtocol(totals, ({ channels }) => channels[key]),
+    );
+  const routed = byProtocol(totals, (_, protocol) => meters.ofProtocol(protocol).routed);
+  const sizes = [...totals.protocols.keys()].flatMap((protocol) =>
+    bucketSamples(meters.ofProtocol(protocol).bodyBytes, 'bytes', { protocol }),
+  );
   return [
-    total('received', 'Messages that clients published', channels.publish),
-    total('received_confirm', 'Messages published in confirm mode', channels.publishToConfirm),
-    total('routed', 'Published messages, counted once for each queue that they were routed to', routed),
-    total('confirmed', 'Publishes answered with an ack or nack', channels.confirm),
-    total('unroutable_returned', 'Mandatory publishes that reached no queue', channels.returned),
-    total('unroutable_dropped', 'Other publishes that reached no queue', channels.dropped),
-    histogram('rabbitmq_message_size_bytes', 'Size of published bodies', bucketSamples(bodyBytes, 'bytes', PROTOCOL)),
+    total('received', 'Messages that clients published', 'publish'),
+    total('received_confirm', 'Messages published in confirm mode', 'publishToConfirm'),
+    counter(
+      'rabbitmq_global_messages_routed_total',
+      'Published messages, counted once for each queue that they were routed to',
+      routed,
+    ),
+    total('confirmed', 'Publishes answered with an ack or nack', 'confirm'),
+    total('unroutable_returned', 'Mandatory publishes that reached no queue', 'returned'),
+    total('unroutable_dropped', 'Other publishes that reached no queue', 'dropped'),
+    histogram('rabbitmq_message_size_bytes', 'Size of published bodies', sizes),
   ];
 }
 
-function deliveryMetrics({ queueTypes }: BrokerMeters, { queues }: Totals): Metric[] {
-  const total = (name: string, help: string, ...keys: (keyof Totals['queues']['classic'])[]): Metric => {
-    const samples = Object.entries(queues).map(([type, counters]) => ({
-      labels: { ...PROTOCOL, ...typeLabel(type) },
+type DeliveryKey = keyof Totals['queues']['classic'] & keyof ProtocolTotals['channels'];
+
+/** A queue does not know the protocol of a consumer on another node, so MQTT deliveries are counted by connections. */
+function deliveryMetrics(
+  { queueTypes }: BrokerMeters,
+  { amqpQueues, protocols }: Totals,
+  mqttQueueType: string,
+): Metric[] {
+  const series = [
+    ...Object.entries(amqpQueues).map(([type, counters]) => ({ protocol: DEFAULT_PROTOCOL, type, counters })),
+    ...[...protocols]
+      .filter(([protocol]) => protocol !== DEFAULT_PROTOCOL)
+      .map(([protocol, { channels }]) => ({ protocol, type: mqttQueueType, counters: channels })),
+  ];
+  const total = (name: string, help: string, ...keys: DeliveryKey[]): Metric => {
+    const samples = series.map(({ protocol, type, counters }) => ({
+      labels: { protocol, ...typeLabel(type) },
       value: keys.reduce((sum, key) => sum + counters[key], 0),
     }));
     return counter(`rabbitmq_global_messages_${name}_total`, help, samples);
