@@ -2,6 +2,7 @@
  * The most serious problem of a queue as one word, for lists. The leader computes it from its own state, so it is cheap
  * enough for all queues. `explain queue` gives the reasons, and uses the same thresholds.
  */
+import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { queueProblem } from '../../broker/definition-problems.ts';
 import { effectiveSettings } from '../../broker/queue/arguments.ts';
 import type { ConsumerStatus, QueueStatus } from '../../broker/queue/queue.ts';
@@ -24,7 +25,7 @@ export function conditionOf(row: QueueRow): string | null {
     if (used >= 1) return 'full';
     if (status.consumers > 0 && queue?.consumers().every(isStalled)) return 'stuck';
     if (used >= NEARLY_FULL) return 'nearly full';
-    if (status.consumers === 0) return 'no consumers';
+    if (status.consumers === 0 && !isSubscriptionQueue(definition)) return 'no consumers';
   }
   if (status.state === 'flow') return 'flow';
   if (replicas?.rows.some(({ isRunning }) => !isRunning)) return 'replica down';

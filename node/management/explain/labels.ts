@@ -37,7 +37,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     unroutable: 'Unroutable',
     'wrong-binding': 'Wrong binding',
   },
-  note: { 'dead-letters-waiting': 'Dead letters' },
+  note: { 'dead-letters-waiting': 'Dead letters', 'session-offline': 'Offline' },
 };
 
 const DEFAULTS: Readonly<Record<Severity, string>> = { problem: 'Problem', warning: 'Warning', note: 'Note' };

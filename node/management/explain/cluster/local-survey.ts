@@ -21,7 +21,7 @@ const EXCHANGES_MAX = 50;
 /** Warnings that describe a configuration, or repeat that a node is down. Only `explain queue` shows them. */
 const OMITTED: ReadonlySet<string> = new Set(['replicas-missing', 'dead-letter-cycle', 'expires', 'message-ttl']);
 /** Codes of queues whose messages wait on purpose. */
-const PARKED: ReadonlySet<string> = new Set(['dead-letters-waiting', 'delayed']);
+const PARKED: ReadonlySet<string> = new Set(['dead-letters-waiting', 'delayed', 'session-offline']);
 
 /** A busy queue pauses its clients all the time. That is reported only if messages have waited for this long. */
 const PAUSE_REPORTED_MS = 5000;

@@ -1,6 +1,7 @@
 /**
  * Explains why the consumers of a queue do not get its messages. Pure.
  */
+import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { SLOW_MS } from '../../../admin/objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
@@ -24,9 +25,13 @@ export function explainConsumers(queue: QueueState): (Finding | null)[] {
 
 const rules: readonly Rule[] = [noConsumers, blocked, unread, nearTimeout, slow, unlimited, singleActive, delivering];
 
-function noConsumers({ numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
+function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
   if (consumers.length > 0) return null;
   const ready = numbers?.ready ?? 0;
+  if (isSubscriptionQueue({ name })) {
+    const text = `The queue keeps ${count(ready, 'message')} for an MQTT subscriber that is offline.`;
+    return note('session-offline', text, [], 'The client gets them if it reconnects before its session expires.');
+  }
   if (ready === 0) return note('no-consumers', 'The queue has no consumers and no messages to deliver.');
   if (isDeadLetterStore) {
     const advice = 'Look at them, and return them to their queues when the cause is fixed.';
