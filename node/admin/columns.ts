@@ -209,6 +209,9 @@ export const bindingColumns: ColumnSet<BindingDefinition> = {
   },
 };
 
+/** Limits the size of a row. The list of bindings has all subscriptions. */
+const SUBSCRIPTIONS_LISTED_MAX = 200;
+
 export const connectionColumns: ColumnSet<ConnectionStatus> = {
   usual: ['user', 'peer_host', 'peer_port', 'state'],
   columns: {
@@ -244,6 +247,8 @@ export const connectionColumns: ColumnSet<ConnectionStatus> = {
     send_pend: (row) => row.sendPendingBytes,
     held_by: (row) => row.heldBy?.what ?? null,
     held_since: (row) => row.heldBy?.sinceMs ?? null,
+    protocol_details: (row) => row.details?.() ?? null,
+    subscriptions: (row) => row.subscriptions?.(SUBSCRIPTIONS_LISTED_MAX) ?? null,
   },
 };
 

@@ -106,6 +106,8 @@ export interface ConnectionStatus {
   readonly clientProperties: Readonly<Record<string, unknown>>;
   /** Returns the list columns that only this protocol has, as plain JSON. */
   readonly details?: () => Readonly<Record<string, unknown>>;
+  /** Returns the first topic subscriptions, as plain JSON. */
+  readonly subscriptions?: (countMax: number) => readonly unknown[];
 }
 
 export interface ChannelStatus {

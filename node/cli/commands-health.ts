@@ -2,9 +2,11 @@
  * Health checks, as in rabbitmq-diagnostics. Each ends with exit code 0, or with 69 and a text that says what
  * is wrong. docs/operating.md says which check to use for which container probe.
  *
- * Source: rabbitmq-diagnostics 3.13: check_running, check_local_alarms, check_port_connectivity.
+ * Source: rabbitmq-diagnostics 3.13.
  */
+
 import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../admin/admin-codec.ts';
+import { listenerProtocolOf } from '../admin/listener-names.ts';
 import { type CommandContext, command } from './command.ts';
 import { resourceAlarmLines } from './commands-cluster.ts';
 import { listenerLine } from './commands-node.ts';
@@ -57,7 +59,40 @@ export const healthCommands = [
     banner: (_args, _options, nodeName) => `Testing TCP connections to all active listeners on node ${nodeName} ...`,
     run: checkPorts,
   }),
+  command({
+    name: 'check_protocol_listener',
+    group,
+    usage: '<protocol>',
+    summary: 'Health check that fails if the target node has no listener for the protocol, such as mqtt',
+    args: 1,
+    banner: ([name], _options, nodeName) =>
+      `Asking node ${nodeName} if there's an active listener for protocol ${name} ...`,
+    run: (context) => checkListener(context, 'protocol', listenerProtocolOf(context.args[0]!)),
+  }),
+  command({
+    name: 'check_port_listener',
+    group,
+    usage: '<port>',
+    summary: 'Health check that fails if the target node has no listener on the port',
+    args: 1,
+    banner: ([port], _options, nodeName) => `Asking node ${nodeName} if there's an active listener on port ${port} ...`,
+    run: (context) => checkListener(context, 'port', context.args[0]!),
+  }),
 ];
+
+async function checkListener(context: CommandContext, key: 'protocol' | 'port', wanted: string): Promise<void> {
+  const { link, nodeName } = context;
+  const values = messagesOf(await link.call('Status', {}), 'listeners').map((listener) => listener[key]);
+  const found = values.find((value) => String(value) === wanted);
+  if (found === undefined) {
+    const others = `Found listeners for the following ${key}s: ${[...new Set(values)].sort().join(', ')}`;
+    throw new CommandFailure(
+      ExitCode.unavailable,
+      `No listener for ${key} ${wanted} is active on node ${nodeName}. ${others}`,
+    );
+  }
+  pass(context, `A listener for ${key} ${wanted} is running on node ${nodeName}.`, { node: nodeName, [key]: found });
+}
 
 async function checkPorts(context: CommandContext): Promise<void> {
   const { link, nodeName, world, options } = context;

@@ -59,7 +59,7 @@ const declarations: readonly ListDeclaration[] = [
     method: 'ListConnections',
     group: monitoring,
     usage: '[--no-table-headers] [<column> ...]',
-    summary: 'Lists AMQP 0.9.1 connections of all nodes',
+    summary: 'Lists client connections of all nodes',
     hasVhost: false,
     hasColumns: true,
     banner: () => 'Listing connections ...',
@@ -198,6 +198,6 @@ export async function printWhole(context: CommandContext, method: string, reques
   if (count === 0 && (context.options.formatter ?? 'table') === 'table') context.print('\n');
 }
 
-function cellsOf(row: Fields): readonly Cell[] {
+export function cellsOf(row: Fields): readonly Cell[] {
   return messagesOf(row, 'cells').map(cellFromMessage);
 }

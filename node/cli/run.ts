@@ -32,6 +32,7 @@ import { tlsCommands } from './commands-tls.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
 import { createTableSink, isForPeople } from './formatters.ts';
 import { type CliOptions, flagOfOwnOption, type ParsedLine, parseLine, UsageMistake } from './options.ts';
+import { mqttCommands } from './plugins/commands-mqtt.ts';
 import { pluginCommands } from './plugins/commands-plugins.ts';
 import { retainedCommands } from './plugins/commands-retained.ts';
 import { traceCommands } from './plugins/commands-traces.ts';
@@ -50,6 +51,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...replicaCommands,
   ...memberCommands,
   ...listCommands,
+  ...mqttCommands,
   ...accessCommands,
   ...loginCommands,
   ...retainedCommands,

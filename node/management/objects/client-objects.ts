@@ -17,7 +17,9 @@ export type ClientKind = 'connections' | 'channels';
 /** Identifies a connection or a channel, and decides who may see it. */
 export type Client = Readonly<Record<'pid' | 'name' | 'vhost' | 'user' | 'node', string>>;
 
-const CONNECTION_COLUMNS = Object.keys(connectionColumns.columns).filter((name) => name !== 'pid');
+const CONNECTION_COLUMNS = Object.keys(connectionColumns.columns).filter(
+  (name) => name !== 'pid' && name !== 'subscriptions',
+);
 const CHANNEL_COLUMNS = Object.keys(channelColumns.columns).filter((name) => name !== 'pid' && name !== 'connection');
 const CONSUMER_COLUMNS = Object.keys(consumerColumns.columns).filter(
   (name) => name !== 'user' && name !== 'connection',
@@ -47,11 +49,23 @@ export async function connectionObjects(
     reader.counters('connections', clients, ({ name }) => name, wanted),
   ]);
   return clients.map((client, i) => {
-    const object = clientObject(client, rows);
-    const providedName = valueAt(object, 'client_properties.connection_name');
-    const named = typeof providedName === 'string' ? { user_provided_name: providedName } : {};
-    return { ...object, type: 'network', ...named, ...counters[i] };
+    const { protocol_details = null, ...object } = clientObject(client, rows);
+    const optional = withoutNulls({ protocol_details, user_provided_name: providedNameOf(object) });
+    return { ...object, type: 'network', ...optional, ...counters[i] };
   });
+}
+
+/** Returns the key `subscriptions`, which lists of connections do not have. */
+export async function subscriptionFields(reader: ObjectReader, { name }: Client): Promise<JsonObject> {
+  const rows = await rowsByName(reader, 'connections', ['name', 'subscriptions'], [name]);
+  return { subscriptions: rows.get(name)?.['subscriptions'] ?? null };
+}
+
+/** An MQTT connection is named by its client id. */
+function providedNameOf(connection: JsonObject): string | null {
+  const key = String(connection['protocol']).includes('MQTT') ? 'client_id' : 'connection_name';
+  const name = valueAt(connection, `client_properties.${key}`);
+  return typeof name === 'string' ? name : null;
 }
 
 export async function channelObjects(
@@ -77,11 +91,11 @@ export async function channelObjects(
 export async function providedNames({ survey }: ObjectReader): Promise<ReadonlyMap<string, string>> {
   const names = new Map<string, string>();
   for await (const rows of new Slices().batches(
-    await survey.clients('connections', ['name', 'client_properties'], null),
+    await survey.clients('connections', ['name', 'protocol', 'client_properties'], null),
   )) {
     for (const row of rows) {
-      const provided = valueAt(asJson(row), 'client_properties.connection_name');
-      if (typeof provided === 'string') names.set(String(row['name']), provided);
+      const provided = providedNameOf(asJson(row));
+      if (provided !== null) names.set(String(row['name']), provided);
     }
   }
   return names;

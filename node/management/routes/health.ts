@@ -2,7 +2,9 @@
  * Health checks for load balancers and monitoring: status 200, or 503 with a reason. They check the node that is asked,
  * unless they say otherwise.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { listenerProtocolOf } from '../../admin/listener-names.ts';
 import type { Fields } from '../../admin/objects/cluster-survey.ts';
 import { Slices } from '../../admin/objects/slices.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
@@ -56,8 +58,7 @@ export const healthRoutes: readonly Route[] = [
     'Checks that this node has a listener for the protocol, such as amqp or http.',
     ({ node }, { protocol = '' }) => {
       const protocols = [...new Set(node.status().listeners.map((listener) => listener.protocol))];
-      const wanted = PROTOCOL_NAMES.get(protocol.toLowerCase()) ?? protocol.toLowerCase();
-      if (protocols.includes(wanted)) return json({ ...OK, protocol });
+      if (protocols.includes(listenerProtocolOf(protocol))) return json({ ...OK, protocol });
       return json({ status: 'failed', reason: 'No active listener', missing: protocol, protocols }, 503);
     },
   ),
@@ -85,14 +86,6 @@ export const healthRoutes: readonly Route[] = [
     },
   ),
 ];
-
-/** What clients call the protocols of listeners. */
-const PROTOCOL_NAMES: ReadonlyMap<string, string> = new Map([
-  ['amqp091', 'amqp'],
-  ['amqp0-9-1', 'amqp'],
-  ['amqps', 'amqp/ssl'],
-  ['prometheus', 'http/prometheus'],
-]);
 
 function check(
   path: string,

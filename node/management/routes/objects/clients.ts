@@ -22,6 +22,7 @@ import {
   consumerObjects,
   findClients,
   providedNames,
+  subscriptionFields,
   withoutNulls,
 } from '../../objects/client-objects.ts';
 import { closePreview } from '../../objects/close-preview.ts';
@@ -58,7 +59,8 @@ export const clientRoutes: readonly Route[] = [
       const reader = new ObjectReader(query, operations);
       const client = await ownClient(reader, 'connections', connection, user, 'monitoring');
       const [object = {}] = await connectionObjects(reader, [client], wantedOf(query));
-      return objectAnswer(withoutNulls(object), query, reader.silentNodes());
+      const subscriptions = 'protocol_details' in object ? await subscriptionFields(reader, client) : {};
+      return objectAnswer(withoutNulls({ ...object, ...subscriptions }), query, reader.silentNodes());
     },
   },
   {

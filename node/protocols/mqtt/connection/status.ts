@@ -1,5 +1,7 @@
 /** Describes an MQTT client for lists and statistics, with RabbitMQ's names. */
+
 import type { ChannelStatus, ConnectionStatus } from '../../../broker/front-end.ts';
+import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 import type { MqttClient } from './client.ts';
 
 const VERSION_NAMES = { 3: '3-1', 4: '3-1-1', 5: '5-0' } as const;
@@ -31,6 +33,10 @@ export function connectionStatus(client: MqttClient): ConnectionStatus {
     counters: connection.counters,
     clientProperties: { ...Object.fromEntries(terms.userProperties ?? []), client_id: terms.clientId },
     details: () => detailsOf(client),
+    subscriptions: (countMax) =>
+      subscriptionsOf(client)
+        .slice(0, countMax)
+        .map(({ filter, qos }) => ({ topic_filter: filter, qos })),
   };
 }
 
@@ -64,7 +70,6 @@ export function channelStatus({
 /** The columns of list_mqtt_connections that other protocols do not have. */
 function detailsOf(client: MqttClient): Record<string, unknown> {
   const { terms } = client;
-  const subscriptions = client.connection.state === 'running' ? client.session.subscriptions() : [];
   return {
     client_id: terms.clientId,
     clean_sess: terms.isCleanStart,
@@ -73,8 +78,14 @@ function detailsOf(client: MqttClient): Record<string, unknown> {
     prefetch: terms.inFlightMax,
     messages_unconfirmed: client.publishing.unconfirmedCount,
     messages_unacknowledged: client.deliveries.inFlightCount,
-    subscriptions: Array.from(subscriptions, ({ filter, qos }) => ({ topic_filter: filter, qos })),
+    user_property: terms.userProperties ?? [],
+    ssl_login_name: client.mechanism === 'EXTERNAL' ? client.identity.user : null,
+    subscription_count: subscriptionsOf(client).length,
   };
+}
+
+function subscriptionsOf(client: MqttClient): readonly Pick<SubscriptionRequest, 'filter' | 'qos'>[] {
+  return client.connection.state === 'running' ? [...client.session.subscriptions()] : [];
 }
 
 function stateOf({ connection, requests, context }: MqttClient): ConnectionStatus['state'] {

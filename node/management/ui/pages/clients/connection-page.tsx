@@ -1,4 +1,5 @@
 /** One connection. The page leaves out what the protocol of the connection does not have, such as channels. */
+
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { Charts } from '../../charts/charts.tsx';
@@ -13,6 +14,7 @@ import { ownerFacts, throttleText, WhileOpen } from './client-parts.tsx';
 import { CloseConnection } from './close-connection.tsx';
 import { ConsumersTable } from './consumers-table.tsx';
 import { shortName } from './links.tsx';
+import { MqttSession } from './mqtt-session.tsx';
 import type { Connection, Consumer } from './types.ts';
 
 export function ConnectionPage({ name }: { readonly name: string }) {
@@ -34,6 +36,9 @@ export function ConnectionPage({ name }: { readonly name: string }) {
           <>
             <Explain path={path`explain/connection/${name}`} />
             <Charts charts={[dataRates(connection)]} hasShortHistory />
+            {connection.protocol_details && (
+              <MqttSession details={connection.protocol_details} subscriptions={connection.subscriptions ?? []} />
+            )}
             <Section title="Consumers">
               <Loaded from={consumers} what="connection">
                 {(all) => <ConsumersTable consumers={all} of="client" />}
@@ -66,6 +71,7 @@ export function ConnectionPage({ name }: { readonly name: string }) {
 
 function ClientProperties({ connection }: { readonly connection: Connection }) {
   const { capabilities, ...properties } = connection.client_properties ?? {};
+  if (connection.protocol_details) return <Pairs of={properties} />;
   const supported = Object.entries(capabilities ?? {}).flatMap(([name, value]) => (value === true ? [name] : []));
   return <Pairs of={{ ...properties, capabilities: supported.join(', ') || 'none' }} />;
 }
@@ -79,7 +85,7 @@ function detailFacts(connection: Connection): readonly Fact[] {
     ['Throttled', throttleText(connection)],
     ['Connected at', formatTime(connection.connected_at)],
     ['Authentication', connection.auth_mechanism],
-    ['Heartbeat', timeout === 0 ? 'off' : timeout && `${timeout} s`],
+    [connection.protocol_details ? 'Keep-alive' : 'Heartbeat', timeout === 0 ? 'off' : timeout && `${timeout} s`],
     ['Frame limit', frame_max ? formatBytes(frame_max) : null],
     ['Channel limit', channel_max ? formatCount(channel_max) : null],
     ['From client', formatBytes(connection.recv_oct)],

@@ -12,6 +12,8 @@ export interface Client {
 export interface Connection extends Client {
   readonly user_provided_name?: string;
   readonly protocol?: string;
+  readonly protocol_details?: MqttDetails;
+  readonly subscriptions?: readonly Subscription[];
   /** What keeps the node from reading the connection, and since when (Unix ms). */
   readonly held_by?: string | null;
   readonly held_since?: number | null;
@@ -37,6 +39,22 @@ export interface Connection extends Client {
   readonly send_pend?: number;
   readonly recv_oct_details?: Details;
   readonly send_oct_details?: Details;
+}
+
+export interface MqttDetails {
+  readonly client_id: string;
+  readonly clean_sess: boolean;
+  readonly will_msg: boolean;
+  readonly exchange: string;
+  readonly prefetch: number;
+  readonly messages_unacknowledged: number;
+  readonly messages_unconfirmed: number;
+  readonly subscription_count: number;
+}
+
+export interface Subscription {
+  readonly topic_filter: string;
+  readonly qos: number;
 }
 
 export type ChannelCount =

@@ -1,0 +1,45 @@
+/** The session and the subscriptions of an MQTT connection. */
+import { Section } from '../../components/page.tsx';
+import { type Column, Table } from '../../components/table.tsx';
+import { type Fact, Facts, Name } from '../../components/text.tsx';
+import { formatCount } from '../../format.ts';
+import type { MqttDetails, Subscription } from './types.ts';
+
+const COLUMNS: readonly Column<Subscription>[] = [
+  { title: 'Topic filter', isWrapped: true, cell: (row) => <Name text={row.topic_filter} /> },
+  { title: 'QoS', isNumber: true, cell: (row) => row.qos },
+];
+
+interface MqttSessionProps {
+  readonly details: MqttDetails;
+  readonly subscriptions: readonly Subscription[];
+}
+
+export function MqttSession({ details, subscriptions }: MqttSessionProps) {
+  const facts: readonly Fact[] = [
+    ['Client ID', <Name text={details.client_id} />],
+    ['Clean start', details.clean_sess ? 'yes' : 'no'],
+    ['Will', details.will_msg ? 'yes' : 'no'],
+    ['Exchange', <Name text={details.exchange} />],
+    ['Unacknowledged', `${formatCount(details.messages_unacknowledged)} of ${formatCount(details.prefetch)}`],
+    ['Unconfirmed', formatCount(details.messages_unconfirmed)],
+  ];
+  const omitted = details.subscription_count - subscriptions.length;
+  return (
+    <div class="two">
+      <Section title="Session">
+        <Facts items={facts} />
+      </Section>
+      <Section title="Subscriptions">
+        <Table
+          label="Subscriptions"
+          columns={COLUMNS}
+          rows={subscriptions}
+          keyOf={(row) => row.topic_filter}
+          empty={<p class="dim">The client has no subscriptions.</p>}
+        />
+        {omitted > 0 && <p class="dim">{formatCount(omitted)} more are listed as bindings of its queues.</p>}
+      </Section>
+    </div>
+  );
+}
