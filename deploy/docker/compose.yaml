@@ -7,6 +7,8 @@
 # warren with the password in .env. The HTTP API is on 15672 to 15674, and the
 # metrics are on 15692 to 15694. For TLS, mount certificates and a configuration
 # (docs/tls.md), and publish 5671, 15671 and 15691.
+#
+# MQTT is on 1883 to 1885, and over WebSocket on 15675 to 15677, for the same user.
 name: warren
 
 x-node: &node
@@ -18,6 +20,9 @@ x-node: &node
     - --set=cluster_formation.classic_config.nodes.1=rabbit@warren1
     - --set=cluster_formation.classic_config.nodes.2=rabbit@warren2
     - --set=cluster_formation.classic_config.nodes.3=rabbit@warren3
+    # These settings also enable the two MQTT plugins.
+    - --set=mqtt.allow_anonymous=false
+    - --set=web_mqtt.tcp.port=15675
   environment:
     RABBITMQ_ERLANG_COOKIE: ${WARREN_COOKIE:?has to be in .env, see the top of this file}
     RABBITMQ_DEFAULT_USER: warren
@@ -39,17 +44,32 @@ services:
   warren1:
     <<: *node
     hostname: warren1
-    ports: ['127.0.0.1:5672:5672', '127.0.0.1:15672:15672', '127.0.0.1:15692:15692']
+    ports:
+      - '127.0.0.1:5672:5672'
+      - '127.0.0.1:1883:1883'
+      - '127.0.0.1:15672:15672'
+      - '127.0.0.1:15675:15675'
+      - '127.0.0.1:15692:15692'
     volumes: ['warren1:/var/lib/warren']
   warren2:
     <<: *node
     hostname: warren2
-    ports: ['127.0.0.1:5673:5672', '127.0.0.1:15673:15672', '127.0.0.1:15693:15692']
+    ports:
+      - '127.0.0.1:5673:5672'
+      - '127.0.0.1:1884:1883'
+      - '127.0.0.1:15673:15672'
+      - '127.0.0.1:15676:15675'
+      - '127.0.0.1:15693:15692'
     volumes: ['warren2:/var/lib/warren']
   warren3:
     <<: *node
     hostname: warren3
-    ports: ['127.0.0.1:5674:5672', '127.0.0.1:15674:15672', '127.0.0.1:15694:15692']
+    ports:
+      - '127.0.0.1:5674:5672'
+      - '127.0.0.1:1885:1883'
+      - '127.0.0.1:15674:15672'
+      - '127.0.0.1:15677:15675'
+      - '127.0.0.1:15694:15692'
     volumes: ['warren3:/var/lib/warren']
 
 volumes:

@@ -1,4 +1,4 @@
-# AMQP and the HTTP API are open to all clients. The metrics need no login, so only pods can reach them.
+# AMQP, MQTT and the HTTP API are open to all clients. The metrics need no login, so only pods can reach them.
 # The port between nodes is for Warren's pods only: anybody who reaches it and knows the cookie can become a member.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -15,6 +15,10 @@ spec:
     - ports:
         - port: amqp
         - port: amqps
+        - port: mqtt
+        - port: mqtts
+        - port: web-mqtt
+        - port: web-mqtt-tls
         - port: management
         - port: management-tls
     - from:

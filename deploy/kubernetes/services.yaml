@@ -15,6 +15,18 @@ spec:
     - name: amqps
       port: 5671
       targetPort: amqps
+    - name: mqtt
+      port: 1883
+      targetPort: mqtt
+    - name: mqtts
+      port: 8883
+      targetPort: mqtts
+    - name: web-mqtt
+      port: 15675
+      targetPort: web-mqtt
+    - name: web-mqtt-tls
+      port: 15676
+      targetPort: web-mqtt-tls
     - name: management
       port: 15672
       targetPort: management

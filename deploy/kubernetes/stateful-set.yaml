@@ -75,12 +75,20 @@ spec:
                   optional: true
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
-          # The TLS ports are open only if warren.conf configures them.
+          # The TLS ports are open only if warren.conf configures them, and the MQTT ports only with their plugins.
           ports:
             - name: amqp
               containerPort: 5672
             - name: amqps
               containerPort: 5671
+            - name: mqtt
+              containerPort: 1883
+            - name: mqtts
+              containerPort: 8883
+            - name: web-mqtt
+              containerPort: 15675
+            - name: web-mqtt-tls
+              containerPort: 15676
             - name: management
               containerPort: 15672
             - name: management-tls

@@ -83,6 +83,10 @@ test('the container has the ports that a node opens, and services and network po
     amqp: values.tcpListeners[0]!.port,
     peers: values.clusterPort ?? USUAL_PEER_PORT,
     amqps: 5671,
+    mqtt: 1883,
+    mqtts: 8883,
+    'web-mqtt': 15675,
+    'web-mqtt-tls': 15676,
     management: 15672,
     'management-tls': 15671,
     prometheus: 15692,
@@ -98,7 +102,16 @@ test('the container has the ports that a node opens, and services and network po
   const everybody = rules
     .filter(({ from }) => from === undefined)
     .flatMap((rule) => rule.ports!.map(({ port }) => port));
-  assert.deepEqual(everybody, ['amqp', 'amqps', 'management', 'management-tls']);
+  assert.deepEqual(everybody, [
+    'amqp',
+    'amqps',
+    'mqtt',
+    'mqtts',
+    'web-mqtt',
+    'web-mqtt-tls',
+    'management',
+    'management-tls',
+  ]);
   assert.deepEqual(rules.flatMap((rule) => rule.ports!.map(({ port }) => port)).sort(), Object.keys(opened).sort());
 });
 
