@@ -94,7 +94,8 @@ export function restartExpiry(message: Message, nowMs: number): Message {
   const headers = (headersOf(bytes, propertiesStart, propertiesEnd) ?? []).map((field) =>
     field[0] === Header.expiresAt ? expiryHeader(expirationMs, nowMs) : field,
   );
-  const properties = rewriteProperties(bytes, propertiesStart, propertiesEnd, { headers });
+  const timestamp = Math.floor(nowMs / 1000);
+  const properties = rewriteProperties(bytes, propertiesStart, propertiesEnd, { headers, timestamp });
   return assemble(
     message.address,
     message.isPersistent,
@@ -174,6 +175,7 @@ function encode(source: Envelope, exactTopic: string | null, origin: string | nu
     headers: headers.length === 0 ? null : headers,
     deliveryMode: source.qos === 0 ? 1 : 2,
     expiration: messageExpirySeconds === undefined ? null : String(expirationOf(source.properties)),
+    timestamp: messageExpirySeconds === undefined ? null : Math.floor(nowMs / 1000),
   });
   if (bytes.length <= PROPERTIES_BYTES_MAX) return bytes;
   const problem = `the properties of the message need ${bytes.length} bytes, the limit is ${PROPERTIES_BYTES_MAX}`;
