@@ -12,6 +12,7 @@ import { levelTables } from './level-tables.ts';
 import { messageRows } from './message-rows.ts';
 import { commands, snapshots } from './metadata.ts';
 import { methods } from './methods.ts';
+import { mqttMapping, mqttPackets } from './mqtt.ts';
 import { patterns, topics } from './patterns.ts';
 import { linkMessages, peerStreams, relayFrames } from './peer.ts';
 import { properties } from './properties.ts';
@@ -26,6 +27,8 @@ export const targets: readonly Target[] = [
   methods,
   tables,
   properties,
+  mqttPackets,
+  mqttMapping,
   entries,
   numbers,
   queueStates,
