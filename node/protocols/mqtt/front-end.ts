@@ -15,10 +15,15 @@ import { ExchangeCheck } from './connection/exchange-check.ts';
 import type { MqttContext, MqttParts } from './context.ts';
 import { TopicMapping } from './mapping/topic-mapping.ts';
 
+/** Room for topic and properties. A packet that exceeds max_message_size by more is refused before it is buffered. */
+const PUBLISH_HEAD_BYTES_MAX = 128 * 1024;
+
 export class MqttFrontEnd {
   private readonly context: MqttContext;
 
-  constructor(node: FrontEndContext, settings: MqttSettings, parts: MqttParts) {
+  constructor(node: FrontEndContext, configured: MqttSettings, parts: MqttParts) {
+    const packetBytesMax = Math.min(configured.packetBytesMax, node.settings.maxMessageBytes + PUBLISH_HEAD_BYTES_MAX);
+    const settings = { ...configured, packetBytesMax };
     const topics = new TopicMapping(settings.isSparkplug);
     this.context = { node, settings, parts, topics, exchangeCheck: new ExchangeCheck(settings.exchange, node.log) };
   }

@@ -37,6 +37,8 @@ export class QueueConsumer implements ConsumerSink {
   private readonly lagGuard: LagGuard | null;
   private isFlowOpen = true;
   private isAnnounced = false;
+  /** Ends the wait in `subscribe`. A queue need not answer a holder that was released. */
+  private endAsking: ((reply: QueueReply) => void) | null = null;
 
   constructor(client: MqttClient, source: MessageSource) {
     const { context, terms, identity } = client;
@@ -64,9 +66,11 @@ export class QueueConsumer implements ConsumerSink {
   async subscribe(): Promise<void> {
     for (let attempt = 1; this.state === 'subscribing'; attempt++) {
       const queue = this.client.broker.findAgain(this.queue);
-      if (queue === null) throw this.lost('queue-deleted');
+      // A new queue with the same name belongs to another session.
+      if (queue?.id !== this.queue.id) throw this.lost('queue-deleted');
       this.queue = queue;
       const reply = await this.askQueue();
+      this.endAsking = null;
       if (this.state !== 'subscribing') return;
       if (reply.type === 'refused') throw reply.refusal;
       if (reply.type === 'gone') throw this.lost('queue-deleted');
@@ -126,6 +130,7 @@ export class QueueConsumer implements ConsumerSink {
 
   private askQueue(): Promise<QueueReply> {
     return new Promise((resolve) => {
+      this.endAsking = resolve;
       const onQueueReply = (_queue: Queue, _token: number, reply: QueueReply): void => {
         // Deliveries can follow before the promise continues.
         if (reply.type === 'subscribed' && this.state === 'subscribing') this.activate();
@@ -146,6 +151,7 @@ export class QueueConsumer implements ConsumerSink {
 
   private end(state: 'cancelled' | 'released'): void {
     this.state = state;
+    this.endAsking?.({ type: 'cancelled' });
     this.lagGuard?.setPaused(false);
     this.announce(false);
   }
