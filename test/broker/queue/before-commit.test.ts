@@ -6,9 +6,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
+import { IDEMPOTENT_ID_MIN } from '../../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { LogBarrier, LogPositions, QueueLog, QueueLogListener } from '../../../storage/messages/message-store.ts';
-import { type BenchOptions, definitionOf, TestBench } from '../../support/queues/test-bench.ts';
+import { type BenchOptions, definitionOf, messageOf, TestBench } from '../../support/queues/test-bench.ts';
 
 const DLX = { 'x-dead-letter-exchange': 'dlx' };
 
@@ -196,4 +197,41 @@ test('a waiting purge is dropped if its caller has turned to another leader', ()
   log.commit();
   bench.turn();
   assert.deepEqual([replies, bench.queue.status().ready], [[], 1]);
+});
+
+test('a queue with x-committed-delivery delivers a message after its commit', () => {
+  const { bench, log } = replicated({ arguments: { 'x-committed-delivery': true } });
+  const { consumer } = bench.subscribe();
+  bench.publish('a');
+  bench.turn();
+  assert.deepEqual(consumer.bodies, []);
+  log.commit();
+  bench.turn();
+  assert.deepEqual(consumer.bodies, ['a']);
+});
+
+function publishIdempotent(bench: TestBench, body: string, sequence: number): PublishOutcome {
+  const message = Object.assign(messageOf(body), { publisherId: IDEMPOTENT_ID_MIN, sequence });
+  return bench.queue.publish(message, bench.publisher, bench.publisher.nextToken++);
+}
+
+test('an idempotent publish is delivered once, and it and its repetition wait for the commit', () => {
+  const { bench, log } = replicated();
+  const { consumer } = bench.subscribe();
+  for (const body of ['a', 'again']) assert.equal(publishIdempotent(bench, body, 1), PublishOutcome.pending);
+  bench.turn();
+  assert.deepEqual([consumer.bodies, bench.publisher.outcomes.size], [[], 0]);
+  log.commit();
+  bench.turn();
+  assert.deepEqual(consumer.bodies, ['a']);
+  assert.deepEqual([...bench.publisher.outcomes.values()], [PublishOutcome.accepted, PublishOutcome.accepted]);
+});
+
+test('a full queue confirms the repetition of an accepted publish, but not that of a refused one', () => {
+  const { bench } = replicated({ arguments: { 'x-max-length': 1, 'x-overflow': 'reject-publish' } });
+  const { pending, rejected } = PublishOutcome;
+  assert.deepEqual(
+    [1, 1, 2, 2].map((sequence) => publishIdempotent(bench, 'a', sequence)),
+    [pending, pending, rejected, rejected],
+  );
 });

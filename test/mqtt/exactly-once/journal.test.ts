@@ -1,0 +1,117 @@
+/** The journal of a session in a real queue: what the next connection finds, and how a former one is fenced (rule Q10). */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { JournalLog } from '../../../node/protocols/mqtt/exactly-once/journal-log.ts';
+import { discardJournal, journalName, replyTo } from '../../../node/protocols/mqtt/exactly-once/journal-queue.ts';
+import { RecordKind, recordMessage } from '../../../node/protocols/mqtt/exactly-once/journal-records.ts';
+import { ExactlyOnceStates } from '../../../node/protocols/mqtt/exactly-once/states.ts';
+import { RecordingSink, World } from '../../broker/support/world.ts';
+import { messageOf } from '../../support/queues/test-bench.ts';
+import { connectionWith } from './model.ts';
+
+class Bench extends World {
+  readonly failures: string[] = [];
+
+  constructor(level = FEATURE_LEVEL) {
+    super({ hasRealQueues: true });
+    this.metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: level });
+  }
+
+  get journalQueue() {
+    return this.broker.internalQueues.find('/', journalName('client'));
+  }
+
+  /** Ends turns until the broker is idle. */
+  async finish<T>(work: Promise<T>): Promise<T> {
+    do await nextTurn();
+    while (this.endTurns() > 0);
+    return work;
+  }
+
+  async open() {
+    const log = new JournalLog(this.broker, await this.broker.internalQueues.declare('/', journalName('client')));
+    const rows = await this.finish(log.open(this.identity(), (text) => this.failures.push(text)));
+    return { log, rows: rows?.map(({ key, values }) => [key, ...values]) ?? null };
+  }
+
+  /** Appends a record as another connection would. */
+  append(...numbers: readonly number[]): void {
+    this.broker.internalQueues.createWriter(this.journalQueue!, new RecordingSink()).write(recordMessage(numbers), 1);
+  }
+}
+
+test('the next connection finds the last value of each row, and the queue keeps no obsolete record', async () => {
+  const bench = new Bench();
+  const { log } = await bench.open();
+  for (const [value, key] of [1, 2, 3, 1].entries()) log.put(key, [value], () => {});
+  log.delete(2, () => {});
+  log.forget(3);
+  bench.endTurns();
+  log.put(4, [-1, 2 ** 40], () => assert.fail('the log is closed'));
+  log.close();
+  assert.deepEqual((await bench.open()).rows, [
+    [1, 3],
+    [4, -1, 2 ** 40],
+  ]);
+  assert.equal(bench.journalQueue!.unsettledCount, 3, 'the rows and the owner');
+});
+
+test('a journal does not open while another connection consumes it or holds one of its records', async () => {
+  const bench = new Bench();
+  const { log } = await bench.open();
+  assert.equal((await bench.open()).rows, null);
+  const queue = bench.journalQueue!;
+  await replyTo((sink) => queue.cancel(queue.consumers()[0]!.holder, sink, 0));
+  assert.equal((await bench.open()).rows, null);
+  log.close();
+  assert.deepEqual((await bench.open()).rows, []);
+});
+
+test('a late record of a former connection is void, also if its successor has not seen it', async () => {
+  const bench = new Bench();
+  (await bench.open()).log.close();
+  const { log } = await bench.open();
+  log.put(1, [10], () => {});
+  bench.append(RecordKind.delete, 0, 3, 1);
+  bench.endTurns();
+  log.close();
+  bench.append(RecordKind.put, 0, 4, 2, 20);
+  assert.deepEqual([(await bench.open()).rows, bench.failures], [[[1, 10]], []]);
+});
+
+test('a connection fails and acts on no further row after a takeover', async () => {
+  const bench = new Bench();
+  const { log } = await bench.open();
+  bench.append(RecordKind.owner, 2 ** 40, 2, 0);
+  log.put(1, [], () => assert.fail('the row is void'));
+  bench.endTurns();
+  assert.match(bench.failures.join(), /another connection has taken it over/);
+});
+
+test('a connection fails if its journal is deleted', async () => {
+  const bench = new Bench();
+  await bench.open();
+  await bench.finish(discardJournal(bench.broker.internalQueues, '/', 'client'));
+  assert.equal(bench.journalQueue, null);
+  assert.match(bench.failures.join(), /queue-deleted/);
+});
+
+for (const { name, world, expirySeconds, hasJournal } of [
+  { name: 'a persistent session', world: () => new Bench(), expirySeconds: 60, hasJournal: true },
+  { name: 'a clean session', world: () => new Bench(), expirySeconds: 0, hasJournal: false },
+  { name: 'a cluster with older members', world: () => new Bench(2), expirySeconds: 60, hasJournal: false },
+]) {
+  test(`the first QoS 2 publish in ${name} creates ${hasJournal ? 'a' : 'no'} journal`, async () => {
+    const bench = world();
+    const forwarded: boolean[] = [];
+    const request = { broker: bench.session(), clientId: 'client', isSessionPresent: false, hasReasonCodes: true };
+    const connection = connectionWith({ forward: (_id, message) => forwarded.push(message.isIdempotent) });
+    const state = await new ExactlyOnceStates(bench.broker).open({ ...request, expirySeconds }, connection);
+    assert.equal(bench.journalQueue, null);
+    state.onPublish(1, messageOf('a'), false);
+    await bench.finish(Promise.resolve());
+    assert.deepEqual([bench.journalQueue !== null, forwarded], [hasJournal, [hasJournal]]);
+  });
+}
