@@ -59,7 +59,11 @@ export class ConnectedSession implements MqttSession {
   static async open(services: SessionServices, request: SessionRequest, client: SessionClient): Promise<MqttSession> {
     const { takeover, locks } = services;
     const { vhost, connectionId } = request.broker.identity;
+    // A client that will be refused must not disconnect the current one.
     await whenDecided(() => checkQueues(services, request));
+    if (!request.isCleanStart && queuesOf(services, request).some((queue) => queue.isDurable)) {
+      await loadSubscriptions(services, request);
+    }
     const claim = takeover.claim(rowKey(vhost, request.clientId), connectionId, client);
     if (!request.isIdAssigned) await takeover.announce(claim);
     if (takeover.holderOf(claim.key) !== claim) throw takenOver();

@@ -3,6 +3,7 @@
  * client. So permissions are checked while the client is connected, and not when the will is published.
  */
 import type { MqttSessionRecord, StoredWill } from '../../../../cluster/metadata/definitions.ts';
+import { MqttError } from '../../../../proto/mqtt/errors.ts';
 import type { Qos, Will } from '../../../../proto/mqtt/packets.ts';
 import { decodeWillProperties, encodeMqttProperties } from '../../../../proto/mqtt/properties.ts';
 import { noRights, type Rights, whenDecided } from '../../../access/access.ts';
@@ -53,7 +54,7 @@ export async function publishWill(
   const connectionName = `will of MQTT client ${JSON.stringify(clientId)}`;
   const identity = { user: will.user, tags: [], rights: VHOST_ONLY, vhost, connectionId: '', connectionName };
   const published = publish(context, identity, will).catch((error: unknown) => {
-    if (!(error instanceof Refusal)) throw error;
+    if (!(error instanceof Refusal || error instanceof MqttError)) throw error;
     context.log.warning(`the ${connectionName} in vhost '${vhost}' was refused: ${error.message}`);
   });
   await waitAtMost(CONFIRM_WAIT_MS, published);
