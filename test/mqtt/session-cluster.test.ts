@@ -6,7 +6,15 @@ import { LocalCluster } from '../clustered/support/local-cluster.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
 import { RawMqttClient } from './support/client.ts';
-import { connect5, persistent, publishAll, queueNames, receiveTexts, subscriberOf, willOf } from './support/sessions.ts';
+import {
+  connect5,
+  persistent,
+  publishAll,
+  queueNames,
+  receiveTexts,
+  subscriberOf,
+  willOf,
+} from './support/sessions.ts';
 
 const cluster = new LocalCluster({ after });
 const start = () => cluster.start('--set', 'mqtt.durable_queue_type=quorum');

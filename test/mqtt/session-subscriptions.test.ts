@@ -1,23 +1,42 @@
 /** SUBSCRIBE and UNSUBSCRIBE on one node. A later message proves that an earlier one is absent. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { SHARED_SUBSCRIPTIONS_MAX, SUBSCRIPTIONS_MAX } from '../../node/protocols/mqtt/session/subscriber.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startMqttNode } from './support/node.ts';
-import { SHARED_SUBSCRIPTIONS_MAX, SUBSCRIPTIONS_MAX } from '../../node/protocols/mqtt/session/subscriber.ts';
-import { connect5, persistent, publishAll, queueNames, receiveTexts, subscriberOf, userWith } from './support/sessions.ts';
+import {
+  connect5,
+  persistent,
+  publishAll,
+  queueNames,
+  receiveTexts,
+  subscriberOf,
+  userWith,
+} from './support/sessions.ts';
 
 const { port, api } = await startMqttNode({ after });
 
 test('overlapping subscriptions give one delivery with the highest QoS and all identifiers', async () => {
   const client = await connect5(port);
-  for (const [filter, qos] of [['o/#', 0], ['o/+', 1], ['o/a', 2]] as const) {
+  for (const [filter, qos] of [
+    ['o/#', 0],
+    ['o/+', 1],
+    ['o/a', 2],
+  ] as const) {
     await client.subscribe(filter, qos, { properties: { subscriptionIdentifier: qos + 10 } });
   }
-  for (const [topic, qos, identifiers] of [['o/a', 2, [10, 11, 12]], ['o/b', 1, [10, 11]], ['o', 0, [10]]] as const) {
+  for (const [topic, qos, identifiers] of [
+    ['o/a', 2, [10, 11, 12]],
+    ['o/b', 1, [10, 11]],
+    ['o', 0, [10]],
+  ] as const) {
     await client.publish(topic, '', { qos: 2 });
     const got = await client.receive();
-    assert.deepEqual([got.topic, got.qos, [got.properties?.subscriptionIdentifier].flat().sort()], [topic, qos, identifiers]);
+    assert.deepEqual(
+      [got.topic, got.qos, [got.properties?.subscriptionIdentifier].flat().sort()],
+      [topic, qos, identifiers],
+    );
   }
 });
 
@@ -96,7 +115,10 @@ test('a client can join a shared subscription while its last member leaves', asy
   }
 });
 
-for (const [prefix, max] of [['', SUBSCRIPTIONS_MAX], ['$share/many/', SHARED_SUBSCRIPTIONS_MAX]] as const) {
+for (const [prefix, max] of [
+  ['', SUBSCRIPTIONS_MAX],
+  ['$share/many/', SHARED_SUBSCRIPTIONS_MAX],
+] as const) {
   test(`a session can have and resume ${max} subscriptions to ${prefix}many/N, and no more`, async () => {
     const client = await connect5(port, persistent(`many${max}`));
     const subscriptions = Array.from({ length: max }, (_, i) => ({ topic: `${prefix}many/${i}`, qos: 1 as const }));

@@ -2,11 +2,20 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { RawMqttClient } from './support/client.ts';
 import { startMqttNode } from './support/node.ts';
-import { temporaryFolder } from '../support/temporary-folder.ts';
-import { connect5, persistent, publishAll, queueNames, receiveTexts, subscriberOf, userWith, willOf } from './support/sessions.ts';
+import {
+  connect5,
+  persistent,
+  publishAll,
+  queueNames,
+  receiveTexts,
+  subscriberOf,
+  userWith,
+  willOf,
+} from './support/sessions.ts';
 
 const { port, api } = await startMqttNode({ after });
 
@@ -21,14 +30,18 @@ for (const protocolVersion of [3, 4, 5] as const) {
     assert.deepEqual(await receiveTexts(second, 2), ['a', 'b']);
     const third = await RawMqttClient.connect(port, { ...fields, clean: true });
     // MQTT 3.1 has no such flag.
-    assert.deepEqual([first, second, third].map(({ connack }) => connack.sessionPresent), [false, protocolVersion > 3, false]);
+    assert.deepEqual(
+      [first, second, third].map(({ connack }) => connack.sessionPresent),
+      [false, protocolVersion > 3, false],
+    );
     assert.deepEqual(await queueNames(api, id), []);
   });
 }
 
 test('a session without subscriptions is present, until a connection with expiry 0 ends', async () => {
   const flags = [];
-  for (const seconds of [60, 0, 60]) flags.push((await connect5(port, persistent('bare', seconds))).connack.sessionPresent);
+  for (const seconds of [60, 0, 60])
+    flags.push((await connect5(port, persistent('bare', seconds))).connack.sessionPresent);
   assert.deepEqual(flags, [false, true, false]);
 });
 
@@ -43,14 +56,18 @@ for (const [id, atConnect, atReconnect, atDisconnect] of [
     await client.subscribe('expiry/0', 0);
     if (atReconnect !== null) client = await connect5(port, persistent(id, atReconnect));
     assert.deepEqual(await queueNames(api, id), [`mqtt-subscription-${id}qos0`, `mqtt-subscription-${id}qos1`]);
-    await client.disconnect(atDisconnect === null ? {} : { reasonCode: 0, properties: { sessionExpiryInterval: atDisconnect } });
+    await client.disconnect(
+      atDisconnect === null ? {} : { reasonCode: 0, properties: { sessionExpiryInterval: atDisconnect } },
+    );
     await eventually([], () => queueNames(api, id));
     assert.equal((await connect5(port, persistent(id))).connack.sessionPresent, false);
   });
 }
 
 test('subscription_ttl and durable_queue_type apply to a persistent session of MQTT 3.1.1', async (t) => {
-  const node = await startMqttNode(t, { config: { 'mqtt.subscription_ttl': 1000, 'mqtt.durable_queue_type': 'quorum' } });
+  const node = await startMqttNode(t, {
+    config: { 'mqtt.subscription_ttl': 1000, 'mqtt.durable_queue_type': 'quorum' },
+  });
   const client = await subscriberOf(node.port, 'a', { protocolVersion: 4, clientId: 'ttl', clean: false });
   assert.equal((await node.api.ok('GET', '/api/queues/%2F/mqtt-subscription-ttlqos1')).type, 'quorum');
   await client.disconnect();
@@ -73,7 +90,10 @@ test('subscriptions with their options, messages and a delayed will survive a re
 });
 
 test('a queue and a binding from imported definitions are resumed as a session', async () => {
-  await api.ok('PUT', '/api/queues/%2F/mqtt-subscription-oldqos1', { durable: true, arguments: { 'x-expires': 86_400_000 } });
+  await api.ok('PUT', '/api/queues/%2F/mqtt-subscription-oldqos1', {
+    durable: true,
+    arguments: { 'x-expires': 86_400_000 },
+  });
   await api.ok('POST', '/api/bindings/%2F/e/amq.topic/q/mqtt-subscription-oldqos1', { routing_key: 'old.*' });
   await publishAll(port, 'old/1', 'a');
   const client = await connect5(port, persistent('old'));
@@ -106,7 +126,8 @@ test('a takeover disconnects the old client and repeats its unacknowledged messa
 
 test('a will is published unless the client disconnects normally or returns within the delay', async () => {
   const watcher = await subscriberOf(port, 'will');
-  const connect = (id: string, delay = 0, expiry = 3600) => connect5(port, { ...persistent(id, expiry), will: willOf('will', id, delay) });
+  const connect = (id: string, delay = 0, expiry = 3600) =>
+    connect5(port, { ...persistent(id, expiry), will: willOf('will', id, delay) });
   await (await connect('normal')).disconnect();
   (await connect('returns', 600)).destroy();
   await (await connect5(port, persistent('returns', 0))).disconnect();
@@ -126,7 +147,10 @@ test('a will is published unless the client disconnects normally or returns with
 test('a delayed will is retained with its properties', async () => {
   const watcher = await subscriberOf(port, 'last/v1.0');
   const properties = { willDelayInterval: 1, contentType: 'text/plain' };
-  const client = await connect5(port, { ...persistent('last'), will: { ...willOf('last/v1.0', 'gone'), retain: true, properties } });
+  const client = await connect5(port, {
+    ...persistent('last'),
+    will: { ...willOf('last/v1.0', 'gone'), retain: true, properties },
+  });
   const startMs = performance.now();
   client.destroy();
   await watcher.receive();

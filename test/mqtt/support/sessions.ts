@@ -41,7 +41,10 @@ export async function receiveTexts(client: RawMqttClient, count: number): Promis
 /** Lists the queues whose names begin with `mqtt-subscription-` and `prefix`. */
 export async function queueNames(api: ApiClient, prefix: string): Promise<string[]> {
   const queues: { name: string }[] = await api.ok('GET', '/api/queues?columns=name');
-  return queues.map(({ name }) => name).filter((name) => name.startsWith(`mqtt-subscription-${prefix}`)).sort();
+  return queues
+    .map(({ name }) => name)
+    .filter((name) => name.startsWith(`mqtt-subscription-${prefix}`))
+    .sort();
 }
 
 /** Creates or changes a user, and returns its login. @param topics the routing keys that it may read and write */
