@@ -33,9 +33,7 @@ export async function openQueue(
   const isDurable = isShared || expirySeconds > 0;
   // The members of a shared subscription must not depend on the node of the first one.
   const durableType = isShared && metadata.view.size('nodes') > 1 ? 'quorum' : durableQueueType;
-  const table: FieldTable[number][] = [
-    ['x-queue-type', { t: 'S', v: isDurable && kind !== 'qos0' ? durableType : 'classic' }],
-  ];
+  const table: FieldTable[number][] = [['x-queue-type', { t: 'S', v: isDurable ? durableType : 'classic' }]];
   // After a takeover, the new connection gets no message until the unacknowledged ones are back in the queue.
   if (isDurable && !isShared) table.push(['x-single-active-consumer', { t: 't', v: true }]);
   return broker.declareQueue({

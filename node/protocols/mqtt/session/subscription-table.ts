@@ -78,7 +78,8 @@ export class SubscriptionTable {
   match(kind: SessionQueueKind, routingKey: string, isOwn: boolean): SubscriptionMatch | null {
     const routed: Subscription[] = [];
     collect(this.root, routingKey.split('.'), 0, routed);
-    if (routed.length === 0) return DEFAULT_MATCH[kind];
+    // The subscription has ended, and may have excluded this message.
+    if (routed.length === 0) return isOwn || routingKey.startsWith('$') ? null : DEFAULT_MATCH[kind];
     const matching = routed.filter((each) => !(isOwn && each.isNoLocal) && !isHidden(routingKey, each));
     if (matching.length === 0) return null;
     if (kind === 'qos1') return combine(matching);

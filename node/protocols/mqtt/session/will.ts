@@ -10,6 +10,7 @@ import { noRights, type Rights, whenDecided } from '../../../access/access.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type Identity, PublishResult } from '../../../broker/session.ts';
 import { messageOf } from '../mapping/to-message.ts';
+import { stamped } from '../publishing/stamped.ts';
 import { type SessionsContext, waitAtMost } from './context.ts';
 
 /** Longest wait for the confirm of a will. An unavailable subscriber must not keep the client from reconnecting. */
@@ -67,12 +68,14 @@ async function publish(context: SessionsContext, identity: Identity, will: Store
   let onPublishDone = (_token: number, _isAccepted: boolean): void => {};
   const confirmed = new Promise<boolean>((resolve) => (onPublishDone = (_, isAccepted) => resolve(isAccepted)));
   const sink = { onPublishDone, onPublisherFlow: () => {} };
-  const publisher = broker.openDeclaringSession(identity, null).createPublisher(sink, 0);
+  const session = broker.openDeclaringSession(identity, null);
+  const publisher = session.createPublisher(sink, 0);
   try {
     const route = publisher.routeAgain(context.exchange, key);
     if (route instanceof Refusal) throw route;
+    const exactTopic = mapping.exactTopicOf(will.topic);
     const create = () =>
-      messageOf(route.address, willOf(will), mapping.exactTopicOf(will.topic), null, broker.clock.wallMs());
+      stamped(messageOf(route.address, willOf(will), exactTopic, null, broker.clock.wallMs()), session.stamp);
     const stored = new Promise<boolean>((resolve) => {
       if (will.isRetain)
         retained.store(identity.vhost, create(), { onRetained: (_, isStored) => resolve(isStored) }, 1);
