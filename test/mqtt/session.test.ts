@@ -1,6 +1,7 @@
 /** Sessions on one node: resumption, expiry, takeover and wills. A later message proves that an earlier one is absent. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { createQueue } from '../../node/broker/queue/registry.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
@@ -166,4 +167,16 @@ test('a will is dropped if its permission is withdrawn while the client is conne
   await connect5(port, { clientId: 'anna' });
   await publishAll(port, 'withdrawn', 'later');
   assert.deepEqual(await receiveTexts(watcher, 1), ['later']);
+});
+
+test('a client can reconnect while its previous SUBSCRIBE waits for a queue', async (t) => {
+  let isWaiting = false;
+  const createSilent: typeof createQueue = (...parts) =>
+    Object.assign(createQueue(...parts), { subscribe: () => (isWaiting = true) });
+  const node = await startMqttNode(t, { testing: { createQueue: createSilent } });
+  const old = await connect5(node.port, { clientId: 'waiting' });
+  old.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'a', qos: 1 }] });
+  await eventually(true, () => isWaiting);
+  await connect5(node.port, { clientId: 'waiting' });
+  assert.deepEqual(await queueNames(node.api, 'waiting'), []);
 });
