@@ -96,5 +96,6 @@ function nameOf(row: NonNullable<Change['after']>): string {
   if ('source' in row) return `${row.source} -> ${row.destinationKind} ${row.destination} (${row.routingKey})`;
   if ('component' in row && row.component !== '') return `${row.component}/${row.name}`;
   if ('name' in row) return row.name;
+  if ('clientId' in row) return row.clientId;
   return 'exchange' in row ? `${row.user} on ${row.exchange}` : row.user;
 }
