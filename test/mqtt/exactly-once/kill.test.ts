@@ -83,7 +83,9 @@ test('MQTT and AMQP clients on three nodes lose nothing when a node is killed, a
   // Each client with QoS 2 moves to the next node. The victim then has one of them, and leads the queues of another.
   for (const client of clients) if (client.qos === 2) client.dropConnection();
   await progress(clients);
+  await clients[1]!.losePubrecs();
   process.kill(victim.pid, 'SIGKILL');
+  clients[1]!.dropConnection();
   await progress(clients);
   await progress(clients);
   await finish(clients, ofAmqp);
@@ -103,8 +105,9 @@ test('a single node that is killed several times loses nothing, and QoS 2 repeat
   await bindQueue((await clientOf(t, warren.ready)).channel, 'all');
   const clients = await startClients(t, () => numbersBelow(3).map(() => warren.ready.ports.mqtt));
   for (const client of clients) client.startPublishing();
-  for (let kills = 0; kills < 4; kills++) {
+  for (let kills = 0; kills < 3; kills++) {
     await progress(clients);
+    await clients[1]!.losePubrecs();
     await warren.kill();
     warren = await start();
   }

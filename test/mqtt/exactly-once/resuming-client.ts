@@ -4,6 +4,7 @@
  */
 import { connect, type Socket } from 'node:net';
 import { generate, type IPublishPacket, type IPubrelPacket, type Packet, parser } from 'mqtt-packet';
+import { waitFor } from '../../support/wait-for.ts';
 
 const WINDOW = 16;
 const RECONNECT_MS = 50;
@@ -23,6 +24,7 @@ export class ResumingClient {
   private socket: Socket | null = null;
   private isConnected = false;
   private isStopped = false;
+  private pubrecsToLose = 0;
 
   constructor(id: string, qos: 1 | 2, ports: () => readonly number[], portIndex: number) {
     this.id = id;
@@ -40,6 +42,12 @@ export class ResumingClient {
   startPublishing(): void {
     this.isPublishing = true;
     for (let packetId = 1; packetId <= WINDOW; packetId++) this.publishNext(packetId);
+  }
+
+  /** Ignores a whole window of PUBREC packets. The next connection then repeats messages that the queues have. */
+  async losePubrecs(): Promise<void> {
+    this.pubrecsToLose = WINDOW;
+    await waitFor(() => this.pubrecsToLose === 0);
   }
 
   dropConnection(): void {
@@ -71,6 +79,7 @@ export class ResumingClient {
     if (packet.cmd === 'connack' && packet.returnCode === 0) this.resume();
     else if (packet.cmd === 'suback') this.isSubscribed = true;
     else if (packet.cmd === 'puback' || packet.cmd === 'pubcomp') this.publishNext(messageId);
+    else if (packet.cmd === 'pubrec' && this.pubrecsToLose > 0) this.pubrecsToLose--;
     else if (packet.cmd === 'pubrec') this.keep(messageId, { cmd: 'pubrel', messageId });
     else if (packet.cmd === 'publish') this.onPublish(messageId, packet);
     else if (packet.cmd === 'pubrel') {
