@@ -25,8 +25,6 @@ export class PacketParser {
   private readonly decoder: PacketDecoder;
   private segment = NO_BYTES;
   private at = 0;
-  /** Offset of the packet that the sink is handling. */
-  private packetAt = 0;
   private gathered = NO_BYTES;
   private gatheredBytes = 0;
   /** Size that `gathered` must reach before parsing can continue. */
@@ -66,12 +64,6 @@ export class PacketParser {
   /** Passes on no further packet until `resume`. */
   stop(): void {
     this.isStopped = true;
-  }
-
-  /** Like `stop`, but `resume` repeats the current packet. Call it from the sink, for any packet but CONNECT. */
-  stopBefore(): void {
-    this.at = this.packetAt;
-    this.stop();
   }
 
   /** @throws as `push` */
@@ -125,7 +117,6 @@ export class PacketParser {
       this.gatherRest(end - at);
       return;
     }
-    this.packetAt = at;
     this.at = end;
     this.decoder.decode(first, segment, start, end);
   }

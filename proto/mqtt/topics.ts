@@ -38,25 +38,23 @@ export function filterProblem(text: string): string | null {
 
 export function splitSharedFilter(text: string): { readonly shareName: string | null; readonly filter: string } {
   if (!text.startsWith(SHARE_PREFIX)) return { shareName: null, filter: text };
-  const nameEnd = levelEnd(text, SHARE_PREFIX.length, '/');
+  const nameEnd = levelEnd(text, SHARE_PREFIX.length);
   return { shareName: text.slice(SHARE_PREFIX.length, nameEnd), filter: text.slice(nameEnd + 1) };
 }
 
 /**
  * Returns whether a valid filter matches a topic, without allocating. A filter that begins with a wildcard does
  * not match a topic that begins with `$`.
- *
- * @param separator and `anyLevel` replace `/` and `+` for texts in another notation.
  */
-export function matchesFilter(filter: string, topic: string, separator = '/', anyLevel = '+'): boolean {
+export function matchesFilter(filter: string, topic: string): boolean {
   let topicAt = 0;
   for (let at = 0; at <= filter.length; ) {
-    const end = levelEnd(filter, at, separator);
-    const isWildcard = end === at + 1 && (filter[at] === '#' || filter[at] === anyLevel);
+    const end = levelEnd(filter, at);
+    const isWildcard = end === at + 1 && (filter[at] === '#' || filter[at] === '+');
     if (isWildcard && at === 0 && topic.startsWith('$')) return false;
     if (isWildcard && filter[at] === '#') return true;
     if (topicAt > topic.length) return false;
-    const topicEnd = levelEnd(topic, topicAt, separator);
+    const topicEnd = levelEnd(topic, topicAt);
     if (!isWildcard) {
       if (topicEnd - topicAt !== end - at) return false;
       while (at < end) if (filter.charCodeAt(at++) !== topic.charCodeAt(topicAt++)) return false;
@@ -67,8 +65,8 @@ export function matchesFilter(filter: string, topic: string, separator = '/', an
   return topicAt > topic.length;
 }
 
-function levelEnd(text: string, start: number, separator: string): number {
-  const end = text.indexOf(separator, start);
+function levelEnd(text: string, start: number): number {
+  const end = text.indexOf('/', start);
   return end < 0 ? text.length : end;
 }
 

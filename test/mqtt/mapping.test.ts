@@ -7,9 +7,9 @@ import { test } from 'node:test';
 import { generate } from 'mqtt-packet';
 import { MessageValidator } from '../../node/broker/message-validator.ts';
 import { PART_BUFFER_BYTES } from '../../node/protocols/buffer-pool.ts';
-import { plainQosOf, publicationOf, qosOf } from '../../node/protocols/mqtt/mapping/from-message.ts';
-import { messageOf, messageOfPublish, restartExpiry } from '../../node/protocols/mqtt/mapping/to-message.ts';
-import { matchesKey, TopicMapping } from '../../node/protocols/mqtt/mapping/topic-mapping.ts';
+import { plainQosOf, publicationOf } from '../../node/protocols/mqtt/mapping/from-message.ts';
+import { messageOf, messageOfPublish } from '../../node/protocols/mqtt/mapping/to-message.ts';
+import { TopicMapping } from '../../node/protocols/mqtt/mapping/topic-mapping.ts';
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties, encodeProperties, NO_PROPERTIES } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
@@ -56,10 +56,7 @@ for (const [topic, key] of Object.entries(keys)) {
     const source = { qos: 2, isRetain: true, properties: {}, payload: Buffer.alloc(0) } as const;
     const message = messageOf(new Address('x', key), source, mapping.exactTopicOf(topic), 'me', 0);
     const { exactTopic, qos, isRetain, origin } = publicationOf(message, mapping, 0);
-    assert.deepEqual(
-      [exactTopic ?? mapping.topicOf(key), qos, qosOf(message), isRetain, origin],
-      [topic, 2, 2, true, 'me'],
-    );
+    assert.deepEqual([exactTopic ?? mapping.topicOf(key), qos, isRetain, origin], [topic, 2, true, 'me']);
   });
 }
 
@@ -77,11 +74,6 @@ test('every routing key gives a valid topic', () => {
     ['', 'a/b.c', '*.#.+.\0', 'spBv1___0.a'].map((key) => mapping.topicOf(key)),
     ['/', 'a/b/c', '*/_/_/_', 'spBv1.0/a'],
   );
-});
-
-test('a leading wildcard does not match $, and only # matches the empty key', () => {
-  const matching = (key: string) => ['#', '*', '*.b', '$a.*'].filter((binding) => matchesKey(binding, key));
-  assert.deepEqual(['a.b', '$a.b', ''].map(matching), [['#', '*.b'], ['$a.*'], ['#']]);
 });
 
 test('plain messages keep QoS and payload, stay in their chunk if they can, and do not overwrite each other', () => {
@@ -172,7 +164,7 @@ test('properties that would not fit into an AMQP frame are refused', () => {
   );
 });
 
-test('the expiry interval counts down, and can begin again for a will', () => {
+test('the expiry interval counts down', () => {
   const message = fromMqtt({ messageExpirySeconds: 10 });
   assert.deepEqual(
     [-5000, 1, 4000, 20_000].map((nowMs) => delivered(message, nowMs).messageExpirySeconds),
@@ -182,8 +174,6 @@ test('the expiry interval counts down, and can begin again for a will', () => {
     [9999, 10_000].map((nowMs) => publicationOf(message, mapping, nowMs).isExpired),
     [false, true],
   );
-  const will = restartExpiry(message, 20_000);
-  assert.deepEqual([delivered(will, 21_000), will.body().toString()], [{ messageExpirySeconds: 9 }, 'body']);
 });
 
 test('MQTT subscribers see AMQP properties, and simple headers as user properties', () => {

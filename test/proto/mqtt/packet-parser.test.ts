@@ -43,18 +43,16 @@ for (const version of VERSIONS) {
 }
 
 for (const chunkBytes of [1, 7, 10_000]) {
-  test(`a stopped parser keeps chunks of ${chunkBytes} bytes, and can repeat a packet`, () => {
+  test(`a stopped parser keeps chunks of ${chunkBytes} bytes, and continues with the next packet`, () => {
     const { packets, parsed } = randomSession(new Random(1), 5, 10);
     const recording = new RecordingParser();
     const { parser, found } = recording;
-    recording.afterPacket = () => (found.length % 2 === 0 ? parser.stopBefore() : parser.stop());
+    recording.afterPacket = () => parser.stop();
     for (const chunk of cut(Buffer.concat(packets), chunkBytes)) parser.push(chunk);
     for (let index = 1; index < packets.length; index++) {
-      for (const _attempt of [1, 2]) {
-        assert.equal(parser.bufferedBytes, Buffer.concat(packets.slice(index)).length);
-        parser.resume();
-      }
-      assert.deepEqual(found.slice(2 * index - 1), [parsed[index], parsed[index]]);
+      assert.equal(parser.bufferedBytes, Buffer.concat(packets.slice(index)).length);
+      parser.resume();
+      assert.deepEqual(found, parsed.slice(0, index + 1));
     }
   });
 }

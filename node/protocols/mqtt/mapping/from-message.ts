@@ -7,7 +7,7 @@
  * Source: MQTT 5.0 §3.3.2.3; RabbitMQ 3.13 for the conversion of headers.
  */
 import { EMPTY_TABLE, type FieldTable, type FieldValue, findField } from '../../../../proto/amqp091/field-table.ts';
-import { decodeProperties, headersOf } from '../../../../proto/amqp091/properties.ts';
+import { decodeProperties } from '../../../../proto/amqp091/properties.ts';
 import { endOfValue, flagOf, PropertyPlace, readFlags } from '../../../../proto/amqp091/property-layout.ts';
 import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
@@ -53,12 +53,6 @@ export function plainQosOf(message: Message): Qos | -1 {
   if (propertiesEnd - propertiesStart !== plain.length) return -1;
   for (let at = 0; at < plain.length; at++) if (bytes[propertiesStart + at] !== plain[at]) return -1;
   return 2;
-}
-
-export function qosOf(message: Message): Qos {
-  const qos = plainQosOf(message);
-  if (qos !== -1) return qos;
-  return qosWith(message, headersOf(message.bytes, message.propertiesStart, message.propertiesEnd) ?? EMPTY_TABLE);
 }
 
 /** @param nowMs the wall clock. */

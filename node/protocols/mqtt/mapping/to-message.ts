@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { FieldTable, FieldValue } from '../../../../proto/amqp091/field-table.ts';
-import { encodeProperties, headersOf, rewriteProperties } from '../../../../proto/amqp091/properties.ts';
+import { encodeProperties } from '../../../../proto/amqp091/properties.ts';
 import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
@@ -85,26 +85,6 @@ export function messageOf(
   const { qos, payload } = source;
   const properties = propertiesOf(source, exactTopic, origin, nowMs);
   return assemble(address, qos > 0, expirationOf(source.properties), properties, payload, 0, payload.length);
-}
-
-/** Returns the message with an expiry interval that begins at `nowMs`. That of a will begins when it is published. */
-export function restartExpiry(message: Message, nowMs: number): Message {
-  const { bytes, propertiesStart, propertiesEnd, expirationMs } = message;
-  if (expirationMs < 0) return message;
-  const headers = (headersOf(bytes, propertiesStart, propertiesEnd) ?? []).map((field) =>
-    field[0] === Header.expiresAt ? expiryHeader(expirationMs, nowMs) : field,
-  );
-  const timestamp = Math.floor(nowMs / 1000);
-  const properties = rewriteProperties(bytes, propertiesStart, propertiesEnd, { headers, timestamp });
-  return assemble(
-    message.address,
-    message.isPersistent,
-    expirationMs,
-    properties,
-    message.body(),
-    0,
-    message.bodyBytes,
-  );
 }
 
 /** Copies the first part of the body behind the properties. Further parts are views of `body`. */

@@ -5,7 +5,6 @@
  * Unlike in RabbitMQ, a subscriber receives the topic as it was published (`exactTopicOf`), and never an invalid
  * one. These functions create strings: callers cache the results.
  */
-import { matchesFilter } from '../../../../proto/mqtt/topics.ts';
 
 /** Largest short string of AMQP, and so of a routing key or binding key. */
 export const KEY_BYTES_MAX = 255;
@@ -45,12 +44,4 @@ export class TopicMapping {
     const key = this.routingKeyOf(topic);
     return key !== null && this.topicOf(key) === topic ? null : topic;
   }
-}
-
-/**
- * Returns whether a result of `bindingKeyOf` matches a routing key. It agrees with the topic exchange, except that
- * a wildcard at the beginning does not match `$`.
- */
-export function matchesKey(bindingKey: string, routingKey: string): boolean {
-  return routingKey === '' ? bindingKey === '#' : matchesFilter(bindingKey, routingKey, '.', '*');
 }
