@@ -3,18 +3,20 @@
  *
  *   node dist/test/fuzz/main.js [--target NAME] [--cases N] [--seed S] [--first N] [--hex HEX]
  *
- * Without `--target`, it runs all parsers. The target `sessions` starts a node. `--hex` replays one input. With `node
- * --expose-gc`, it prints the memory in use after each target.
+ * Without `--target`, it runs all parsers. The targets `sessions` and `mqtt-sessions` start a node. `--hex` replays
+ * one input. With `node --expose-gc`, it prints the memory in use after each target.
  */
 import { parseArgs } from 'node:util';
 import { FuzzFailure, playInput, runTarget } from './core/run.ts';
 import type { Target } from './core/target.ts';
 import { targets } from './targets/all.ts';
 import { FuzzedNode } from './targets/fuzzed-node.ts';
+import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
 import { sessionsOf } from './targets/sessions.ts';
 
 const SLICE_CASES = 100_000;
 const SLOW_MS = 50;
+const SESSION_TARGETS = ['sessions', 'mqtt-sessions'];
 
 const { values } = parseArgs({
   options: {
@@ -25,11 +27,11 @@ const { values } = parseArgs({
     hex: { type: 'string' },
   },
 });
-const node = values.target === 'sessions' ? await FuzzedNode.start() : null;
-const known = node === null ? targets : [sessionsOf(node)];
+const node = SESSION_TARGETS.includes(values.target ?? '') ? await FuzzedNode.start() : null;
+const known = node === null ? targets : [sessionsOf(node), mqttSessionsOf(node)];
 const chosen = known.filter(({ name }) => values.target === undefined || name === values.target);
 if (chosen.length === 0) {
-  const names = [...targets.map(({ name }) => name), 'sessions'].join(', ');
+  const names = [...targets.map(({ name }) => name), ...SESSION_TARGETS].join(', ');
   console.error(`no target ${values.target}, expected one of ${names}`);
   process.exit(2);
 }

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runTarget } from './core/run.ts';
 import { FuzzedNode } from './targets/fuzzed-node.ts';
+import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
 import { sessionsOf } from './targets/sessions.ts';
 
 const SEEDS: readonly number[] = [3];
@@ -15,17 +16,25 @@ const GROWTH_BYTES_MAX = 24 * 2 ** 20;
 const ownSeed = process.env['WARREN_FUZZ_SEED'];
 const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? '1');
 
-test('malformed sessions end with an error code or a closed socket, disturb no other client and leak no memory', async () => {
-  const node = await FuzzedNode.start();
-  const target = sessionsOf(node);
-  let accepted = 0;
-  for (const seed of ownSeed === undefined ? SEEDS : [...SEEDS, Number(ownSeed)]) {
-    accepted += (await runTarget(target, seed, Math.ceil(target.casesInTests * factor))).accepted;
-  }
-  await node.stop();
-  assert.ok(accepted > 0, 'some sessions go on to their end');
-  const [first = 0] = node.usedBytes;
-  for (const [round, bytes] of node.usedBytes.entries()) {
-    assert.ok(bytes < first + GROWTH_BYTES_MAX, `${bytes} bytes in use after round ${round}, ${first} after the first`);
-  }
-});
+for (const [protocol, targetOf] of [
+  ['AMQP', sessionsOf],
+  ['MQTT', mqttSessionsOf],
+] as const) {
+  test(`malformed ${protocol} sessions end with an error code or a closed socket, disturb no other client and leak no memory`, async (context) => {
+    const node = await FuzzedNode.start();
+    context.after(() => node.stop());
+    const target = targetOf(node);
+    let accepted = 0;
+    for (const seed of ownSeed === undefined ? SEEDS : [...SEEDS, Number(ownSeed)]) {
+      accepted += (await runTarget(target, seed, Math.ceil(target.casesInTests * factor))).accepted;
+    }
+    assert.ok(accepted > 0, 'some sessions go on to their end');
+    const [first = 0] = node.usedBytes;
+    for (const [round, bytes] of node.usedBytes.entries()) {
+      assert.ok(
+        bytes < first + GROWTH_BYTES_MAX,
+        `${bytes} bytes in use after round ${round}, ${first} after the first`,
+      );
+    }
+  });
+}

@@ -10,6 +10,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { type Log, type StartedNode, startNode } from '../../../node/index.ts';
 import type { Operable } from '../../../node/node-options.ts';
+import { RawMqttClient } from '../../mqtt/support/client.ts';
 import { connect } from '../../support/raw-client/connect.ts';
 
 const SESSIONS_PER_VISIT = 100;
@@ -39,6 +40,7 @@ export class FuzzedNode {
     let operable: Operable | null = null;
     const node = await startNode({
       dataDir,
+      mqtt: true,
       log: logInto(problems),
       config: { handshake_timeout: 60_000 },
       testing: { onOperable: (given) => (operable = given) },
@@ -54,11 +56,15 @@ export class FuzzedNode {
     return this.node.ports.amqp!;
   }
 
+  get mqttPort(): number {
+    return this.node.ports.mqtt!;
+  }
+
   /** Checks the node after a session. @throws if it has logged an error or fails to serve another client */
   async afterSession(): Promise<void> {
     assert.deepEqual(this.problems, [], 'the log has no errors');
     this.sessions++;
-    if (this.sessions % SESSIONS_PER_VISIT === 0) await this.visit();
+    if (this.sessions % SESSIONS_PER_VISIT === 0) await Promise.all([this.visit(), this.visitWithMqtt()]);
     if (this.sessions % SESSIONS_PER_VHOST !== 0) return;
     await this.operable.admin.vhosts.delete(VHOST.name);
     await this.addVhost();
@@ -86,6 +92,14 @@ export class FuzzedNode {
     assert.equal((await channel.mustGet(queue, { noAck: true })).body, 'still there');
     await channel.call('queue.delete', { queue });
     connection.destroy();
+  }
+
+  private async visitWithMqtt(): Promise<void> {
+    const client = await RawMqttClient.connect(this.mqttPort);
+    await client.subscribe('visit', 1);
+    await client.publish('visit', 'still there', { qos: 1 });
+    assert.equal(String((await client.receive()).payload), 'still there');
+    await client.disconnect();
   }
 }
 
