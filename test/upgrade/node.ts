@@ -34,6 +34,7 @@ export class UpgradedNode {
     this.settings = {
       ...Object.fromEntries(peers),
       'listeners.tcp.default': String(place.amqp),
+      'mqtt.listeners.tcp.default': '127.0.0.1:0',
       'cluster.port': String(place.peer),
       'cluster.interface': '127.0.0.1',
       'distribution.port': '0',

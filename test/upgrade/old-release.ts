@@ -7,20 +7,25 @@ import { join } from 'node:path';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
-/** The first one whose data and clusters every later release takes over. */
-const COMMIT = '7f12e0a78e';
+const RELEASES = {
+  /** The first one whose data and clusters every later release takes over. */
+  first: { commit: '7f12e0a78e', variable: 'WARREN_UPGRADE_FROM' },
+  /** The last one with feature level 2, which has no MQTT. */
+  level2: { commit: '404f7f36f5', variable: 'WARREN_UPGRADE_FROM_LEVEL_2' },
+};
 
-/** @returns its `bin/warren`; that of the checkout in WARREN_UPGRADE_FROM, where that is set */
-export function oldRelease(): string {
-  const given = process.env['WARREN_UPGRADE_FROM'] ?? '';
+/** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */
+export function oldRelease(name: keyof typeof RELEASES): string {
+  const { commit, variable } = RELEASES[name];
+  const given = process.env[variable] ?? '';
   if (given !== '') return join(given, 'bin/warren');
   const folder = temporaryFolder('old-release');
   const archive = join(folder, 'old.tar');
   try {
-    run(repositoryRoot, 'git', 'archive', '--output', archive, COMMIT);
+    run(repositoryRoot, 'git', 'archive', '--output', archive, commit);
   } catch (cause) {
     const remedy = 'in a shallow clone `git fetch --unshallow` gets it';
-    throw new Error(`commit ${COMMIT}, to upgrade from, is not in the history of ${repositoryRoot}: ${remedy}`, {
+    throw new Error(`commit ${commit}, to upgrade from, is not in the history of ${repositoryRoot}: ${remedy}`, {
       cause,
     });
   }

@@ -12,6 +12,7 @@ import { Load, POLICIES } from '../chaos/load.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { amqpClient } from '../management/objects/support.ts';
 import { ApiClient } from '../management/support/api.ts';
+import { RawMqttClient } from '../mqtt/support/client.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { placesOf, UpgradedNode } from './node.ts';
@@ -22,15 +23,19 @@ const PER_SECOND = 50;
 const PAUSE_MS = 5000;
 
 /** The build takes long and would disturb the measured pauses, so all tests that need it are in this file. */
-const oldProgram = oldRelease();
+const oldProgram = oldRelease('first');
 
-async function startOldCluster(context: TestContext, count: number): Promise<readonly UpgradedNode[]> {
+async function startOldCluster(
+  context: TestContext,
+  count: number,
+  program = oldProgram,
+): Promise<readonly UpgradedNode[]> {
   const folder = temporaryFolder('upgrade');
   writeFileSync(join(folder, 'cookie'), `upgrade ${Math.random()}\n`, { mode: 0o600 });
   const places = await placesOf(count);
   const nodes = places.map((place) => new UpgradedNode(place, places, folder));
   context.after(() => Promise.all(nodes.map((node) => node.stop())));
-  await Promise.all(nodes.map((node) => node.start(oldProgram)));
+  await Promise.all(nodes.map((node) => node.start(program)));
   return nodes;
 }
 
@@ -104,6 +109,40 @@ test('objects on a member of the first release are listed without rates, and the
   assert.deepEqual(await api.ok('GET', `${connection}/channels?columns=consumer_count`), [{ consumer_count: 1 }]);
   const { status, json } = await api.request('DELETE', connection);
   assert.deepEqual([status, json.reason.includes(node)], [503, true]);
+});
+
+test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and get all features at the end', async (context) => {
+  const nodes = await startOldCluster(context, 3, oldRelease('level2'));
+  const [first, second, last] = nodes;
+  assert.ok(first !== undefined && second !== undefined && last !== undefined);
+  const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
+  const { channel } = await amqpClient(last.place.amqp, '/');
+  await channel.assertQueue('readings', { arguments: { 'x-queue-type': 'quorum' } });
+  await channel.bindQueue('readings', 'amq.topic', 'up.*');
+
+  await upgrade(first);
+  const device = await RawMqttClient.connect(first.ready.ports.mqtt, { clientId: 'device' });
+  assert.equal(await device.subscribe('down/+', 1), 1);
+  await upgrade(second);
+  await device.publish('up/a', 'reading', { qos: 1 });
+  const reading = await channel.get('readings', { noAck: true });
+  assert.equal(reading && String(reading.content), 'reading');
+  channel.publish('amq.topic', 'down.a', Buffer.from('command'));
+  assert.equal(String((await device.receive()).payload), 'command');
+  assert.equal(await second.control('-s', 'list_mqtt_connections', 'client_id'), 'device\n');
+  assert.match(await last.control('list_connections', 'protocol'), /MQTT 3-1-1/);
+
+  await upgrade(last);
+  for (const node of nodes) await eventually('', () => featuresDisabled(node));
+  const session = { clientId: 'persistent', clean: false };
+  const before = await RawMqttClient.connect(second.ready.ports.mqtt, session);
+  assert.equal(await before.subscribe('state', 2), 2);
+  await before.disconnect();
+  await device.publish('state', 'on', { qos: 2, retain: true });
+  const after = await RawMqttClient.connect(last.ready.ports.mqtt, session);
+  assert.equal((await after.receive()).qos, 2);
+  await device.subscribe('state');
+  assert.equal((await device.receive()).retain, true);
 });
 
 /** Every client declares, each of them sees what the others have declared, and may use it. */

@@ -1,0 +1,160 @@
+/** The WebSocket transport, with a protocol that only records what it receives. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { type TestContext, test } from 'node:test';
+import { type ClientOptions, WebSocket } from 'ws';
+import type { ClientSocket } from '../../node/protocols/client-socket.ts';
+import { ConnectionRoom } from '../../node/protocols/connection-room.ts';
+import { Handshakes } from '../../node/protocols/handshakes.ts';
+import { Listener } from '../../node/protocols/listener.ts';
+import { SystemTimers } from '../../node/protocols/timers.ts';
+import type { WebSocketEndpoint } from '../../node/protocols/websocket/endpoint.ts';
+import { WebSocketAcceptor } from '../../node/protocols/websocket/websocket-acceptor.ts';
+import { WAIT_MS_MAX, waitFor } from '../support/wait-for.ts';
+
+const ENDPOINT: WebSocketEndpoint = {
+  prefix: 'web_test',
+  path: '/ws',
+  subProtocols: ['one'],
+  isText: false,
+  origins: ['https://app.example'],
+  connectionsMax: Infinity,
+  requestMs: WAIT_MS_MAX,
+  idleMs: null,
+  messageBytesMax: 2_000_000,
+  loginBytesMax: 1000,
+};
+const ignore = (): void => {};
+
+async function startPort(context: TestContext, endpoint: Partial<WebSocketEndpoint> = {}) {
+  const handshakes = new Handshakes(100, ignore);
+  const room = new ConnectionRoom({ descriptors: Infinity, connections: Infinity }, handshakes, ignore);
+  const parts = { handshakes, room, timers: new SystemTimers(), log: { warning: ignore } };
+  const served: { socket: ClientSocket; tcp: Socket }[] = [];
+  const chunks: Buffer[] = [];
+  const { accept } = new WebSocketAcceptor({ ...ENDPOINT, ...endpoint }, parts, (socket, request) => {
+    served.push({ socket, tcp: request.socket });
+    socket.listen({ onData: (chunk) => chunks.push(chunk), borrow: () => false, onEnd: ignore, onClosed: ignore });
+  });
+  const listener = await Listener.open(
+    { host: '127.0.0.1', port: 0 },
+    { backlog: 8, tls: null, proxy: null },
+    parts,
+    accept,
+  );
+  context.after(async () => {
+    listener.close();
+    for (const { socket } of served) socket.destroy();
+    await waitFor(() => room.count + handshakes.count === 0);
+  });
+  const open = async (path = '/ws', protocols: readonly string[] = ['one'], options: ClientOptions = {}) => {
+    const client = new WebSocket(`ws://127.0.0.1:${listener.port}${path}`, [...protocols], options);
+    await once(client, 'open');
+    return { client: client.on('error', ignore), ...served.at(-1)! };
+  };
+  return { port: listener.port, open, chunks, room };
+}
+
+test('path, sub-protocol and origin decide whether a request is accepted', async (context) => {
+  const { open } = await startPort(context);
+  for (const [path, protocols, options, expected] of [
+    ['/ws?a=b', ['other', 'one'], {}, /^one$/],
+    ['/ws', ['one'], { origin: 'http://localhost:3000' }, /^one$/],
+    ['/ws', ['one'], { origin: 'https://app.example' }, /^one$/],
+    ['/ws', ['one'], { origin: 'https://app.example.test' }, /403/],
+    ['/ws', ['one'], { origin: 'null' }, /403/],
+    ['/ws', ['one'], { origin: 'https://other.example', protocolVersion: 8 }, /403/],
+    ['/ws', ['one'], { headers: { cookie: 'a'.repeat(17_000) } }, /431/],
+    ['/ws', ['other'], {}, /400/],
+    ['/ws', [], {}, /400/],
+    ['/wss', ['one'], {}, /404/],
+  ] as const) {
+    assert.match(await open(path, protocols, options).then(({ client }) => client.protocol, String), expected);
+  }
+});
+
+test('other requests get an error, and their connection is closed', async (context) => {
+  const { port } = await startPort(context);
+  const head = 'GET /ws HTTP/1.1\r\nhost: a\r\n';
+  const upgrade = `${head}connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-protocol: one\r\n\r\n`;
+  for (const [request, expected] of [
+    [`${head}\r\n`, / 426 /],
+    ['\x10\x00', / 400 /],
+    [upgrade, / 400 /],
+    [`${head}\r\n${upgrade}`, / 426 /],
+  ] as const) {
+    const socket = connect(port, '127.0.0.1');
+    socket.write(request);
+    assert.match((await socket.toArray()).join(''), expected);
+  }
+});
+
+test('silent connections are closed, before and after the upgrade', async (context) => {
+  await once(connect((await startPort(context, { requestMs: 20 })).port, '127.0.0.1'), 'close');
+  const { open, room } = await startPort(context, { idleMs: 20 });
+  await open();
+  await waitFor(() => room.count === 0);
+});
+
+test('the number of WebSockets is limited', async (context) => {
+  const { open, room } = await startPort(context, { connectionsMax: 1 });
+  const { client } = await open();
+  await assert.rejects(open(), /503/);
+  client.close();
+  await waitFor(() => room.count === 0);
+  await open();
+});
+
+test('text and oversized messages close the WebSocket with their codes', async (context) => {
+  const { open, chunks } = await startPort(context, { messageBytesMax: 10 });
+  for (const [message, code] of [
+    ['text', 1003],
+    [Buffer.alloc(11), 1009],
+  ] as const) {
+    const { client } = await open();
+    client.send(message);
+    assert.equal((await once(client, 'close'))[0], code);
+  }
+  assert.deepEqual(chunks, []);
+});
+
+test('a large message is read only after the first answer, and not during a pause', async (context) => {
+  const { open, chunks } = await startPort(context);
+  const { client, socket, tcp } = await open();
+  client.send(Buffer.alloc(1_000_000));
+  await waitFor(() => tcp.isPaused());
+  socket.pause();
+  socket.write([Buffer.from('welcome')], ignore);
+  await once(client, 'message');
+  assert.ok(tcp.isPaused() && tcp.bytesRead < 300_000);
+  socket.resume();
+  await waitFor(() => chunks[0]?.length === 1_000_000);
+});
+
+test('a client that does not read delays writes, and its pings do not add up', async (context) => {
+  const { open, chunks } = await startPort(context);
+  const { client, socket } = await open();
+  const pongs: string[] = [];
+  let isWritten = false;
+  client.on('pong', (data) => pongs.push(String(data))).pause();
+  socket.write([Buffer.alloc(48_000_000)], () => {
+    isWritten = true;
+  });
+  for (let i = 1; i <= 100; i++) client.ping(String(i));
+  client.send(Buffer.from('end'));
+  await waitFor(() => chunks.length === 1);
+  assert.equal(isWritten, false);
+  client.resume();
+  await waitFor(() => isWritten && pongs.includes('100'));
+  assert.deepEqual(pongs, ['1', '100']);
+});
+
+test('a text protocol sends each write as one message, also right before the end', async (context) => {
+  const { client, socket } = await (await startPort(context, { isText: true })).open();
+  const text = Buffer.from('ä');
+  socket.write([text.subarray(0, 1), text.subarray(1)], ignore);
+  socket.end();
+  const [message, [code]] = await Promise.all([once(client, 'message'), once(client, 'close')]);
+  assert.deepEqual([message, code], [[text, false], 1000]);
+});
