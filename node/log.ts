@@ -52,7 +52,7 @@ export async function createLog(options: LogOptions): Promise<Log> {
   );
   const writerOf = (level: keyof Log): Log[keyof Log] =>
     logger.isLevelEnabled(level)
-      ? (text, fields) => logger[level](redact(fields ?? {}), hideCredentials(text))
+      ? (text, fields) => logger[level](fields && redact(fields), hideCredentials(text))
       : silentLog[level];
   const log: Log = {
     debug: writerOf('debug'),
@@ -150,7 +150,8 @@ export function printable(text: string): string {
 }
 
 /** Returns a text with its fields, without secrets: `text  key=value`. */
-export function plainText(text: string, fields: LogFields): string {
+export function plainText(text: string, fields?: LogFields): string {
+  if (fields === undefined) return hideCredentials(text);
   const pairs = Object.entries(redact(fields)).map(([name, value]) => `${name}=${shown(value)}`);
   return [hideCredentials(text), ...pairs].join('  ');
 }

@@ -79,7 +79,7 @@ export class RecentLog implements Log {
       .slice(-filter.count);
   }
 
-  private keep(ring: RingQueue<LogLine>, level: LineLevel, text: string, fields: LogFields = {}): void {
+  private keep(ring: RingQueue<LogLine>, level: LineLevel, text: string, fields?: LogFields): void {
     if (!this.levels.includes(level)) return;
     if (ring.length === LINES_MAX) ring.shift();
     ring.push({ id: ++this.lastId, timestamp: this.clock.wallMs(), level, text: truncated(plainText(text, fields)) });
