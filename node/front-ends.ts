@@ -23,6 +23,7 @@ import type { ClientPorts, NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
 import type { ListenerTls } from './protocols/accept/acceptor.ts';
 import { ChannelPace } from './protocols/amqp091/channel-pace.ts';
+import { StartFrame } from './protocols/amqp091/start-frame.ts';
 import { BufferPool } from './protocols/buffer-pool.ts';
 import { ConnectionRoom } from './protocols/connection-room.ts';
 import { Endings } from './protocols/endings.ts';
@@ -199,6 +200,7 @@ function contextOf(
     endings: new Endings(broker.turn),
     inputTurn: new InputTurn(broker.turn, broker.clock),
     channelPace: new ChannelPace(broker.clock),
+    startFrame: new StartFrame(),
     unfinished: new UnfinishedContents(
       unfinishedBytesMax(values.unfinishedContentBytes, limitBytes, values.maxMessageBytes),
     ),

@@ -3,6 +3,7 @@ import type { Access } from '../access/access.ts';
 import type { BrokerForFrontEnds } from '../broker/front-end.ts';
 import type { CertificateLogin } from '../tls/certificate-user.ts';
 import type { ChannelPace } from './amqp091/channel-pace.ts';
+import type { StartFrame } from './amqp091/start-frame.ts';
 import type { BufferPool } from './buffer-pool.ts';
 import type { ConnectionRoom } from './connection-room.ts';
 import type { Endings } from './endings.ts';
@@ -59,4 +60,5 @@ export interface FrontEndContext {
   readonly unfinished: UnfinishedContents;
   readonly inputTurn: InputTurn;
   readonly channelPace: ChannelPace;
+  readonly startFrame: StartFrame;
 }

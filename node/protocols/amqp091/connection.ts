@@ -139,8 +139,12 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   }
 
   send(channelNumber: number, method: Method): void {
+    this.sendFrame(methodFrame(channelNumber, method));
+  }
+
+  sendFrame(frame: Buffer): void {
     this.counters.sentFrames++;
-    this.outbox.append(methodFrame(channelNumber, method));
+    this.outbox.append(frame);
   }
 
   sendMethod(method: Method): void {

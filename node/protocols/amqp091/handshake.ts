@@ -21,7 +21,7 @@ import { externalUser, offeredMechanisms } from './mechanisms.ts';
 import { connectionError } from './method-errors.ts';
 import type { ProtocolVersion } from './protocol.ts';
 import { amqPlainCredentials, type Credentials, plainCredentials } from './sasl.ts';
-import { serverProperties } from './server-properties.ts';
+import type { StartFrame } from './start-frame.ts';
 
 /** The frame size that every peer must accept (FRAME_MIN_SIZE in RabbitMQ). */
 export const FRAME_MAX_MIN = 4096;
@@ -30,7 +30,8 @@ export interface HandshakeHost {
   readonly peerHost: string;
   readonly name: string;
   readonly socket: Pick<ClientSocket, 'host' | 'peerPort' | 'isTls' | 'accessHost' | 'peerNames'>;
-  readonly context: { readonly broker: { readonly events: ClientEvents } };
+  readonly context: { readonly broker: { readonly events: ClientEvents }; readonly startFrame: StartFrame };
+  sendFrame(frame: Buffer): void;
   sendMethod(method: Method): void;
   /** Sends nothing, and closes the socket after three seconds. */
   closeSilently(reason: string): void;
@@ -66,15 +67,8 @@ export class Handshake {
   }
 
   start(version: ProtocolVersion): void {
-    const isOld = version === '0-8';
-    this.host.sendMethod({
-      name: 'connection.start',
-      versionMajor: isOld ? 8 : 0,
-      versionMinor: isOld ? 0 : 9,
-      serverProperties: serverProperties(this.product, !isOld),
-      mechanisms: offeredMechanisms(this.settings, this.host.socket).join(' '),
-      locales: 'en_US',
-    });
+    const mechanisms = offeredMechanisms(this.settings, this.host.socket).join(' ');
+    this.host.sendFrame(this.host.context.startFrame.encode(version, mechanisms, this.product));
   }
 
   /**

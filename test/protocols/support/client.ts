@@ -1,6 +1,7 @@
 /** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
 import { ChannelPace } from '../../../node/protocols/amqp091/channel-pace.ts';
+import { StartFrame } from '../../../node/protocols/amqp091/start-frame.ts';
 import { BufferPool } from '../../../node/protocols/buffer-pool.ts';
 import { ConnectionRoom } from '../../../node/protocols/connection-room.ts';
 import { Endings } from '../../../node/protocols/endings.ts';
@@ -85,6 +86,7 @@ export class TestClient {
       endings: new Endings(this.turns.turn),
       inputTurn: new InputTurn(this.turns.turn, this.broker.clock),
       channelPace: new ChannelPace(this.broker.clock),
+      startFrame: new StartFrame(),
       unfinished: new UnfinishedContents(UNFINISHED_BYTES_MAX),
     };
     const { seen } = this;
