@@ -1,13 +1,18 @@
 /** The ports of MQTT: plugins, TLS and the PROXY protocol. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { test } from 'node:test';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
+import { promisify } from 'node:util';
+import type { StartNodeOptions } from '../../node/index.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { version1 } from '../support/proxy-headers.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
 import { eventually } from '../support/wait-for.ts';
 import { RawMqttClient } from './support/client.ts';
 import { type MqttNode, startMqttNode } from './support/node.ts';
@@ -17,38 +22,51 @@ const host = '127.0.0.1';
 const listenersOf = ({ admin }: MqttNode) =>
   admin.node.status().listeners.filter(({ protocol }) => protocol.includes('mqtt'));
 
+/** Starts a node, and adds a function that runs `warrenctl plugins` for it. */
+async function startWithPlugins(context: TestContext, { config }: StartNodeOptions = {}) {
+  const cookie = randomBytes(16).toString('hex');
+  const started = await startMqttNode(context, {
+    admin: true,
+    config: { ...config, 'warren.cookie': cookie, 'distribution.port': 0 },
+  });
+  const target = ['--erlang-cookie', cookie, '--address', `${host}:${started.node.ports.admin}`];
+  const plugins = (...words: readonly string[]) =>
+    promisify(execFile)(process.execPath, [join(repositoryRoot, 'bin/warrenctl'), 'plugins', ...words, ...target]);
+  return { ...started, plugins };
+}
+
 test('disabling a plugin closes its port and its connections, and sessions survive', async (context) => {
-  const node = await startMqttNode(context);
+  const node = await startWithPlugins(context);
   const session = { clientId: 'device', clean: false };
   const silent = await RawMqttClient.open(node.port);
   const device = await RawMqttClient.connect(node.port, session);
   await device.subscribe('a', 1);
   const browser = await RawMqttClient.connect(await webSocketStream(node.webSocketUrl));
 
-  await node.admin.node.plugins.change('disable', ['rabbitmq_web_mqtt']);
+  await node.plugins('disable', 'rabbitmq_web_mqtt');
   await browser.closed();
   await device.ping();
-  await node.admin.node.plugins.change('disable', ['rabbitmq_mqtt']);
+  await node.plugins('disable', 'rabbitmq_mqtt');
   await Promise.all([device.closed(), silent.closed()]);
   assert.deepEqual(listenersOf(node), []);
 
-  await node.admin.node.plugins.change('enable', ['rabbitmq_web_mqtt']);
+  await node.plugins('enable', 'rabbitmq_web_mqtt');
   const again = await RawMqttClient.connect(listenersOf(node)[0]!.port, session);
   assert.equal(again.connack.sessionPresent, true);
 });
 
 test('an unusable port causes a warning at the start, and makes the command that enables it fail', async (context) => {
   const first = await startMqttNode(context);
-  const node = await startMqttNode(context, {
+  const node = await startWithPlugins(context, {
     config: { 'web_mqtt.tcp.port': first.port, 'mqtt.listeners.ssl.default': `${host}:0` },
   });
   const warnings = () => node.admin.node.status().warnings.join();
   assert.match(warnings(), /MQTT over TLS is not served: .*certfile/);
   assert.match(warnings(), /is taken by another program; set another one with web_mqtt.tcp.port/);
-  await node.admin.node.plugins.change('disable', ['rabbitmq_web_mqtt']);
+  await node.plugins('disable', 'rabbitmq_web_mqtt');
   assert.doesNotMatch(warnings(), /is taken/);
-  await assert.rejects(node.admin.node.plugins.change('enable', ['rabbitmq_web_mqtt']), /is taken/);
-  assert.ok(!node.admin.node.plugins.enabled().includes('rabbitmq_web_mqtt'));
+  await assert.rejects(node.plugins('enable', 'rabbitmq_web_mqtt'), /is taken/);
+  await assert.rejects(node.plugins('is_enabled', 'rabbitmq_web_mqtt'), { code: 69 });
   await RawMqttClient.connect(node.port);
 });
 

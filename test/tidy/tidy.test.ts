@@ -126,6 +126,7 @@ test('packages are used where they belong', () => {
     [/^commander$/, /^node\/cli\/commander\.ts$/],
     [/^jose$/, /^node\/access\/backends\/oauth2\//],
     [/^ldapts$/, /^node\/access\/backends\/ldap\/connection\.ts$/],
+    [/^ws$/, /^node\/protocols\/websocket\//],
     [/^(preact|@preact\/signals)(\/|$)/, /^node\/management\/ui\//],
     [/^uplot(\/|$)/, /^node\/management\/ui\/charts\//],
     [/^pino$/, /^node\/log-pino\.ts$/],
