@@ -17,6 +17,8 @@ const run = promisify(execFile);
 class WarrenCluster {
   name = 'warren';
   static missing = WarrenNode.missing;
+  /** Additional settings of all nodes, as `key=value`. */
+  settings = [];
   #child = null;
   #endedWith = null;
 
@@ -29,8 +31,9 @@ class WarrenCluster {
   async start() {
     this.readyFile = join(this.folder, 'ready.json');
     const place = ['--data-dir', join(this.folder, 'data'), '--ready-file', this.readyFile];
+    const words = ['--nodes', String(this.count), ...place, ...this.settings.flatMap((each) => ['--set', each])];
     const script = join(WarrenNode.checkout, 'deploy/cluster.mjs');
-    const child = this.workshop.start(process.execPath, [script, '--nodes', String(this.count), ...place], {
+    const child = this.workshop.start(process.execPath, [script, ...words], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
     this.#child = child;
@@ -97,6 +100,10 @@ class RabbitCluster {
   static missing = RabbitNode.missing;
   ports = [];
   pids = [];
+  /** Names of the enabled plugins. Set them before the first start. */
+  plugins = [];
+  /** Additional lines of rabbitmq.conf: one list for each node. */
+  settingsByNode = [];
   #children = [];
   #nameServer = null;
   /** Environment of the node that was started last. RabbitMQ's tools need it to find the cluster. */
@@ -129,9 +136,10 @@ class RabbitCluster {
       'log.console.level = error',
       'cluster_formation.peer_discovery_backend = classic_config',
       ...this.ports.map((each, i) => `cluster_formation.classic_config.nodes.${i + 1} = ${nodeName(each)}`),
+      ...(this.settingsByNode[this.ports.indexOf(port)] ?? []),
     ];
     writeFileSync(join(place, 'rabbitmq.conf'), `${settings.join('\n')}\n`);
-    writeFileSync(join(place, 'enabled_plugins'), '[].\n');
+    writeFileSync(join(place, 'enabled_plugins'), `[${this.plugins.join(',')}].\n`);
     const env = {
       ...process.env,
       HOME: this.folder, // the folder of the cookie

@@ -81,7 +81,8 @@ export class LoadGenerator {
   }
 }
 
-function figuresOf({ status, stdout, stderr, isTimedOut }) {
+/** Returns the figures of a load generator that has ended. */
+export function figuresOf({ status, stdout, stderr, isTimedOut }) {
   const line = stdout.split('\n').findLast((line) => line.startsWith('{'));
   if (isTimedOut) throw new Error('not done in the time given');
   if (line === undefined || (status !== 0 && status !== orderLost)) {
