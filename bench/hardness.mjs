@@ -4,7 +4,8 @@
 // witness was disconnected or the broker died.
 //
 //   node bench/hardness.mjs [--only NAME,...] [--seconds 3] [--real-time]
-//                           [--uri amqp://... [--pid PID]] [--program FILE] [--profile FOLDER] [--node-flags '...'] [--list]
+//                           [--uri amqp://... [--pid PID] [--mqtt-port PORT]]
+//                           [--program FILE] [--profile FOLDER] [--node-flags '...'] [--list]
 //
 // `--real-time` (root, Linux) gives broker and witness real-time priority, so that other programs hardly
 // affect the figures. The misbehaving client gets the remaining time, before all other programs (nice -15).
@@ -23,6 +24,7 @@ const { values: options } = parseArgs({
     'real-time': { type: 'boolean', default: false },
     uri: { type: 'string' },
     pid: { type: 'string' },
+    'mqtt-port': { type: 'string' },
     program: { type: 'string' },
     profile: { type: 'string' },
     'node-flags': { type: 'string', default: '' },
@@ -38,7 +40,9 @@ if (options.list) {
   console.log(`${alarmsName}: memory and disk alarms under load`);
   process.exit(0);
 }
-const names = options.only?.split(',') ?? [...Object.keys(offenders), alarmsName];
+const hasMqtt = options.uri === undefined || options['mqtt-port'] !== undefined;
+const possible = Object.keys(offenders).filter((name) => hasMqtt || !offenders[name].isMqtt);
+const names = options.only?.split(',') ?? [...possible, alarmsName];
 const unknown = names.filter((name) => name !== alarmsName && offenders[name] === undefined);
 if (unknown.length > 0) {
   console.error(`hardness: no offender is called ${unknown.join(', ')}; --list shows them`);
@@ -69,8 +73,8 @@ if (names.includes(alarmsName) && options.uri === undefined) {
 }
 
 async function runOne(name) {
-  const { what, settings, raisesAlarm = false } = offenders[name];
-  const broker = await brokerFor(settings);
+  const { what, raisesAlarm = false } = offenders[name];
+  const broker = await brokerFor(offenders[name]);
   const memory = new MemoryWatch(broker.pid);
   let witness = null;
   let offender = null;
@@ -102,11 +106,12 @@ async function runOne(name) {
   }
 }
 
-function brokerFor(settings) {
+function brokerFor({ settings, isMqtt }) {
   if (options.uri !== undefined) {
-    return runningBroker({ uri: options.uri, pid: options.pid === undefined ? null : Number(options.pid) });
+    const pid = options.pid === undefined ? null : Number(options.pid);
+    return runningBroker({ uri: options.uri, pid, mqttPort: Number(options['mqtt-port']) });
   }
   const nodeFlags = options['node-flags'].split(' ').filter((flag) => flag !== '');
   if (options.profile !== undefined) nodeFlags.push('--cpu-prof', `--cpu-prof-dir=${options.profile}`);
-  return startBroker({ program: options.program, settings, nodeFlags, isRealTime });
+  return startBroker({ program: options.program, settings, nodeFlags, isRealTime, isMqtt });
 }

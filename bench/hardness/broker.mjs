@@ -26,20 +26,21 @@ function wander(pid) {
   }, wanderMs);
 }
 
-export function runningBroker({ uri, pid }) {
+export function runningBroker({ uri, pid, mqttPort }) {
   const { hostname, port, username, password } = new URL(uri);
   const login = username === '' ? {} : { user: decodeURIComponent(username), password: decodeURIComponent(password) };
-  const address = { host: hostname, port: Number(port || 5672), ...login };
+  const address = { host: hostname, port: Number(port || 5672), mqttPort, ...login };
   return { address, pid, isRunning: () => true, output: () => '', stop: async () => {} };
 }
 
-export async function startBroker({ program, settings = {}, nodeFlags = [], folder = null, isRealTime }) {
+export async function startBroker({ program, settings = {}, nodeFlags = [], folder = null, isRealTime, isMqtt }) {
   const own = folder ?? mkdtempSync(join(tmpdir(), 'warren-hardness-'));
   const readyFile = join(own, 'ready.json');
   const all = {
     'listeners.tcp.default': '127.0.0.1:0',
     'distribution.port': '0',
     'log.console.level': 'error',
+    ...(isMqtt ? { 'mqtt.listeners.tcp.default': '127.0.0.1:0' } : {}),
     ...settings,
   };
   const words = ['--data-dir', join(own, 'data'), '--ready-file', readyFile];
@@ -65,7 +66,7 @@ export async function startBroker({ program, settings = {}, nodeFlags = [], fold
   }
   const wandering = isRealTime ? wander(pid) : null;
   return {
-    address: { host: '127.0.0.1', port: ports.amqp },
+    address: { host: '127.0.0.1', port: ports.amqp, mqttPort: ports.mqtt },
     pid,
     isRunning,
     output: () => output,

@@ -38,17 +38,17 @@ export class Client {
       this.#read(Buffer.from(buffer));
       return !this.#isSlow;
     };
-    const { isBytewise = false } = socketOptions;
+    const { isBytewise = false, onData = (chunk) => this.#read(chunk) } = socketOptions;
     const socket = new Socket(isBytewise ? { onread: { buffer: Buffer.alloc(1), callback } } : {});
     this.#socket = socket;
     socket.on('error', (error) => this.#tell(`socket: ${error.code}`));
     socket.on('close', () => {
       this.isClosed = true;
     });
-    socket.on('data', (chunk) => this.#read(chunk));
+    socket.on('data', onData);
   }
 
-  /** Returns a connected socket without a handshake. */
+  /** Returns a connected socket without a handshake. The option `onData` replaces the AMQP parser. */
   static async dial({ host, port }, socketOptions = {}) {
     const client = new Client(socketOptions);
     const socket = client.#socket;

@@ -105,7 +105,7 @@ export const connecting = {
 };
 
 /** Opens connections without end, `atATime` of them at once. `once` gets a function that keeps the error texts. */
-async function openWithoutEnd(world, once) {
+export async function openWithoutEnd(world, once) {
   await world.begin();
   let count = 0;
   let told = '';

@@ -2,9 +2,10 @@
 import { connecting } from './connecting.mjs';
 import { consuming } from './consuming.mjs';
 import { declaring } from './declaring.mjs';
+import { mqtt } from './mqtt/offenders.mjs';
 import { publishing } from './publishing.mjs';
 import { reading } from './reading.mjs';
 import { shapes } from './shapes.mjs';
 
-/** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm}. */
-export const offenders = { ...connecting, ...reading, ...publishing, ...consuming, ...declaring, ...shapes };
+/** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt}. */
+export const offenders = { ...connecting, ...reading, ...publishing, ...consuming, ...declaring, ...shapes, ...mqtt };
