@@ -13,7 +13,7 @@
 
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
-import { type BufferPool, LARGE_BUFFER_BYTES, SMALL_BUFFER_BYTES } from './buffer-pool.ts';
+import { type BufferPool, LARGE_BUFFER_BYTES } from './buffer-pool.ts';
 import type { ClientSocket } from './client-socket.ts';
 
 /** Unsent bytes above which consumers are paused. A fast client reads this much in two to four turns. */
@@ -78,7 +78,7 @@ export class Outbox implements Flushable {
   private pendingBytes = 0;
   private pendingControlBytes = 0;
   private readonly flights = new RingQueue<Flight>();
-  private isLastFlushLarge = false;
+  private lastFlushBytes = 0;
   private isFlushDue = false;
   private state: 'open' | 'ending' | 'overflown' | 'closed' = 'open';
 
@@ -172,7 +172,7 @@ export class Outbox implements Flushable {
   }
 
   private send(): void {
-    this.isLastFlushLarge = this.pendingBytes > SMALL_BUFFER_BYTES;
+    this.lastFlushBytes = this.pendingBytes;
     this.flights.push(new Flight(this.pendingBytes, this.pendingControlBytes, this.used));
     this.owner.onSent(this.pendingBytes);
     this.socket.write(this.pieces, this.onWritten);
@@ -217,8 +217,8 @@ export class Outbox implements Flushable {
   private changeBuffer(bytes: number): void {
     this.sealPiece();
     if (this.buffer.length > 0) this.used.push(this.buffer);
-    const isBusy = this.isLastFlushLarge || this.pieces.length > 0;
-    this.buffer = this.pool.take(isBusy ? Math.max(bytes, LARGE_BUFFER_BYTES) : bytes);
+    const expectedBytes = Math.min(Math.max(this.lastFlushBytes, this.pendingBytes + bytes), LARGE_BUFFER_BYTES);
+    this.buffer = this.pool.take(Math.max(bytes, expectedBytes));
     this.at = 0;
     this.pieceStart = 0;
   }

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import {
   BufferPool,
   LARGE_BUFFER_BYTES,
+  MEDIUM_BUFFER_BYTES,
   PART_BUFFER_BYTES,
   PARTS_KEPT_MS,
   SMALL_BUFFER_BYTES,
@@ -87,16 +88,18 @@ test('the pool drops parts that were unused for a while', () => {
   assert.ok(!parts.includes(pool.take(PART_BUFFER_BYTES)), 'the other two were not');
 });
 
-test('idle connections take small buffers, busy ones large ones', () => {
+test('idle connections take small buffers, busier ones larger ones', () => {
   const { turns, outbox } = outboxWith();
   outbox.append(Buffer.alloc(8));
   assert.equal(outbox.buffer.length, SMALL_BUFFER_BYTES);
   turns.endAll();
-  for (let i = 0; i < 100; i++) outbox.append(Buffer.alloc(100));
-  assert.equal(outbox.buffer.length, LARGE_BUFFER_BYTES);
-  turns.endAll();
-  outbox.append(Buffer.alloc(8));
-  assert.equal(outbox.buffer.length, LARGE_BUFFER_BYTES);
+  for (const [count, bufferBytes] of [[100, MEDIUM_BUFFER_BYTES], [1000, LARGE_BUFFER_BYTES]] as const) {
+    for (let i = 0; i < count; i++) outbox.append(Buffer.alloc(100));
+    assert.equal(outbox.buffer.length, bufferBytes);
+    turns.endAll();
+    outbox.append(Buffer.alloc(8));
+    assert.equal(outbox.buffer.length, bufferBytes);
+  }
 });
 
 test('flow closes once above the high-water mark and opens at half of it', () => {
