@@ -8,6 +8,10 @@ export interface Timers {
   after(delayMs: number, run: () => void): TimerHandle;
 }
 
+export function delay(timers: Timers, delayMs: number): Promise<void> {
+  return new Promise((resolve) => timers.after(delayMs, resolve));
+}
+
 class SystemTimerHandle implements TimerHandle {
   private readonly timeout: NodeJS.Timeout;
 

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
+import { lateQueues } from '../support/queues/late-queue.ts';
+import { movedQueues } from '../support/queues/moved-queue.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
 import { disconnectReason, startLoggedNode } from './support/logged-node.ts';
 
@@ -64,6 +66,17 @@ test('a resumed session gets its unacknowledged messages with their packet ids a
   for (const packet of sent) assert.deepEqual({ ...(await second.receive()) }, { ...packet, dup: true });
 });
 
+test('a delivery that began with QoS 2 keeps it after the subscription was lowered', async () => {
+  const fields = { protocolVersion: 4, clientId: 'lowered', clean: false } as const;
+  const first = await connect(fields);
+  await first.subscribe('lowered', 2);
+  await publisher.publish('lowered', '', { qos: 2 });
+  const sent = await first.next('publish');
+  await first.subscribe('lowered', 1);
+  await first.disconnect();
+  assert.deepEqual({ ...(await (await connect(fields)).receive()) }, { ...sent, dup: true });
+});
+
 test('a packet id is not used again before it is acknowledged', async () => {
   const client = await connect();
   await client.subscribe('wrapped', 1);
@@ -106,6 +119,15 @@ test('the first topics that are sent get the topic aliases of the client', async
     await publisher.publish(published, '');
     const { topic, properties } = await client.receive();
     assert.deepEqual([topic, properties?.topicAlias], expected);
+  }
+});
+
+test('consecutive messages of a topic each have their own properties', async () => {
+  const client = await connect();
+  await client.subscribe('typed');
+  for (const contentType of ['a', 'a', 'b', undefined, 'b', 'bb']) {
+    await publisher.publish('typed', '', contentType === undefined ? {} : { properties: { contentType } });
+    assert.equal((await client.receive()).properties?.contentType, contentType);
   }
 });
 
@@ -157,3 +179,19 @@ test('a client that never acknowledges is disconnected after consumer_timeout', 
   await client.publish('ignored', '', { qos: 1 });
   assert.equal(await disconnectReason(client), ReasonCode.implementationSpecificError);
 });
+
+for (const [how, createQueue] of [
+  ['late', lateQueues(7)],
+  ['"moved"', movedQueues(7)],
+] as const) {
+  test(`messages arrive once and in order from queues that answer ${how}`, async (t) => {
+    const node = await startLoggedNode(t, { testing: { createQueue } });
+    for (let round = 0; round < 12; round++) {
+      const qos = ([0, 1, 2] as const)[round % 3]!;
+      const client = await node.connect();
+      assert.equal(await client.subscribe(`${round}`, qos), qos);
+      await Promise.all(Array.from({ length: 30 }, (_, i) => client.publish(`${round}`, `${i}`, { qos })));
+      for (let i = 0; i < 30; i++) assert.equal(Number((await client.receive()).payload), i);
+    }
+  });
+}

@@ -130,7 +130,9 @@ test('a blocked client that leaves is released, and only its QoS 0 messages are 
   const { size } = await column('connections', 'state');
   const client = await connect();
   alarms.set('disk', true);
-  for (const qos of [1, 0, 0] as const) send(client, 'left', qos, 1);
+  const aliased = { properties: { topicAlias: 1 }, dup: false, retain: false };
+  client.send({ cmd: 'publish', topic: 'left', payload: '', qos: 1, messageId: 1, ...aliased });
+  for (let i = 0; i < 2; i++) await client.publish('', '', aliased);
   client.socket.end();
   await eventually(size, async () => (await column('connections', 'state')).size);
   assert.equal((await column('queues', 'messages')).get('left'), 2);

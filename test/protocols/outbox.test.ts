@@ -93,7 +93,10 @@ test('idle connections take small buffers, busier ones larger ones', () => {
   outbox.append(Buffer.alloc(8));
   assert.equal(outbox.buffer.length, SMALL_BUFFER_BYTES);
   turns.endAll();
-  for (const [count, bufferBytes] of [[100, MEDIUM_BUFFER_BYTES], [1000, LARGE_BUFFER_BYTES]] as const) {
+  for (const [count, bufferBytes] of [
+    [100, MEDIUM_BUFFER_BYTES],
+    [1000, LARGE_BUFFER_BYTES],
+  ] as const) {
     for (let i = 0; i < count; i++) outbox.append(Buffer.alloc(100));
     assert.equal(outbox.buffer.length, bufferBytes);
     turns.endAll();

@@ -121,7 +121,7 @@ export class MqttClient implements ClientConnection, SessionClient, ExactlyOnceC
     }
     this.isWillDue = reasonCode !== ReasonCode.success;
     this.context.node.log.info(`${this.identity.connectionName}: closed by the client`);
-    this.connection.end();
+    this.connection.end(true);
   }
 
   /** Called once, when the connection ends. */

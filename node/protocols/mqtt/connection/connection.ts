@@ -228,8 +228,11 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     this.end();
   }
 
-  /** Releases the client, sends the remaining output, and closes the socket. */
-  end(): void {
+  /**
+   * Releases the client, sends the remaining output, and closes the socket.
+   * @param isClientDone true if no input can follow, so that a plain socket needs no lingering close
+   */
+  end(isClientDone = false): void {
     if (this.isEnded) return;
     this.state = 'ended';
     this.context.node.handshakes.end(this);
@@ -237,6 +240,10 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     this.input.discard();
     this.client?.release();
     if (this.isSocketClosed) return;
+    if (isClientDone && this.outbox.unsentBytes === 0 && !this.isWebSocket && !this.socket.isTls) {
+      this.socket.destroy();
+      return;
+    }
     this.setTimer(CLOSE_TIMEOUT_MS, () => this.socket.destroy());
     this.outbox.end();
   }

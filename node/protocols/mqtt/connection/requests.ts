@@ -119,16 +119,15 @@ export class Requests implements Flushable, AlarmListener {
   /** Returns false if the publish has to wait. */
   private tryPublish(view: PublishView): boolean {
     const { publishing, connection } = this.client;
-    if (this.alarms.reason !== null || !publishing.hasRoom) {
-      if (connection.input.endCause === null) {
-        this.hold();
-        return false;
-      }
-      // The client has left. It will repeat unacknowledged messages, but not those with QoS 0.
-      if (view.qos > 0 || this.alarms.isMemoryCritical) return true;
+    const isBlocked = this.alarms.reason !== null || !publishing.hasRoom;
+    if (isBlocked && connection.input.endCause === null) {
+      this.hold();
+      return false;
     }
     try {
-      publishing.publish(view);
+      // A client that has left will repeat its unacknowledged messages, but not those with QoS 0.
+      if (isBlocked && (view.qos > 0 || this.alarms.isMemoryCritical)) publishing.discard(view);
+      else publishing.publish(view);
       return true;
     } catch (error) {
       if (!(error instanceof Undecided)) throw error;

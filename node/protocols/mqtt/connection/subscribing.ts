@@ -7,6 +7,7 @@ import { type MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { subackPacket, unsubackPacket } from '../../../../proto/mqtt/packet-writer.ts';
 import type { Subscribe, Unsubscribe } from '../../../../proto/mqtt/packets.ts';
 import { splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
+import { delay } from '../../timers.ts';
 import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 import { expectedError, isFailure } from '../reason-codes.ts';
 import type { MqttClient } from './client.ts';
@@ -74,7 +75,7 @@ async function changeAll(
     }
     reasons.push(...(await Promise.all(batch.values())));
     // Unchanged and refused filters need no commit. Without a pause, many of them would block the event loop.
-    if (reasons.length < filters.length) await new Promise<void>((resolve) => context.node.timers.after(0, resolve));
+    if (reasons.length < filters.length) await delay(context.node.timers, 0);
   }
   return reasons;
 }

@@ -163,7 +163,12 @@ export class Deliveries implements Ending {
 
   /** Returns false if the delivery has to wait. */
   private trySend(delivery: Delivery): boolean {
-    const { consumer, epoch, position, envelope } = delivery;
+    const { consumer, epoch, position, envelope, isRedelivered } = delivery;
+    // The subscription may have changed since an earlier connection began to send the message with QoS 2.
+    const mayBeLowered = isRedelivered && envelope.qos < 2 && consumer !== null;
+    if (mayBeLowered && this.client.exactlyOnce.isBegun(consumer.queue, epoch, position)) {
+      return this.trySend({ ...delivery, envelope: { ...envelope, qos: 2 } });
+    }
     if (envelope.qos === 0) {
       const outcome = this.write(delivery, 0) ? SettleOutcome.accept : SettleOutcome.reject;
       consumer?.settle(epoch, position, outcome);

@@ -1,6 +1,6 @@
 /**
- * Decides how a message is presented to a subscriber: its topic, QoS, retain flag and properties. Most messages have
- * no properties but their QoS. Their envelopes are cached by routing key.
+ * Decides how a message is presented to a subscriber: its topic, QoS, retain flag and properties. The messages of
+ * a topic usually have the same properties, so the last envelope of each routing key is cached.
  */
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
@@ -10,9 +10,11 @@ import { NO_BYTES, type Qos } from '../../../../proto/mqtt/packets.ts';
 import type { MqttContext } from '../context.ts';
 import type { MessageSource, SubscriptionMatch, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { type Publication, plainQosOf, publicationOf } from '../mapping/from-message.ts';
+import { Header } from '../mapping/headers.ts';
 
 /** Routing keys that one consumer caches, about 400 bytes each. A full cache is emptied. */
 const CACHED_MAX = 1024;
+const CACHED_PROPERTY_BYTES_MAX = 256;
 
 export interface Envelope {
   readonly topic: string;
@@ -26,7 +28,10 @@ export interface Envelope {
 
 interface Cached {
   address: Address;
-  readonly publishedQos: number;
+  /** The result of `plainQosOf`. With -1, the properties must be equal too. */
+  readonly plainQos: number;
+  /** One character per byte. */
+  readonly rawProperties: string;
   readonly envelope: Envelope | null;
 }
 
@@ -47,20 +52,25 @@ export class Envelopes {
 
   /** Returns null if the client must not get the message from this source. Hot path. */
   of(message: Message): Envelope | null {
-    const publishedQos = plainQosOf(message);
-    if (publishedQos === -1) return this.create(message);
     if (this.generation !== this.source.generation) this.clear();
     const { address } = message;
-    if (this.last?.address === address && this.last.publishedQos === publishedQos) return this.last.envelope;
-    let cached = this.byKey.get(address.routingKey);
-    if (cached?.publishedQos !== publishedQos || cached.address.exchange !== address.exchange) {
-      if (this.byKey.size >= CACHED_MAX) this.clear();
-      cached = { address, publishedQos, envelope: this.create(message) };
-      this.byKey.set(address.routingKey, cached);
-    }
+    const plainQos = plainQosOf(message);
+    const cached = this.last?.address === address ? this.last : this.byKey.get(address.routingKey);
+    if (cached === undefined || !isSame(cached, message, plainQos)) return this.add(message, plainQos);
     cached.address = address;
     this.last = cached;
     return cached.envelope;
+  }
+
+  private add(message: Message, plainQos: number): Envelope | null {
+    const envelope = this.create(message);
+    const raw = plainQos === -1 ? message.properties() : NO_BYTES;
+    // The remaining expiry interval changes with time.
+    if (raw.length > CACHED_PROPERTY_BYTES_MAX || raw.includes(Header.expiresAt)) return envelope;
+    if (this.byKey.size >= CACHED_MAX) this.clear();
+    this.last = { address: message.address, plainQos, rawProperties: raw.toString('latin1'), envelope };
+    this.byKey.set(message.address.routingKey, this.last);
+    return envelope;
   }
 
   private create(message: Message): Envelope | null {
@@ -76,6 +86,16 @@ export class Envelopes {
     this.last = null;
     this.generation = this.source.generation;
   }
+}
+
+function isSame(cached: Cached, message: Message, plainQos: number): boolean {
+  if (cached.plainQos !== plainQos || cached.address.exchange !== message.address.exchange) return false;
+  if (plainQos !== -1) return true;
+  const { bytes, propertiesStart, propertiesEnd } = message;
+  const raw = cached.rawProperties;
+  if (raw.length !== propertiesEnd - propertiesStart) return false;
+  for (let i = 0; i < raw.length; i++) if (raw.charCodeAt(i) !== bytes[propertiesStart + i]) return false;
+  return true;
 }
 
 /** Returns the envelope of a retained message for a new subscription. */

@@ -13,6 +13,7 @@ import type {
   SubscribeRequest,
 } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
+import { delay } from '../../timers.ts';
 import type { MqttClient } from '../connection/client.ts';
 import { CHANNEL_NUMBER } from '../context.ts';
 import type { MessageSource } from '../interfaces/sessions.ts';
@@ -75,7 +76,7 @@ export class QueueConsumer implements ConsumerSink {
       if (reply.type === 'refused') throw reply.refusal;
       if (reply.type === 'gone') throw this.lost('queue-deleted');
       if (attempt === ATTEMPTS_MAX) throw this.lost('unavailable');
-      await new Promise<void>((resolve) => this.client.context.node.timers.after(RETRY_MS, resolve));
+      await delay(this.client.context.node.timers, RETRY_MS);
     }
   }
 

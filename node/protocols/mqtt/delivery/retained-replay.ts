@@ -3,8 +3,12 @@
  * of the session are paused meanwhile, so that an older retained message never follows the newest one of its topic.
  */
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import { delay } from '../../timers.ts';
 import type { MqttClient } from '../connection/client.ts';
 import type { SubscriptionRequest } from '../interfaces/sessions.ts';
+
+/** Filters without retained messages are answered immediately, so thousands of them could block the event loop. */
+const FILTERS_PER_TURN_MAX = 256;
 
 export class RetainedReplay {
   isActive = false;
@@ -33,7 +37,11 @@ export class RetainedReplay {
     this.isActive = true;
     deliveries.updateFlow();
     try {
-      for (const subscription of this.due.values()) await this.replay(subscription);
+      let count = 0;
+      for (const subscription of this.due.values()) {
+        await this.replay(subscription);
+        if (++count % FILTERS_PER_TURN_MAX === 0) await delay(this.client.context.node.timers, 0);
+      }
     } catch (error) {
       // Expected: the retained messages are unavailable. The client asks for them again when it has reconnected.
       connection.fail(error);

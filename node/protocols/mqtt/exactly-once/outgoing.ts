@@ -74,6 +74,12 @@ export class Outgoing {
     }
   }
 
+  isBegun(queue: Queue, epoch: number, position: number): boolean {
+    return this.expected.some(
+      (sent) => sent.position === position && sent.epoch === epoch && sent.queueId === queue.id,
+    );
+  }
+
   wasReceived(delivery: QueuedDelivery): boolean {
     if (this.expected.length > 0 && !delivery.isShared && this.wasReceivedEarlier(delivery)) return true;
     const known = this.history.find(delivery);

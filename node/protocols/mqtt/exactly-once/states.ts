@@ -3,6 +3,7 @@
  * keep it in memory. So do all sessions while the cluster has a member without internal queues.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
+import type { Queue } from '../../../broker/queue/queue.ts';
 import type {
   ExactlyOnce,
   ExactlyOnceClient,
@@ -74,6 +75,10 @@ class State implements ExactlyOnceState {
 
   onPubrel(packetId: number): void {
     this.useIncoming().onPubrel(packetId);
+  }
+
+  isBegun(queue: Queue, epoch: number, position: number): boolean {
+    return this.outgoing?.isBegun(queue, epoch, position) ?? false;
   }
 
   wasReceived(delivery: QueuedDelivery): boolean {

@@ -61,6 +61,8 @@ export interface ExactlyOnceState {
   onForwarded(packetId: number, reasonCode: number): void;
   onPubrel(packetId: number): void;
 
+  /** Returns true if an earlier connection has sent the message with QoS 2. It must then keep that QoS. */
+  isBegun(queue: Queue, epoch: number, position: number): boolean;
   /**
    * Called in queue order for each message with QoS 2, possibly several times. Returns true if the client already has
    * the message. The connection then does not send it, and the state settles it.

@@ -81,6 +81,11 @@ export class Publishing implements PublisherSink, RetainSink {
     }
   }
 
+  /** Only defines the topic alias, which later publishes may use. @throws as `publish` */
+  discard(view: PublishView): void {
+    this.routes.ofPublish(view);
+  }
+
   /** Checks a will like a publish. @throws MqttError, Refusal, Undecided */
   checkWill(will: Will): void {
     this.checkSize(will.payload.length);
