@@ -11,6 +11,7 @@ import { type Removal, removeAtOnce } from './apply-removal.ts';
 import { vhostText } from './apply-vhost.ts';
 import type { Command, CommandReply } from './commands.ts';
 import { type BindingDefinition, type MqttSessionRecord, rowKey } from './definitions.ts';
+import { INTERNAL_QUEUE_PREFIX } from './internal-queue.ts';
 import type { MetadataState } from './state.ts';
 
 /** Each member of a shared subscription has its own binding to the queue. This argument contains its client id. */
@@ -24,6 +25,11 @@ const OUTDATED: CommandReply = { type: 'refused', reason: 'the MQTT session has 
 /** Returns the name that RabbitMQ uses. */
 export function sessionQueueName(clientId: string, kind: SessionQueueKind): string {
   return `mqtt-subscription-${clientId}${kind}`;
+}
+
+/** Returns the name, without its prefix, of the internal queue with the session's unfinished QoS 2 exchanges. */
+export function journalName(clientId: string): string {
+  return `mqtt-qos2-${clientId}`;
 }
 
 /** Returns the client id in the binding of a shared subscription, or null for any other binding. */
@@ -57,6 +63,8 @@ function* removeSession(state: MetadataState, session: MqttSessionRecord): Remov
     const queue = state.get('queues', rowKey(session.vhost, sessionQueueName(session.clientId, kind)));
     if (queue !== null) yield* removeQueue(state, queue);
   }
+  const journal = state.get('queues', rowKey(session.vhost, INTERNAL_QUEUE_PREFIX + journalName(session.clientId)));
+  if (journal !== null) yield* removeQueue(state, journal);
   for (const name of session.sharedQueues) yield* leaveSharedQueue(state, session, name);
   state.remove('mqttSessions', session);
 }

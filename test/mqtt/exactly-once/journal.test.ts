@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { journalName } from '../../../cluster/metadata/apply-mqtt-session.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { JournalLog } from '../../../node/protocols/mqtt/exactly-once/journal-log.ts';
-import { discardJournal, journalName, replyTo } from '../../../node/protocols/mqtt/exactly-once/journal-queue.ts';
+import { discardJournal, replyTo } from '../../../node/protocols/mqtt/exactly-once/journal-queue.ts';
 import { RecordKind, recordMessage } from '../../../node/protocols/mqtt/exactly-once/journal-records.ts';
 import { ExactlyOnceStates } from '../../../node/protocols/mqtt/exactly-once/states.ts';
 import { RecordingSink, World } from '../../broker/support/world.ts';
@@ -14,9 +15,9 @@ import { connectionWith } from './model.ts';
 class Bench extends World {
   readonly failures: string[] = [];
 
-  constructor(level = FEATURE_LEVEL) {
+  constructor() {
     super({ hasRealQueues: true });
-    this.metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: level });
+    this.metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
   }
 
   get journalQueue() {
@@ -98,13 +99,23 @@ test('a connection fails if its journal is deleted', async () => {
   assert.match(bench.failures.join(), /queue-deleted/);
 });
 
-for (const { name, world, expirySeconds, hasJournal } of [
-  { name: 'a persistent session', world: () => new Bench(), expirySeconds: 60, hasJournal: true },
-  { name: 'a clean session', world: () => new Bench(), expirySeconds: 0, hasJournal: false },
-  { name: 'a cluster with older members', world: () => new Bench(2), expirySeconds: 60, hasJournal: false },
+test('the end of a session deletes its journal', async () => {
+  const bench = new Bench();
+  (await bench.open()).log.close();
+  const key = { vhost: '/', clientId: 'client' };
+  const owner = { nodeId: 'node1', incarnation: 3, connectionId: null };
+  const session = { ...key, version: 0, owner, disconnectedAtMs: 0, expirySeconds: 1, will: null, sharedQueues: [] };
+  bench.metadata.apply({ type: 'put-mqtt-session', session });
+  bench.metadata.apply({ type: 'end-mqtt-session', ...key, version: bench.metadata.appliedIndex });
+  assert.equal(bench.journalQueue, null);
+});
+
+for (const { name, expirySeconds, hasJournal } of [
+  { name: 'a persistent session', expirySeconds: 60, hasJournal: true },
+  { name: 'a clean session', expirySeconds: 0, hasJournal: false },
 ]) {
   test(`the first QoS 2 publish in ${name} creates ${hasJournal ? 'a' : 'no'} journal`, async () => {
-    const bench = world();
+    const bench = new Bench();
     const forwarded: boolean[] = [];
     const request = { broker: bench.session(), clientId: 'client', isSessionPresent: false, hasReasonCodes: true };
     const connection = connectionWith({ forward: (_id, message) => forwarded.push(message.isIdempotent) });

@@ -109,3 +109,9 @@ test('the packet id of a message that was purged is released before the next mes
     [['pubrel', messageId]],
   );
 });
+
+test('a client whose id is longer than the name of a queue can publish with QoS 2', async () => {
+  await bind('long', 'long');
+  await (await resume('x'.repeat(65_000))).publish('long', 'a', { qos: 2 });
+  assert.equal(await countOf('long'), 1);
+});

@@ -1,8 +1,8 @@
 /**
- * The internal queue that contains the journal of a session: its name, requests to it, and its deletion.
+ * Requests to the internal queue that contains the journal of a session.
  */
-import { createHash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
+import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import type { InternalQueues } from '../../../broker/internal-queues.ts';
 import type { QueueReply, QueueReplySink } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
@@ -10,11 +10,6 @@ import { Refusal } from '../../../broker/refusal.ts';
 const RETRY_MS = 100;
 /** About 30 s, which is enough to replace a leader or to end the consumer of a dead node. */
 const ATTEMPTS_MAX = 300;
-
-/** A client id can be longer than the name of a queue, so the name contains its hash. */
-export function journalName(clientId: string): string {
-  return `mqtt-journal-${createHash('sha256').update(clientId).digest('base64url')}`;
-}
 
 export function replyTo(request: (sink: QueueReplySink) => void): Promise<QueueReply> {
   return new Promise((resolve) => request({ onQueueReply: (_queue, _token, reply) => resolve(reply) }));
@@ -29,7 +24,11 @@ export async function keepTrying(clientId: string, attempt: () => Promise<boolea
   throw new Refusal('unavailable', `the QoS 2 journal of client '${clientId}' has no leader or is still in use`);
 }
 
-/** Deletes the journal of a session that has ended, if it has one. @throws Refusal unavailable */
+/**
+ * Deletes a journal that a former connection has created after the end of its session. Other journals are deleted
+ * together with the record of their session.
+ * @throws Refusal unavailable
+ */
 export async function discardJournal(queues: InternalQueues, vhost: string, clientId: string): Promise<void> {
   const name = journalName(clientId);
   const id = queues.find(vhost, name)?.id;

@@ -1,7 +1,8 @@
 /**
  * Gives each connection the state of its QoS 2 exchanges. A persistent session keeps it in a journal; other sessions
- * keep it in memory. So do all sessions while the cluster has a member without internal queues.
+ * keep it in memory.
  */
+import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import type {
@@ -14,7 +15,7 @@ import type {
 import { Incoming } from './incoming.ts';
 import { type JournalRow, OUTGOING_KEY_MIN } from './journal.ts';
 import type { JournalBroker } from './journal-log.ts';
-import { discardJournal, journalName } from './journal-queue.ts';
+import { discardJournal } from './journal-queue.ts';
 import { Outgoing } from './outgoing.ts';
 import { QueueJournal } from './queue-journal.ts';
 
@@ -31,7 +32,7 @@ export class ExactlyOnceStates implements ExactlyOnce {
     const queues = this.broker.internalQueues;
     if (!isSessionPresent) await discardJournal(queues, identity.vhost, clientId);
     const isResumed = isSessionPresent && queues.find(identity.vhost, journalName(clientId)) !== null;
-    if (!isResumed && (expirySeconds === 0 || !queues.isSupported)) return new State(client, null, [], hasReasonCodes);
+    if (!isResumed && expirySeconds === 0) return new State(client, null, [], hasReasonCodes);
     const journal = new QueueJournal(this.broker, identity, clientId, (text) => client.fail(text));
     return new State(client, journal, isResumed ? await journal.open() : [], hasReasonCodes);
   }

@@ -36,6 +36,8 @@ export async function openQueue(
   const table: FieldTable[number][] = [['x-queue-type', { t: 'S', v: isDurable ? durableType : 'classic' }]];
   // After a takeover, the new connection gets no message until the unacknowledged ones are back in the queue.
   if (isDurable && !isShared) table.push(['x-single-active-consumer', { t: 't', v: true }]);
+  // Packet ids follow from positions, and only a committed message keeps its position in a failover.
+  if (isDurable) table.push(['x-committed-delivery', { t: 't', v: true }]);
   return broker.declareQueue({
     name,
     isPassive: false,
