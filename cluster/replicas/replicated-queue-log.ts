@@ -136,6 +136,11 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     return this.next + partEntryCount(bodyBytes);
   }
 
+  /** True while the log may have large messages from before it was replicated. They keep followers from joining. */
+  get hasAdoptedBodies(): boolean {
+    return this.leader.replica.log.hasOwnParts;
+  }
+
   get isFlowing(): boolean {
     return this.leader.isFlowing;
   }

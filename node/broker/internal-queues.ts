@@ -4,6 +4,7 @@
  * An internal queue is a quorum queue, so it stores every message and gets up to three replicas as the cluster grows.
  * It belongs to a vhost and is deleted with it. Clients cannot reach it, policies and the queue limit do not apply to
  * it, and lists and exported definitions omit it. Its users must limit its size.
+ * A body above 64 KiB that was stored on a single node keeps new replicas from joining until it is settled.
  *
  * Names in this interface have no prefix: `mqtt-retained` is the queue `amq.warren.mqtt-retained`.
  */

@@ -5,7 +5,9 @@
  * others. After a restart or a failover, the queue delivers the remaining records again, which rebuilds the table.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { ReplicatedQueueLog } from '../../../../cluster/replicas/replicated-queue-log.ts';
 import type { Clock } from '../../../../proto/base/clock.ts';
+import { hasParts } from '../../../../proto/entry/entry-codec.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { DeadlineHeap } from '../../../broker/deadlines.ts';
 import type { DeadlineItem } from '../../../broker/queue/context.ts';
@@ -13,7 +15,7 @@ import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
 import type { ConsumerSink, HolderId } from '../../../broker/queue/queue.ts';
 import { Compaction, type RecordId } from './compaction.ts';
 import { Quota, type RetainedLimits } from './quota.ts';
-import { summaryOf } from './record.ts';
+import { copyRecord, summaryOf } from './record.ts';
 import { TopicIndex } from './topic-index.ts';
 
 /** Topics that are examined for one page. This takes less than a millisecond. */
@@ -58,6 +60,9 @@ export class LeaderTable implements ConsumerSink {
   private appliedEnd = 0;
   /** Shared by the readers that wait in `catchUp`. */
   private poll: Promise<void> | null = null;
+  /** Topics whose record may be a large message from the time before the queue had replicas. */
+  private readonly adopted = new Set<string>();
+  private isStopped = false;
 
   constructor(clock: Clock, limits: RetainedLimits, queue: LocalQueue, holder: HolderId, owner: TableOwner) {
     this.clock = clock;
@@ -79,6 +84,7 @@ export class LeaderTable implements ConsumerSink {
       description: { connectionName: '', channelNumber: 0, user: queue.definition.user, arguments: {} },
     };
     queue.subscribe(request, this, { onQueueReply: () => {} }, 0);
+    if (this.hasAdoptedBodies) void this.rewriteAdopted();
   }
 
   /**
@@ -118,6 +124,8 @@ export class LeaderTable implements ConsumerSink {
     const expiry = expiresAtMs === null ? null : this.expireAt(topic, expiresAtMs);
     this.entries.set(topic, { epoch, position, record, expiry });
     if (former === undefined) this.index.add(topic);
+    const isRecovered = position < this.queue.contents.log.recovered.nextPosition;
+    if (isRecovered && hasParts(record.length) && this.hasAdoptedBodies) this.adopted.add(topic);
   }
 
   onCancelled(): void {
@@ -128,6 +136,7 @@ export class LeaderTable implements ConsumerSink {
   onAckTimeout(): void {}
 
   stop(): void {
+    this.isStopped = true;
     clearTimeout(this.timer);
     this.compaction.stop();
     this.owner.onStopped(this);
@@ -172,11 +181,37 @@ export class LeaderTable implements ConsumerSink {
     this.timer = setTimeout(() => this.upkeep(), isMoreDue ? 0 : UPKEEP_MS).unref();
   }
 
+  private get isLeading(): boolean {
+    return !this.isStopped && !this.queue.isDeleted;
+  }
+
+  private get hasAdoptedBodies(): boolean {
+    const { log } = this.queue.contents;
+    return log instanceof ReplicatedQueueLog && log.hasAdoptedBodies;
+  }
+
+  /**
+   * Replaces the adopted records with copies, one at a time. Followers can join only when these records are settled,
+   * and a retained message may stay for years.
+   */
+  private async rewriteAdopted(): Promise<void> {
+    const sink = { onPublished: () => {}, onFlow: () => {} };
+    for (let token = 1; this.isLeading; token++) {
+      if (!(await this.catchUp())) continue;
+      const [topic] = this.adopted;
+      if (topic === undefined) return;
+      this.adopted.delete(topic);
+      const entry = this.entries.get(topic);
+      if (entry !== undefined && !this.quota.isIncoming(topic))
+        this.queue.publish(copyRecord(entry.record), sink, token);
+    }
+  }
+
   private async catchUp(): Promise<boolean> {
     const { queue, clock } = this;
     const end = queue.contents.nextPosition;
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
-    while (!queue.isDeleted && clock.monotonicMs() < untilMs) {
+    while (this.isLeading && clock.monotonicMs() < untilMs) {
       const reached = queue.readyCount === 0 ? queue.contents.readyEnd : this.appliedEnd;
       if (!queue.isOpening && reached >= end) return true;
       this.poll ??= pause(CATCH_UP_POLL_MS).then(() => {

@@ -35,6 +35,11 @@ export class Quota {
     return true;
   }
 
+  /** Returns whether an admitted record of the topic is not in the table yet. */
+  isIncoming(topic: string): boolean {
+    return this.incoming.has(topic);
+  }
+
   /** Called when the record at `position` enters the table or expires. */
   onTableChange(topic: string, position: number, tableBytes: number, bytes: number): void {
     const incoming = this.incoming.get(topic);

@@ -33,6 +33,11 @@ export function encodeDeletion(topic: string): Message {
   return encodeRecord(topic, messageIn(Buffer.alloc(FLAGS_BYTES), NO_ADDRESS, true, -1, 0, FLAGS_BYTES), 0);
 }
 
+/** Returns a queue message with a copy of a record. */
+export function copyRecord(record: Buffer): Message {
+  return messageIn(Buffer.concat([Buffer.alloc(FLAGS_BYTES), record]), NO_ADDRESS, true, -1, 0, FLAGS_BYTES);
+}
+
 export interface RecordSummary {
   readonly topic: string;
   readonly payloadBytes: number;
