@@ -12,7 +12,7 @@ import { hostname } from 'node:os';
 import { SystemClock } from '../proto/base/clock.ts';
 import { resolveConfig } from './config/config.ts';
 import { type Entry, Layer } from './config/setting.ts';
-import type { LogLevel } from './config/settings-node.ts';
+import type { LogLevel } from './config/settings/node.ts';
 import { NodeHost } from './host/node-host.ts';
 import { createLog, type Log, silentLog } from './log.ts';
 import { type NodePorts, type NodeTesting, type RunningNode, StartError } from './node-options.ts';

@@ -7,7 +7,7 @@
  * silent is made, so that an embedded broker does not pay for it.
  */
 import { hideCredentials, Secret } from './config/secret.ts';
-import type { LogLevel } from './config/settings-node.ts';
+import type { LogLevel } from './config/settings/node.ts';
 import { type TextStream, writeText } from './standard-output.ts';
 
 export type LogFields = Readonly<Record<string, unknown>>;

@@ -5,7 +5,7 @@
  * The restriction to loopback addresses applies to users of all backends.
  */
 import type { Clock } from '../../proto/base/clock.ts';
-import type { AuthBackend, BackendName } from '../config/settings-auth.ts';
+import type { AuthBackend, BackendName } from '../config/settings/auth.ts';
 import type { Access, AuthResult } from './access.ts';
 import type { Backend, BackendContext, Login } from './backends/backend.ts';
 import { backendsByName } from './backends/registry.ts';

@@ -3,7 +3,7 @@
  * read, the alarm keeps its state and one warning is logged.
  */
 import { statfs } from 'node:fs/promises';
-import type { Watermark } from '../config/settings-limits.ts';
+import type { Watermark } from '../config/settings/limits.ts';
 import type { Log } from '../log.ts';
 import type { AlarmSetter, Repeater } from './alarm-setter.ts';
 

@@ -9,7 +9,7 @@
  * Memory is `critical` if it keeps growing although publishers are blocked, for example because clients create queues
  * or channels. New objects are then refused.
  */
-import type { Watermark } from '../config/settings-limits.ts';
+import type { Watermark } from '../config/settings/limits.ts';
 import type { Log } from '../log.ts';
 import type { AlarmSetter, Repeater } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';

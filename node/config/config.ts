@@ -9,19 +9,19 @@
 import { nearest } from './did-you-mean.ts';
 import { knownKeys, reasonForIgnoring } from './known-keys.ts';
 import { type Entry, Layer, type Problem, type Setting } from './setting.ts';
-import { authSettings } from './settings-auth.ts';
-import { clusterSettings, partitionHandlingNotes } from './settings-cluster.ts';
-import { eventSettings } from './settings-events.ts';
-import { limitSettings } from './settings-limits.ts';
-import { managementSettings } from './settings-management.ts';
-import { mqttSettings } from './settings-mqtt.ts';
-import { networkSettings } from './settings-network.ts';
-import { nodeSettings } from './settings-node.ts';
-import { prometheusSettings } from './settings-prometheus.ts';
-import { statisticsSettings } from './settings-statistics.ts';
-import { telemetrySettings } from './settings-telemetry.ts';
-import { tlsSettings } from './settings-tls.ts';
-import { userSettings } from './settings-users.ts';
+import { authSettings } from './settings/auth.ts';
+import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
+import { eventSettings } from './settings/events.ts';
+import { limitSettings } from './settings/limits.ts';
+import { managementSettings } from './settings/management.ts';
+import { mqttSettings } from './settings/mqtt.ts';
+import { networkSettings } from './settings/network.ts';
+import { nodeSettings } from './settings/node.ts';
+import { prometheusSettings } from './settings/prometheus.ts';
+import { statisticsSettings } from './settings/statistics.ts';
+import { telemetrySettings } from './settings/telemetry.ts';
+import { tlsSettings } from './settings/tls.ts';
+import { userSettings } from './settings/users.ts';
 import { usableEntries } from './unusable-values.ts';
 
 /** All settings. */

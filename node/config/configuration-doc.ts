@@ -4,15 +4,15 @@
  */
 import { type SettingName, settingNames, settings } from './config.ts';
 import { knownKeys } from './known-keys.ts';
-import { authSettings } from './settings-auth.ts';
-import { clusterSettings } from './settings-cluster.ts';
-import { limitSettings } from './settings-limits.ts';
-import { mqttSettings } from './settings-mqtt.ts';
-import { networkSettings } from './settings-network.ts';
-import { nodeSettings } from './settings-node.ts';
-import { statisticsSettings } from './settings-statistics.ts';
-import { tlsSettings } from './settings-tls.ts';
-import { userSettings } from './settings-users.ts';
+import { authSettings } from './settings/auth.ts';
+import { clusterSettings } from './settings/cluster.ts';
+import { limitSettings } from './settings/limits.ts';
+import { mqttSettings } from './settings/mqtt.ts';
+import { networkSettings } from './settings/network.ts';
+import { nodeSettings } from './settings/node.ts';
+import { statisticsSettings } from './settings/statistics.ts';
+import { tlsSettings } from './settings/tls.ts';
+import { userSettings } from './settings/users.ts';
 
 const sections: readonly { readonly title: string; readonly settings: object }[] = [
   { title: 'Listeners and client connections', settings: networkSettings },
@@ -30,7 +30,7 @@ const introduction = `# Configuration
 
 All settings of a node. Most keys are those of RabbitMQ 3.13.
 
-This page is generated: change the texts in \`node/config/settings-*.ts\`, then run \`node deploy/build.mjs\`.
+This page is generated: change the texts in \`node/config/settings/*.ts\`, then run \`node deploy/build.mjs\`.
 
 ## Where settings come from
 

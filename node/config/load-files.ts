@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { parseClassicConfig } from './classic-config.ts';
+import { parseClassicConfig } from './classic/classic-config.ts';
 import { parseRabbitmqConf } from './rabbitmq-conf.ts';
 import type { Entry, Problem } from './setting.ts';
 

@@ -5,7 +5,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
-import type { HttpOptions } from '../config/settings-http.ts';
+import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted, AcceptSteps } from '../protocols/accept/acceptor.ts';
 import { Handshakes } from '../protocols/handshakes.ts';
 import { Listener, type ListenerAddress } from '../protocols/listener.ts';

@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { AdminRefusal } from '../admin/operations.ts';
-import { type ErlangTerm, parseErlangTerm } from '../config/erlang-terms.ts';
+import { type ErlangTerm, parseErlangTerm } from '../config/classic/erlang-terms.ts';
 import { DEFAULT_PLUGINS } from './catalogue.ts';
 import { type PluginStore, Plugins } from './plugins.ts';
 

@@ -5,7 +5,7 @@
  * Loads the code for TLS when the first listener needs it.
  */
 import type { Warnings } from '../alarms/warnings.ts';
-import type { TlsSettings } from '../config/settings-tls.ts';
+import type { TlsSettings } from '../config/settings/tls.ts';
 import type { Log } from '../log.ts';
 import { StartError } from '../node-options.ts';
 import type { TimerHandle, Timers } from '../protocols/timers.ts';

@@ -6,7 +6,7 @@
  */
 import type { DetailedPeerCertificate, SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Warnings } from '../alarms/warnings.ts';
-import type { TlsSettings } from '../config/settings-tls.ts';
+import type { TlsSettings } from '../config/settings/tls.ts';
 import type { WatchedTls } from './node-tls.ts';
 import { type CertificateFile, type LoadedTls, loadTls } from './tls-files.ts';
 import type { TrustStore } from './trust-store.ts';

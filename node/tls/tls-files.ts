@@ -15,7 +15,7 @@ import {
   type SecureVersion,
 } from 'node:tls';
 import type { Secret } from '../config/secret.ts';
-import { TLS_VERSIONS, type TlsIdentity, type TlsSettings, type TlsVersion } from '../config/settings-tls.ts';
+import { TLS_VERSIONS, type TlsIdentity, type TlsSettings, type TlsVersion } from '../config/settings/tls.ts';
 import { opensslCiphers } from './cipher-names.ts';
 
 /** A certificate file, for warnings and reports. */

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { noRights } from '../../node/access/access.ts';
 import { HttpClient } from '../../node/access/backends/http-client.ts';
 import { LoginLimit } from '../../node/access/login-limit.ts';
-import { defaultTlsClientOptions } from '../../node/config/settings-tls-client.ts';
+import { defaultTlsClientOptions } from '../../node/config/settings/tls-client.ts';
 
 test('a login whose check throws is refused, and later logins do not wait for it', async () => {
   const clock = { nowMs: 0, monotonicMs: () => clock.nowMs, wallMs: () => 0 };

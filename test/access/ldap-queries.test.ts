@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { WAITING_MAX } from '../../node/access/backends/ldap/pool.ts';
 import { compileQuery, type Directory } from '../../node/access/backends/ldap/queries.ts';
 import { fillDn, userVariables } from '../../node/access/backends/ldap/templates.ts';
-import { parseErlangTerm } from '../../node/config/erlang-terms.ts';
+import { parseErlangTerm } from '../../node/config/classic/erlang-terms.ts';
 import { openTestAccess } from './support/test-access.ts';
 import { TestView } from './support/test-view.ts';
 

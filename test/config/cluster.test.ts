@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { clusterSettingsOf } from '../../node/cluster-settings.ts';
-import { parseClassicConfig } from '../../node/config/classic-config.ts';
+import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
 import { findNodes } from '../../node/discovery/dns-search.ts';
 import { wantedName } from '../../node/discovery/stateful-set.ts';

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { parseClassicConfig } from '../../node/config/classic-config.ts';
+import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
+import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from '../../node/config/classic/erlang-terms.ts';
 import { resolveConfig } from '../../node/config/config.ts';
-import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from '../../node/config/erlang-terms.ts';
 
 function plain(term: ErlangTerm): unknown {
   if (term.type === 'list') return term.items.map(plain);

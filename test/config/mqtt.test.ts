@@ -1,9 +1,9 @@
 /** The settings of MQTT, in both formats, and the ports that follow from them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../node/config/classic-config.ts';
+import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { entryOfSet, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
-import { mqttSettingsOf } from '../../node/config/settings-mqtt.ts';
+import { mqttSettingsOf } from '../../node/config/settings/mqtt.ts';
 import { pluginsOfSettings } from '../../node/plugins/catalogue.ts';
 import { pluginProtocols } from '../../node/protocols/ports/registry.ts';
 

@@ -1,7 +1,7 @@
 /** Values that RabbitMQ accepts and Warren can't use: a warning, unless ignoring them would be insecure. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../node/config/classic-config.ts';
+import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { ConfigError, entryOfSet, resolveConfig } from '../../node/config/config.ts';
 
 const resolve = (...lines: string[]) => resolveConfig(lines.map((line) => entryOfSet(line)!));

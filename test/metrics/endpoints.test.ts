@@ -1,7 +1,7 @@
 /** The parameters and settings of the Prometheus endpoints, and invalid input. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../node/config/classic-config.ts';
+import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { resolveConfig } from '../../node/config/config.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { doWork, startMetricsNode } from './support/metrics-node.ts';

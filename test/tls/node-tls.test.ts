@@ -9,7 +9,7 @@ import { connect, createServer } from 'node:tls';
 import { Warnings } from '../../node/alarms/warnings.ts';
 import { resolveConfig } from '../../node/config/config.ts';
 import { Layer } from '../../node/config/setting.ts';
-import type { TlsSettings } from '../../node/config/settings-tls.ts';
+import type { TlsSettings } from '../../node/config/settings/tls.ts';
 import { silentLog } from '../../node/log.ts';
 import { StartError } from '../../node/node-options.ts';
 import { CHECK_MS, NodeTls } from '../../node/tls/node-tls.ts';

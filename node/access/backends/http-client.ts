@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import * as http from 'node:http';
 import * as https from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
-import type { TlsClientOptions } from '../../config/settings-tls-client.ts';
+import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 import { messageOf } from './backend.ts';
 
 export interface HttpLimits {

@@ -1,5 +1,5 @@
 /** The backends by their name in the configuration. Their code is loaded when they are configured. */
-import type { BackendName } from '../../config/settings-auth.ts';
+import type { BackendName } from '../../config/settings/auth.ts';
 import type { Backend, BackendContext } from './backend.ts';
 import { InternalBackend } from './internal.ts';
 

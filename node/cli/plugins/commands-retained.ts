@@ -1,7 +1,7 @@
 /** warrenctl commands for retained MQTT messages. RabbitMQ does not have them. */
 import { numberOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, command } from '../command.ts';
-import { printWhole } from '../commands-list.ts';
+import { printWhole } from '../commands/list.ts';
 
 const group = 'MQTT';
 

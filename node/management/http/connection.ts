@@ -3,7 +3,7 @@
  * in favour of a new connection. Received bytes do not extend the deadline, so sending slowly gains nothing.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { HttpOptions } from '../../config/settings-http.ts';
+import type { HttpOptions } from '../../config/settings/http.ts';
 import type { AcceptContext, Accepted } from '../../protocols/accept/acceptor.ts';
 import type { PendingHandshake } from '../../protocols/handshakes.ts';
 import type { TimerHandle } from '../../protocols/timers.ts';

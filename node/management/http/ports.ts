@@ -1,7 +1,7 @@
 /** Derives the ports of the HTTP services from the configuration, by RabbitMQ's rules. */
 import type { NodeConfig } from '../../config/config.ts';
-import type { HttpOptions } from '../../config/settings-http.ts';
-import type { TlsSettings } from '../../config/settings-tls.ts';
+import type { HttpOptions } from '../../config/settings/http.ts';
+import type { TlsSettings } from '../../config/settings/tls.ts';
 import { addressOf, type ListenAddress } from '../../config/values.ts';
 
 export interface HttpPort {

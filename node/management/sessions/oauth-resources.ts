@@ -6,7 +6,7 @@ import { providerOf } from '../../access/backends/oauth2/providers.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import { hideCredentials, Secret } from '../../config/secret.ts';
 import { groupsOf, type TextMap } from '../../config/setting-collections.ts';
-import type { TlsClientOptions } from '../../config/settings-tls-client.ts';
+import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 import type { JsonObject } from '../json-input.ts';
 
 export interface OauthResource {

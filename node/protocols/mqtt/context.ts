@@ -1,5 +1,5 @@
 /** The services and settings that all MQTT connections of a node share. */
-import type { MqttSettings } from '../../config/settings-mqtt.ts';
+import type { MqttSettings } from '../../config/settings/mqtt.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import type { ExchangeCheck } from './connection/exchange-check.ts';
 import type { ExactlyOnce } from './interfaces/exactly-once.ts';

@@ -7,7 +7,7 @@
  *   mapping/       topics and properties, to and from AMQP
  *   interfaces/    what a connection uses of session/, exactly-once/ and retained/, whose state outlives it
  */
-import type { MqttSettings } from '../../config/settings-mqtt.ts';
+import type { MqttSettings } from '../../config/settings/mqtt.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { MqttConnection } from './connection/connection.ts';

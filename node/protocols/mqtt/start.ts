@@ -1,6 +1,6 @@
 /** Creates the parts of MQTT and connects them. Importing this file loads the code of the protocol. */
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
-import { mqttSettingsOf } from '../../config/settings-mqtt.ts';
+import { mqttSettingsOf } from '../../config/settings/mqtt.ts';
 import type { ProtocolService, ServiceParts } from '../ports/service.ts';
 import { ExactlyOnceStates } from './exactly-once/states.ts';
 import { MqttFrontEnd } from './front-end.ts';

@@ -1,6 +1,6 @@
 /** Derives the ports of a protocol plugin from its settings, by RabbitMQ's rules. */
-import type { TcpPortSettings, WebSocketSettings } from '../../config/settings-ports.ts';
-import type { TlsSettings } from '../../config/settings-tls.ts';
+import type { TcpPortSettings, WebSocketSettings } from '../../config/settings/ports.ts';
+import type { TlsSettings } from '../../config/settings/tls.ts';
 import { addressOf, type ListenAddress } from '../../config/values.ts';
 import type { TcpOptions } from '../listener.ts';
 import type { WebSocketEndpoint } from '../websocket/endpoint.ts';

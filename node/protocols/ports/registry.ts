@@ -1,7 +1,7 @@
 /** The protocols that have their own ports, and the plugins that open those ports. */
 import type { TableName } from '../../../cluster/metadata/definitions.ts';
 import type { NodeConfig } from '../../config/config.ts';
-import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from '../../config/settings-mqtt.ts';
+import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from '../../config/settings/mqtt.ts';
 import { type PortPlan, tcpPlans, webSocketPlans } from './port-plans.ts';
 import type { ProtocolService, ServiceParts } from './service.ts';
 

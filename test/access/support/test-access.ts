@@ -4,7 +4,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AnswerCache } from '../../../node/access/answer-cache.ts';
 import { InternalPermissions } from '../../../node/access/internal-permissions.ts';
 import { NodeAccess } from '../../../node/access/node-access.ts';
-import { parseClassicConfig } from '../../../node/config/classic-config.ts';
+import { parseClassicConfig } from '../../../node/config/classic/classic-config.ts';
 import { resolveConfig } from '../../../node/config/config.ts';
 import { Layer } from '../../../node/config/setting.ts';
 

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { parseLine, UsageMistake } from '../../../node/cli/options.ts';
-import { parseClassicConfig } from '../../../node/config/classic-config.ts';
+import { parseClassicConfig } from '../../../node/config/classic/classic-config.ts';
+import { ErlangSyntaxError, parseErlangTerm } from '../../../node/config/classic/erlang-terms.ts';
 import { ConfigError, entriesOfEnvironment, entryOfSet, resolveConfig } from '../../../node/config/config.ts';
 import { configurationDoc } from '../../../node/config/configuration-doc.ts';
-import { ErlangSyntaxError, parseErlangTerm } from '../../../node/config/erlang-terms.ts';
 import { parseRabbitmqConf } from '../../../node/config/rabbitmq-conf.ts';
 import type { Entry, Problem } from '../../../node/config/setting.ts';
 import { parseWarrenLine } from '../../../node/main-options.ts';

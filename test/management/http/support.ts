@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { descriptorLimits } from '../../../cluster/drivers/peer/descriptors.ts';
 import type { BrokerOperations } from '../../../node/admin/operations.ts';
-import { defaultHttpOptions, type HttpOptions } from '../../../node/config/settings-http.ts';
+import { defaultHttpOptions, type HttpOptions } from '../../../node/config/settings/http.ts';
 import { DEFAULT_POLICY } from '../../../node/management/http/browser-policy.ts';
 import { HttpListener } from '../../../node/management/http-listener.ts';
 import { createRequestHandler } from '../../../node/management/http-server.ts';

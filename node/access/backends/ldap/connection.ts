@@ -16,7 +16,7 @@ import {
   SASL_MECHANISMS,
   type SearchOptions,
 } from 'ldapts';
-import type { LdapCredentials } from '../../../config/settings-ldap.ts';
+import type { LdapCredentials } from '../../../config/settings/ldap.ts';
 import type { Directory } from './queries.ts';
 
 /** Asks for no attributes (RFC 4511, section 4.5.1.8). */

@@ -4,9 +4,9 @@
  * Source: the documented behaviour of RabbitMQ's rabbit_auth_backend_ldap.
  */
 import { hash } from 'node:crypto';
-import { type ErlangTerm, parseErlangTerm } from '../../../config/erlang-terms.ts';
+import { type ErlangTerm, parseErlangTerm } from '../../../config/classic/erlang-terms.ts';
 import { Secret } from '../../../config/secret.ts';
-import type { LdapCredentials } from '../../../config/settings-ldap.ts';
+import type { LdapCredentials } from '../../../config/settings/ldap.ts';
 import type { AuthResult } from '../../access.ts';
 import { AskedRights, type PermissionServer } from '../../asked-rights.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from '../backend.ts';

@@ -2,7 +2,7 @@
  * A limited number of connections to the LDAP servers. A bind changes the identity of a whole connection, so each
  * connection serves one caller at a time and is bound again for the next one.
  */
-import type { LdapCredentials } from '../../../config/settings-ldap.ts';
+import type { LdapCredentials } from '../../../config/settings/ldap.ts';
 import { type BackendContext, messageOf } from '../backend.ts';
 import { BindRefused, type ConnectionSettings, LdapConnection } from './connection.ts';
 import type { Directory } from './queries.ts';

@@ -4,8 +4,8 @@
  * A query that can't be answered rejects instead of returning false, so that `not` never turns a fault into a permission.
  */
 import { compilePattern } from '../../../../proto/base/pattern.ts';
-import { sourceOf } from '../../../config/classic-auth.ts';
-import type { ErlangTerm } from '../../../config/erlang-terms.ts';
+import { sourceOf } from '../../../config/classic/classic-auth.ts';
+import type { ErlangTerm } from '../../../config/classic/erlang-terms.ts';
 import { literal } from '../../topic-variables.ts';
 import { fill, fillDn, type Variables } from './templates.ts';
 

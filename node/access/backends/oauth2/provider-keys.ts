@@ -5,7 +5,7 @@
  * is unreachable, the last keys stay in use. URLs never come from a token.
  */
 import { type CryptoKey, createLocalJWKSet, errors, type JWSHeaderParameters } from 'jose';
-import type { TlsClientOptions } from '../../../config/settings-tls-client.ts';
+import type { TlsClientOptions } from '../../../config/settings/tls-client.ts';
 import { type BackendContext, messageOf } from '../backend.ts';
 import { HttpClient } from '../http-client.ts';
 import { isObject } from './claims.ts';

@@ -1,7 +1,7 @@
 /** Reads the settings of an OAuth 2 provider, for the backend and for the login of the web UI. */
 import type { NodeConfig } from '../../../config/config.ts';
 import { groupsOf } from '../../../config/setting-collections.ts';
-import { defaultTlsClientOptions, withTlsOption } from '../../../config/settings-tls-client.ts';
+import { defaultTlsClientOptions, withTlsOption } from '../../../config/settings/tls-client.ts';
 import type { Provider } from './provider-keys.ts';
 
 /** @param name an entry of `auth_oauth2.oauth_providers`, or null for the main provider */

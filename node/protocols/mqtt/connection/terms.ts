@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Connect, PACKET_BYTES_MAX, type ProtocolVersion } from '../../../../proto/mqtt/packets.ts';
 import type { MqttProperties } from '../../../../proto/mqtt/properties.ts';
-import type { MqttSettings } from '../../../config/settings-mqtt.ts';
+import type { MqttSettings } from '../../../config/settings/mqtt.ts';
 import { IN_FLIGHT_MAX } from '../delivery/in-flight.ts';
 
 /** Publishes with QoS 1 or 2 that an MQTT 5 client may have incomplete. They share their disk syncs. */

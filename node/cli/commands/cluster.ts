@@ -1,0 +1,257 @@
+/**
+ * warrenctl's cluster commands: show the members, wait until enough of them are running, and remove a lost node.
+ *
+ * Source: the output of rabbitmqctl 3.10 for a cluster of two nodes, one of them stopped.
+ */
+import { votersMissingText } from '../../../cluster/drivers/missing-voters.ts';
+import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { LinkFault, NodeRefusal } from '../admin-link.ts';
+import type { CliCommand, CommandContext } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+
+const bold = (text: string): string => `\x1b[1m${text}\x1b[0m`;
+const POLL_MS = 200;
+const OFFLINE_WITHOUT_FLAG =
+  "{:offline_node_no_offline_flag, 'You are trying to remove a node from an offline node. That is dangerous, but can be done with the --offline flag. Please consult the manual for warrenctl for more information.'}";
+
+export const clusterCommands: readonly CliCommand[] = [
+  {
+    name: 'enable_feature_flag',
+    group: 'Feature flags',
+    usage: '<all | feature_flag>',
+    summary: 'Checks that a feature flag is enabled; flags are enabled as soon as every member supports them',
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: [],
+    hasVhost: false,
+    banner: ([name]) => (name === 'all' ? 'Enabling all feature flags ...' : `Enabling feature flag "${name}" ...`),
+    check: () => {},
+    run: checkFeatureFlag,
+  },
+  {
+    name: 'cluster_status',
+    group: 'Cluster',
+    usage: '[--timeout <timeout>]',
+    summary: 'Displays all the nodes in the cluster grouped by node type, together with the currently running nodes',
+    argsMin: 0,
+    argsMax: 0,
+    ownOptions: [],
+    hasVhost: false,
+    banner: (_args, _options, nodeName) => `Cluster status of node ${nodeName} ...`,
+    check: () => {},
+    run: async ({ link, isJson, print }) => {
+      const status = await link.call('ClusterStatus', {});
+      const members = messagesOf(status, 'members').map(memberOf);
+      const clusterName = textOf(status, 'clusterName');
+      const flags = messagesOf(status, 'featureFlags').map((flag) => ({
+        name: textOf(flag, 'name'),
+        state: flagOf(flag, 'isEnabled') ? 'enabled' : 'disabled',
+      }));
+      print(
+        isJson
+          ? `${JSON.stringify(clusterJson(clusterName, members, flags))}\n`
+          : clusterText(clusterName, members, flags),
+      );
+    },
+  },
+  {
+    name: 'await_online_nodes',
+    group: 'Cluster',
+    usage: '<count> [--timeout <timeout>]',
+    summary: 'Waits for <count> nodes to join the cluster',
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: [],
+    hasVhost: false,
+    banner: ([count], { timeoutSeconds }, nodeName) =>
+      `Will wait for at least ${count} nodes to join the cluster of ${nodeName}. Timeout: ${Math.trunc(timeoutSeconds)} seconds.`,
+    check: ([count]) => {
+      if (!/^[1-9]\d{0,5}$/.test(count ?? '')) {
+        throw new CommandFailure(ExitCode.data, 'Bad argument: Argument must be a positive integer');
+      }
+    },
+    run: awaitOnlineNodes,
+  },
+  {
+    name: 'forget_cluster_node',
+    group: 'Cluster',
+    usage: '[--offline] <existing_cluster_member_node>',
+    summary: 'Removes a node that is down from the cluster, with the queues that only it holds',
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: ['offline'],
+    hasVhost: false,
+    needs: (options) => (options.own['offline'] === true ? 'stopped' : 'nothing'),
+    banner: ([name]) => `Removing node ${name} from the cluster`,
+    check: () => {},
+    run: forgetClusterNode,
+  },
+];
+
+async function checkFeatureFlag({ link, args, nodeName }: CommandContext): Promise<void> {
+  const flags = messagesOf(await link.call('ClusterStatus', {}), 'featureFlags');
+  const meant = args[0] === 'all' ? flags : flags.filter((flag) => textOf(flag, 'name') === args[0]);
+  if (args[0] !== 'all' && meant.length === 0) {
+    throw new CommandFailure(ExitCode.usage, `This feature flag is not supported by node ${nodeName}`);
+  }
+  const disabled = meant.filter((flag) => !flagOf(flag, 'isEnabled')).map((flag) => textOf(flag, 'name'));
+  if (disabled.length === 0) return;
+  const when = 'Warren enables it as soon as every member of the cluster is up and supports it.';
+  throw new CommandFailure(
+    ExitCode.unavailable,
+    `Not yet enabled: ${disabled.join(', ')}. ${when} See 'warrenctl cluster_status' for the versions.`,
+  );
+}
+
+async function forgetClusterNode({ link, args, options }: CommandContext): Promise<void> {
+  const isOffline = options.own['offline'] === true;
+  try {
+    await link.call(isOffline ? 'ForgetClusterNodeOffline' : 'ForgetClusterNode', { name: args[0] });
+  } catch (error) {
+    if (!(error instanceof NodeRefusal) || error.kind !== 'app-stopped') throw error;
+    throw new CommandFailure(ExitCode.unavailable, OFFLINE_WITHOUT_FLAG);
+  }
+}
+
+async function awaitOnlineNodes({ link, args, options, nodeName }: CommandContext): Promise<void> {
+  const wanted = Number(args[0]);
+  const untilMs = performance.now() + options.timeoutSeconds * 1000;
+  for (let running = -1; running < wanted; ) {
+    if (running >= 0) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    try {
+      running = textsOf(await link.call('RunningNodes', {}), 'names').length;
+    } catch (error) {
+      // The call has the same deadline as this command, so its timeout is reported below.
+      if (!(error instanceof LinkFault) || error.kind !== 'timeout') throw error;
+    }
+    if (running < wanted && performance.now() >= untilMs) {
+      const text = `Error: timed out while waiting. Not enough nodes joined ${nodeName}'s cluster.`;
+      throw new CommandFailure(ExitCode.software, text);
+    }
+  }
+}
+
+interface FeatureFlag {
+  readonly name: string;
+  readonly state: string;
+}
+
+interface Member {
+  readonly name: string;
+  readonly isRam: boolean;
+  readonly isRunning: boolean;
+  readonly isDrained: boolean;
+  /** Null if the member did not answer. */
+  readonly report: Fields | null;
+}
+
+function memberOf(fields: Fields): Member {
+  const report = fields['report'];
+  return {
+    name: textOf(fields, 'name'),
+    isRam: flagOf(fields, 'isRam'),
+    isRunning: flagOf(fields, 'isRunning'),
+    isDrained: flagOf(fields, 'isDrained'),
+    report: typeof report === 'object' && report !== null ? (report as Fields) : null, // a message is an object of fields
+  };
+}
+
+/** RabbitMQ's words for a node that is drained. */
+const maintenanceOf = ({ isDrained }: Member): string => `${isDrained ? '' : 'not '}under maintenance`;
+
+const namesOf = (members: readonly Member[]): readonly string[] => members.map(({ name }) => name);
+
+/** Returns the status with rabbitmqctl's JSON keys, plus Warren's version. */
+function clusterJson(
+  clusterName: string,
+  members: readonly Member[],
+  flags: readonly FeatureFlag[],
+): Record<string, unknown> {
+  const running = members.filter(({ isRunning }) => isRunning);
+  const byName = (read: (member: Member, report: Fields) => unknown): Record<string, unknown> =>
+    Object.fromEntries(
+      members.flatMap((member) => {
+        const { name, report } = member;
+        return report === null ? [] : [[name, read(member, report)]];
+      }),
+    );
+  return {
+    alarms: alarmLines(members),
+    cluster_name: clusterName,
+    disk_nodes: namesOf(members.filter(({ isRam }) => !isRam)),
+    feature_flags: flags,
+    listeners: byName(({ name }, report) =>
+      messagesOf(report, 'listeners').map((listener) => ({
+        interface: textOf(listener, 'interface'),
+        node: name,
+        port: numberOf(listener, 'port'),
+        protocol: textOf(listener, 'protocol'),
+        purpose: textOf(listener, 'purpose'),
+      })),
+    ),
+    maintenance_status: Object.fromEntries(running.map((member) => [member.name, maintenanceOf(member)])),
+    partitions: {},
+    ram_nodes: namesOf(members.filter(({ isRam }) => isRam)),
+    running_nodes: namesOf(running),
+    warnings: byName((_member, report) => textsOf(report, 'warnings')),
+    versions: byName((_member, report) => ({
+      erlang_version: textOf(report, 'runtime'),
+      rabbitmq_name: 'RabbitMQ',
+      rabbitmq_version: textOf(report, 'rabbitmqVersion'),
+      warren_version: textOf(report, 'warrenVersion'),
+    })),
+  };
+}
+
+function clusterText(clusterName: string, members: readonly Member[], flags: readonly FeatureFlag[]): string {
+  const running = members.filter(({ isRunning }) => isRunning);
+  const ram = namesOf(members.filter(({ isRam }) => isRam));
+  const versions = running.map(({ name, report }) =>
+    report === null
+      ? `${name}: (did not answer)`
+      : `${name}: RabbitMQ ${textOf(report, 'rabbitmqVersion')} (Warren ${textOf(report, 'warrenVersion')}) on ${textOf(report, 'runtime')}`,
+  );
+  const listeners = members.flatMap(({ name, report }) =>
+    messagesOf(report ?? {}, 'listeners').map(
+      (listener) =>
+        `Node: ${name}, interface: ${textOf(listener, 'interface')}, port: ${numberOf(listener, 'port')}, protocol: ${textOf(listener, 'protocol')}, purpose: ${textOf(listener, 'purpose')}`,
+    ),
+  );
+  const sections: readonly (readonly [string, readonly string[]])[] = [
+    ['Basics', [`Cluster name: ${clusterName}`]],
+    ['Disk Nodes', namesOf(members.filter(({ isRam }) => !isRam))],
+    ...(ram.length === 0 ? [] : [['RAM Nodes', ram] as const]),
+    ['Running Nodes', namesOf(running)],
+    ['Versions', versions],
+    ['Maintenance status', running.map((member) => `Node: ${member.name}, status: ${maintenanceOf(member)}`)],
+    ['Alarms', alarmLines(members)],
+    ['Warnings', warningLines(members)],
+    ['Network Partitions', []],
+    ['Listeners', listeners],
+    ['Feature flags', flags.map(({ name, state }) => `Flag: ${name}, state: ${state}`)],
+  ];
+  const shown = sections.map(
+    ([title, lines]) => `${bold(title)}\n\n${(lines.length === 0 ? ['(none)'] : lines).join('\n')}\n`,
+  );
+  return shown.join('\n');
+}
+
+/** Returns the resource alarms of all nodes, followed by any alarm about missing voters (disc nodes). */
+function alarmLines(members: readonly Member[]): readonly string[] {
+  const ofNodes = members.flatMap(({ name, report }) => resourceAlarmLines(name, textsOf(report ?? {}, 'alarms')));
+  const voters = members.filter(({ isRam }) => !isRam);
+  const missingCount = voters.filter(({ isRunning }) => !isRunning).length;
+  return missingCount === 0 ? ofNodes : [...ofNodes, votersMissingText(missingCount, voters.length)];
+}
+
+/** Returns each warning with the name of its node, because several nodes may report the same one. */
+function warningLines(members: readonly Member[]): readonly string[] {
+  return members.flatMap(({ name, report }) =>
+    textsOf(report ?? {}, 'warnings').map((text) => `Node: ${name}, warning: ${text}`),
+  );
+}
+
+/** @param alarms memory, disk */
+export function resourceAlarmLines(nodeName: string, alarms: readonly string[]): readonly string[] {
+  return alarms.map((alarm) => `${alarm === 'memory' ? 'Memory' : 'Free disk space'} alarm on node ${nodeName}`);
+}

@@ -1,0 +1,148 @@
+/**
+ * `warrenctl explain`: says in sentences what is wrong with an object, why, and what to do.
+ */
+import { type Fields, messagesOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { type CommandContext, command } from '../command.ts';
+import { tableCell } from '../formatters.ts';
+import { type CliOptions, UsageMistake, VALUE_SEPARATOR } from '../options.ts';
+
+interface Subject {
+  /** Arguments after the kind. */
+  readonly args: readonly string[];
+  readonly ownOptions: readonly string[];
+  readonly method: string;
+  request(args: readonly string[], options: CliOptions): Fields;
+}
+
+const subjects: ReadonlyMap<string, Subject> = new Map<string, Subject>([
+  ['cluster', { args: [], ownOptions: [], method: 'ExplainCluster', request: () => ({}) }],
+  ['node', { args: ['node'], ownOptions: [], method: 'ExplainNode', request: ([name]) => ({ name }) }],
+  [
+    'exchange',
+    {
+      args: ['exchange'],
+      ownOptions: [],
+      method: 'ExplainExchange',
+      request: ([name], { vhost }) => ({ vhost, name }),
+    },
+  ],
+  [
+    'queue',
+    {
+      args: ['queue'],
+      ownOptions: ['user'],
+      method: 'ExplainQueue',
+      request: ([name], { vhost, own }) => ({ vhost, name, user: own['user'] ?? '' }),
+    },
+  ],
+  [
+    'connection',
+    { args: ['name or pid'], ownOptions: [], method: 'ExplainConnection', request: ([name]) => ({ name }) },
+  ],
+  [
+    'policy',
+    { args: ['policy'], ownOptions: [], method: 'ExplainPolicy', request: ([name], { vhost }) => ({ vhost, name }) },
+  ],
+  [
+    'route',
+    {
+      args: ['exchange', 'routing key'],
+      ownOptions: ['user', 'queue', 'header'],
+      method: 'ExplainRoute',
+      request: ([exchange, routingKey], { vhost, own }) => ({
+        vhost,
+        exchange,
+        routingKey,
+        headers: headersJson(own['header']),
+        queue: own['queue'] ?? '',
+        user: own['user'] ?? '',
+      }),
+    },
+  ],
+]);
+
+export const explainCommands = [
+  command({
+    name: 'explain',
+    group: 'Monitoring, observability and health checks',
+    usage:
+      'cluster | node <node> | exchange <exchange> | queue <queue> [--user <user>] | connection <name or pid> | policy <policy> | route <exchange> <routing key> [--header <name=value> ...] [--queue <queue>] [--user <user>] [--vhost <vhost>]',
+    summary: 'Says what is wrong with the cluster, one of its objects or a route, why, and what to do',
+    args: [1, 3],
+    ownOptions: ['user', 'queue', 'header'],
+    hasVhost: true,
+    check: ([kind, ...args], options) => {
+      const subject = subjects.get(kind!);
+      if (subject === undefined) {
+        throw new UsageMistake(`explain ${kind}: expected cluster, node, exchange, queue, connection, policy or route`);
+      }
+      if (args.length !== subject.args.length) {
+        throw new UsageMistake(
+          `explain ${kind}: expected ${subject.args.map((name) => `<${name}>`).join(' ') || 'no further argument'}`,
+        );
+      }
+      const foreign = Object.keys(options.own).find((name) => !subject.ownOptions.includes(name));
+      if (foreign !== undefined) throw new UsageMistake(`explain ${kind} has no option --${foreign}`);
+      subject.request(args, options);
+    },
+    run: explain,
+  }),
+];
+
+async function explain({ link, args, options, print, isJson }: CommandContext): Promise<void> {
+  const [kind, ...words] = args;
+  const { method, request } = subjects.get(kind!)!; // `check` has seen it
+  const reply = await link.call(method, request(words, options));
+  const findings = messagesOf(reply, 'findings');
+  const summary = textOf(reply, 'summary');
+  if (isJson) {
+    print(
+      `${JSON.stringify({ subject: reply['subject'], ...(summary === '' ? {} : { summary }), findings }, null, 2)}\n`,
+    );
+    return;
+  }
+  print(summary === '' ? `${tableCell(capital(textOf(reply, 'subject')))}:\n` : `${summary}\n`);
+  for (const finding of findings) print(`\n${linesOf(finding).join('\n')}\n`);
+}
+
+function linesOf(finding: Fields): readonly string[] {
+  const advice = textOf(finding, 'advice');
+  const lines = [
+    `${textOf(finding, 'severity').toUpperCase().padEnd(9)}${objectPrefix(finding)}${textOf(finding, 'sentence')}`,
+    ...textsOf(finding, 'evidence').map((fact) => `         - ${fact}`),
+    ...(advice === '' ? [] : [`         What to do: ${advice}`]),
+    ...messagesOf(finding, 'fixes')
+      .filter((fix) => textOf(fix, 'command') !== '')
+      .map((fix) => `         ${textOf(fix, 'label')}: ${textOf(fix, 'command')}`),
+  ];
+  // Names come from clients and can contain control characters.
+  return lines.map((line) => tableCell(line));
+}
+
+/** Names the object of a finding of the cluster. */
+function objectPrefix({ object }: Fields): string {
+  if (typeof object !== 'object' || object === null) return '';
+  const { kind, vhost, name }: Fields = { ...object };
+  return `${capital(String(kind))} '${name}'${vhost === '' ? '' : ` in vhost '${vhost}'`}: `;
+}
+
+function capital(text: string): string {
+  return text.slice(0, 1).toUpperCase() + text.slice(1);
+}
+
+/** Returns the headers as a JSON object. Numbers, true and false get their type; quotes keep a text. @throws UsageMistake */
+function headersJson(given: string | true | undefined): string {
+  if (typeof given !== 'string') return '';
+  const pairs = given.split(VALUE_SEPARATOR).map((pair) => {
+    const at = pair.indexOf('=');
+    if (at < 1) throw new UsageMistake(`--header ${pair}: expected NAME=VALUE`);
+    return [pair.slice(0, at), headerValue(pair.slice(at + 1))] as const;
+  });
+  return JSON.stringify(Object.fromEntries(pairs));
+}
+
+function headerValue(text: string): string | number | boolean {
+  if (text === 'true' || text === 'false') return text === 'true';
+  if (/^-?\d{1,15}(\.\d+)?$/.test(text)) return Number(text);
+  return /^".*"$/.test(text) ? text.slice(1, -1) : text;
+}

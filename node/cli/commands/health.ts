@@ -1,0 +1,123 @@
+/**
+ * Health checks, as in rabbitmq-diagnostics. Each ends with exit code 0, or with 69 and a text that says what
+ * is wrong. docs/operating.md says which check to use for which container probe.
+ *
+ * Source: rabbitmq-diagnostics 3.13.
+ */
+
+import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { listenerProtocolOf } from '../../admin/listener-names.ts';
+import { type CommandContext, command } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { resourceAlarmLines } from './cluster.ts';
+import { listenerLine } from './node.ts';
+
+const group = 'Monitoring, observability and health checks';
+/** Interfaces of a listener that listens on all addresses. */
+const EVERY_INTERFACE: readonly string[] = ['[::]', '::', '0.0.0.0'];
+
+export const healthCommands = [
+  command({
+    name: 'check_running',
+    group,
+    usage: '',
+    summary: 'Health check that exits with a non-zero code if the RabbitMQ app on the target node is not running',
+    args: 0,
+    needs: () => 'nothing',
+    banner: (_args, _options, nodeName) => `Checking if RabbitMQ is running on node ${nodeName} ...`,
+    run: async (context) => {
+      const { link, nodeName } = context;
+      if (textOf(await link.call('Ping', {}), 'appState') !== '') {
+        const text = `RabbitMQ on node ${nodeName} is not running or has not fully booted yet (check with is_booting)`;
+        throw new CommandFailure(ExitCode.unavailable, text);
+      }
+      pass(context, `RabbitMQ on node ${nodeName} is fully booted and running`, { node: nodeName });
+    },
+  }),
+  command({
+    name: 'check_local_alarms',
+    group,
+    usage: '',
+    summary: 'Health check that exits with a non-zero code if the target node reports any local alarms',
+    args: 0,
+    banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any local resource alarms ...`,
+    run: async (context) => {
+      const { link, nodeName } = context;
+      const alarms = textsOf(await link.call('Status', {}), 'alarms');
+      if (alarms.length > 0) {
+        throw new CommandFailure(ExitCode.unavailable, resourceAlarmLines(nodeName, alarms).join('\n'));
+      }
+      pass(context, `Node ${nodeName} reported no local alarms`, {});
+    },
+  }),
+  command({
+    name: 'check_port_connectivity',
+    group,
+    usage: '',
+    summary: "Basic TCP connectivity health check for each listener's port on the target node",
+    args: 0,
+    banner: (_args, _options, nodeName) => `Testing TCP connections to all active listeners on node ${nodeName} ...`,
+    run: checkPorts,
+  }),
+  command({
+    name: 'check_protocol_listener',
+    group,
+    usage: '<protocol>',
+    summary: 'Health check that fails if the target node has no listener for the protocol, such as mqtt',
+    args: 1,
+    banner: ([name], _options, nodeName) =>
+      `Asking node ${nodeName} if there's an active listener for protocol ${name} ...`,
+    run: (context) => checkListener(context, 'protocol', listenerProtocolOf(context.args[0]!)),
+  }),
+  command({
+    name: 'check_port_listener',
+    group,
+    usage: '<port>',
+    summary: 'Health check that fails if the target node has no listener on the port',
+    args: 1,
+    banner: ([port], _options, nodeName) => `Asking node ${nodeName} if there's an active listener on port ${port} ...`,
+    run: (context) => checkListener(context, 'port', context.args[0]!),
+  }),
+];
+
+async function checkListener(context: CommandContext, key: 'protocol' | 'port', wanted: string): Promise<void> {
+  const { link, nodeName } = context;
+  const values = messagesOf(await link.call('Status', {}), 'listeners').map((listener) => listener[key]);
+  const found = values.find((value) => String(value) === wanted);
+  if (found === undefined) {
+    const others = `Found listeners for the following ${key}s: ${[...new Set(values)].sort().join(', ')}`;
+    throw new CommandFailure(
+      ExitCode.unavailable,
+      `No listener for ${key} ${wanted} is active on node ${nodeName}. ${others}`,
+    );
+  }
+  pass(context, `A listener for ${key} ${wanted} is running on node ${nodeName}.`, { node: nodeName, [key]: found });
+}
+
+async function checkPorts(context: CommandContext): Promise<void> {
+  const { link, nodeName, world, options } = context;
+  const listeners = messagesOf(await link.call('Status', {}), 'listeners');
+  const patienceMs = (options.timeoutSeconds * 1000) / (listeners.length + 1);
+  const isOpen = await Promise.all(
+    listeners.map((listener) => world.canConnect(hostOf(listener), numberOf(listener, 'port'), patienceMs)),
+  );
+  const failed = listeners.filter((_listener, i) => isOpen[i] !== true);
+  if (failed.length > 0) {
+    const head = `Connection to ports of the following listeners on node ${nodeName} failed: `;
+    throw new CommandFailure(ExitCode.unavailable, [head, ...failed.map(listenerLine)].join('\n'));
+  }
+  const ports = listeners.map((listener) => numberOf(listener, 'port')).sort((a, b) => a - b);
+  const text = `Successfully connected to ports ${ports.join(', ')} on node ${nodeName}.`;
+  pass(context, text, { node: nodeName, listeners });
+}
+
+function hostOf(listener: Fields): string {
+  const host = textOf(listener, 'interface');
+  return EVERY_INTERFACE.includes(host) ? 'localhost' : host;
+}
+
+/** @param details for output formats that programs read */
+function pass({ isJson, options, print }: CommandContext, text: string, details: Fields): void {
+  if (isJson) print(`${JSON.stringify({ result: 'ok', ...details })}\n`);
+  else if (!options.isSilent) print(`${text}\n`);
+}

@@ -1,0 +1,63 @@
+/** warrenctl commands for logins: revoking one, and the counters of attempts, which have RabbitMQ's command names. */
+import { flagOf, numberOf, textsOf } from '../../admin/admin-codec.ts';
+import { type CliCommand, command } from '../command.ts';
+import { printWhole } from './list.ts';
+
+const group = 'Access Control';
+
+function sourceTracking(verb: 'enable' | 'disable'): CliCommand {
+  const bySource = verb === 'enable';
+  return command({
+    name: `${verb}_auth_attempt_source_tracking`,
+    group,
+    usage: '',
+    summary: `${bySource ? 'Starts' : 'Stops'} counting login attempts by address and user, until the node restarts`,
+    args: 0,
+    banner: () => `${bySource ? 'Enabling' : 'Disabling'} authentication attempt source tracking ...`,
+    run: async ({ link }) => void (await link.call('TrackLoginAttempts', { bySource })),
+  });
+}
+
+export const loginCommands: readonly CliCommand[] = [
+  command({
+    name: 'revoke_login',
+    group,
+    usage: '<username>',
+    summary: "Removes a user's password and cached logins, and closes the user's connections on all nodes",
+    args: 1,
+    banner: ([user]) => `Revoking the login of user "${user}" ...`,
+    run: async ({ link, args, print }) => {
+      const reply = await link.call('RevokeLogin', { name: args[0] });
+      print(
+        flagOf(reply, 'isPasswordRemoved')
+          ? 'The password was removed. To set a new one: warrenctl change_password\n'
+          : 'There is no internal user of this name. If another backend knows the user, disable the login there.\n',
+      );
+      print(`Closed connections: ${numberOf(reply, 'closedConnections')}\n`);
+      for (const node of textsOf(reply, 'silentNodes')) {
+        print(`Node ${node} did not answer. If it is running, its connections are still open.\n`);
+      }
+    },
+  }),
+  command({
+    name: 'list_node_auth_attempt_stats',
+    group,
+    usage: '[--by-source]',
+    summary: 'Lists the login attempts on the node',
+    args: 0,
+    ownOptions: ['bySource'],
+    banner: (_args, _options, nodeName) => `Listing authentication attempts for node "${nodeName}" ...`,
+    run: (context) => printWhole(context, 'ListLoginAttempts', { bySource: context.options.own['bySource'] === true }),
+  }),
+  command({
+    name: 'reset_node_auth_attempt_metrics',
+    group,
+    usage: '',
+    summary: 'Resets the counters of login attempts on the node',
+    args: 0,
+    banner: (_args, _options, nodeName) => `Reset auth attempt metrics on node ${nodeName} ...`,
+    run: async ({ link }) => void (await link.call('ResetLoginAttempts', {})),
+  }),
+  sourceTracking('enable'),
+  sourceTracking('disable'),
+];

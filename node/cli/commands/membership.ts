@@ -1,0 +1,88 @@
+/**
+ * warrenctl commands for a node whose broker is stopped: join or leave a cluster, change the node type, or
+ * start without the other nodes.
+ *
+ * Source: output of rabbitmqctl 3.10.
+ */
+import { flagOf } from '../../admin/admin-codec.ts';
+import type { CliCommand } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+
+const WRONG_TYPE = 'Bad argument: The node type must be either disc or ram.';
+
+const stopped = {
+  group: 'Cluster',
+  argsMin: 0,
+  argsMax: 0,
+  ownOptions: [],
+  hasVhost: false,
+  needs: () => 'stopped' as const,
+  check: () => {},
+} as const;
+
+export const membershipCommands: readonly CliCommand[] = [
+  {
+    ...stopped,
+    name: 'join_cluster',
+    usage: '[--disc|--ram] <existing_cluster_member>',
+    summary: 'Deletes everything this node has, and has it join the cluster of that member when it starts',
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: ['disc', 'ram'],
+    banner: ([member], _options, nodeName) => `Clustering node ${nodeName} with ${member}`,
+    check: (_args, { own }) => {
+      if (own['disc'] === true && own['ram'] === true) throw new CommandFailure(ExitCode.data, WRONG_TYPE);
+    },
+    run: async ({ link, args, options, nodeName, say }) => {
+      const [member] = args;
+      if (member === nodeName) {
+        throw new CommandFailure(ExitCode.software, `Error: cannot cluster node with itself: ${nodeName}`);
+      }
+      const reply = await link.call('JoinCluster', { member, isRam: options.own['ram'] === true });
+      if (!flagOf(reply, 'isChanged')) say('The node is already a member of this cluster');
+    },
+  },
+  {
+    ...stopped,
+    name: 'change_cluster_node_type',
+    usage: '<disc | ram>',
+    summary: 'Has this node leave its cluster, delete everything it has, and join again as the other type',
+    argsMin: 1,
+    argsMax: 1,
+    banner: ([type], _options, nodeName) => `Turning ${nodeName} into a ${type} node`,
+    check: ([type]) => {
+      if (!['disc', 'disk', 'ram'].includes(type ?? '')) throw new CommandFailure(ExitCode.data, WRONG_TYPE);
+    },
+    run: async ({ link, args, say }) => {
+      const reply = await link.call('ChangeClusterNodeType', { isRam: args[0] === 'ram' });
+      if (!flagOf(reply, 'isChanged')) say(`Node type is already ${args[0]}`);
+    },
+  },
+  {
+    ...stopped,
+    name: 'reset',
+    usage: '',
+    summary: 'Has this node leave its cluster, and deletes everything it has',
+    banner: (_args, _options, nodeName) => `Resetting node ${nodeName} ...`,
+    run: async ({ link }) => void (await link.call('Reset', {})),
+  },
+  {
+    ...stopped,
+    name: 'force_reset',
+    usage: '',
+    summary: 'Deletes everything this node has, without a word to its cluster',
+    banner: (_args, _options, nodeName) => `Forcefully resetting node ${nodeName} ...`,
+    run: async ({ link }) => void (await link.call('ForceReset', {})),
+  },
+  {
+    ...stopped,
+    name: 'force_boot',
+    usage: '',
+    summary: 'Has this node go on alone, when most of the disc nodes are lost for good',
+    banner: () => null,
+    run: async ({ link, say }) => {
+      await link.call('ForceBoot', {});
+      say('This node goes on without the others when it starts. None of them can come back with the disk it had.');
+    },
+  },
+];

@@ -1,0 +1,173 @@
+/** The commands that show, copy, move and delete the ready messages of a queue. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { isActive, type TransferAction } from '../../admin/messages/message-operations.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { type CliOptions, flagOfOwnOption, UsageMistake, VALUE_SEPARATOR } from '../options.ts';
+
+const group = 'Messages';
+const POLL_MS = 250;
+const UINT32_MAX = 0xffff_ffff;
+const SELECTION_OPTIONS = ['ids', 'exchange', 'routingKey', 'header', 'body', 'count'];
+const SELECTION_USAGE =
+  '[--ids <id,...>] [--exchange <exchange>] [--routing-key <key>] [--header <name[=value]> ...] [--body <text>] [--count <count>]';
+const TARGET_OPTIONS = ['toQueue', 'toExchange', 'toOrigin'];
+const TARGET_USAGE = '(--to-queue <queue> | --to-exchange <exchange> [--to-routing-key <key>] | --to-origin)';
+const MESSAGE_COLUMNS = [
+  'id',
+  'exchange',
+  'routing_key',
+  'redelivered',
+  'properties',
+  'payload_bytes',
+  'payload_encoding',
+  'payload',
+];
+const COUNT_COLUMNS = ['matched', 'unroutable', 'published', 'removed'];
+const TRANSFER_COLUMNS = ['id', 'node', 'user', 'queue', 'action', 'state', 'reason'];
+
+export const messageCommands: readonly CliCommand[] = [
+  command({
+    name: 'peek_messages',
+    group,
+    usage: `[--vhost <vhost>] <queue> ${SELECTION_USAGE} [--offset <count>] [--truncate <bytes>]`,
+    summary: 'Shows ready messages of a queue without changing them',
+    args: 1,
+    ownOptions: [...SELECTION_OPTIONS, 'offset', 'truncate'],
+    hasVhost: true,
+    check: (args, options) => void peekRequest(args, options),
+    run: peek,
+  }),
+  transferCommand('copy', 'Copies ready messages to a queue or an exchange'),
+  transferCommand('move', 'Moves ready messages to a queue or an exchange, or returns dead letters'),
+  transferCommand('delete', 'Deletes selected ready messages of a queue'),
+  command({
+    name: 'list_transfers',
+    group,
+    usage: '[--vhost <vhost>]',
+    summary: 'Lists running and recent copies, moves and deletions of messages',
+    args: 0,
+    hasVhost: true,
+    run: async (context) => printTransfers(context, TRANSFER_COLUMNS, await transfers(context)),
+  }),
+  command({
+    name: 'cancel_transfer',
+    group,
+    usage: '[--vhost <vhost>] <id>',
+    summary: 'Stops a copy, move or deletion of messages',
+    args: 1,
+    hasVhost: true,
+    run: async ({ link, args: [id], options: { vhost } }) => void (await link.call('CancelTransfer', { vhost, id })),
+  }),
+];
+
+function transferCommand(action: TransferAction, summary: string): CliCommand {
+  const hasTarget = action !== 'delete';
+  return command({
+    name: `${action}_messages`,
+    group,
+    usage: `[--vhost <vhost>] <queue> ${hasTarget ? `${TARGET_USAGE} ` : ''}${SELECTION_USAGE} [--rate <per second>] [--dry-run]`,
+    summary,
+    args: 1,
+    ownOptions: [...SELECTION_OPTIONS, 'rate', 'dryRun', ...(hasTarget ? [...TARGET_OPTIONS, 'toRoutingKey'] : [])],
+    hasVhost: true,
+    check: (args, options) => void transferRequest(action, args, options),
+    run: (context) => transfer(context, transferRequest(action, context.args, context.options)),
+  });
+}
+
+async function peek({ link, args, options, table, print, isJson }: CommandContext): Promise<void> {
+  const request = peekRequest(args, options);
+  let count = 0;
+  let cursor: string | null = null;
+  do {
+    const page = await link.call('PeekMessages', { ...request, cursor, count: request.count - count });
+    if (cursor === null && !isJson) table.begin(MESSAGE_COLUMNS);
+    for (const json of textsOf(page, 'messages')) {
+      if (isJson) print(`${count === 0 ? '[' : ','}${json}\n`);
+      else table.row(cellsOf(JSON.parse(json)));
+      count++;
+    }
+    cursor = textOf(page, 'next');
+  } while (cursor !== '' && count < request.count);
+  if (isJson) print(count === 0 ? '[]\n' : ']\n');
+  else table.end();
+}
+
+function cellsOf(message: Fields): string[] {
+  const values = MESSAGE_COLUMNS.map((name) => message[name]);
+  return values.map((value) => (typeof value === 'string' ? value : JSON.stringify(value)));
+}
+
+async function transfer(context: CommandContext, request: Fields): Promise<void> {
+  let status = await context.link.call('StartTransfer', request);
+  const id = textOf(status, 'id');
+  if (isActive(textOf(status, 'state'))) {
+    context.say(`Transfer ${id} is running. It continues if this command ends; cancel_transfer stops it.`);
+  }
+  while (isActive(textOf(status, 'state'))) {
+    await pause(POLL_MS);
+    const current = (await transfers(context)).find((one) => one['id'] === id);
+    status = current ?? { ...status, state: 'failed', reason: 'the node was restarted' };
+  }
+  printTransfers(context, ['state'], [status]);
+  if (status['state'] === 'finished') return;
+  throw new CommandFailure(ExitCode.temporary, textOf(status, 'reason') || 'the transfer was cancelled');
+}
+
+async function transfers({ link, options: { vhost } }: CommandContext): Promise<readonly Fields[]> {
+  return messagesOf(await link.call('ListTransfers', { vhost }), 'transfers');
+}
+
+function printTransfers({ table }: CommandContext, columns: readonly string[], list: readonly Fields[]): void {
+  table.begin([...columns, ...COUNT_COLUMNS]);
+  for (const one of list) {
+    table.row([...columns.map((name) => textOf(one, name)), ...COUNT_COLUMNS.map((name) => numberOf(one, name))]);
+  }
+  table.end();
+}
+
+function peekRequest([queue]: readonly string[], options: CliOptions): Fields & { readonly count: number } {
+  return {
+    vhost: options.vhost,
+    queue,
+    selection: selectionOf(options),
+    count: integerOf(options, 'count', 1) ?? 10,
+    offset: integerOf(options, 'offset', 0) ?? 0,
+    truncate: integerOf(options, 'truncate', 0) ?? 1000,
+  };
+}
+
+function transferRequest(action: TransferAction, [queue]: readonly string[], options: CliOptions): Fields {
+  const { toQueue, toExchange, toRoutingKey, toOrigin, dryRun } = options.own;
+  const targetCount = TARGET_OPTIONS.filter((name) => name in options.own).length;
+  if (action !== 'delete' && (targetCount !== 1 || (toRoutingKey !== undefined && toExchange === undefined))) {
+    throw new UsageMistake(`expected one target: ${TARGET_USAGE}`);
+  }
+  return {
+    vhost: options.vhost,
+    queue,
+    action,
+    selection: selectionOf(options),
+    toQueue,
+    toExchange,
+    toRoutingKey,
+    toOrigin,
+    count: integerOf(options, 'count', 1) ?? 0,
+    rate: integerOf(options, 'rate', 1) ?? 0,
+    isDryRun: dryRun === true,
+  };
+}
+
+function selectionOf({ own: { ids, exchange, routingKey, header, body } }: CliOptions): Fields {
+  const headers = typeof header === 'string' ? header.split(VALUE_SEPARATOR) : [];
+  return { ids: typeof ids === 'string' ? ids.split(',') : [], exchange, routingKey, headers, body };
+}
+
+function integerOf({ own }: CliOptions, name: string, min: number): number | null {
+  const text = own[name];
+  if (typeof text !== 'string') return null;
+  if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= UINT32_MAX) return Number(text);
+  throw new UsageMistake(`${flagOfOwnOption(name)} ${text}: expected an integer from ${min} to ${UINT32_MAX}`);
+}

@@ -1,0 +1,204 @@
+/** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
+import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import type { CliCommand, CommandContext } from '../command.ts';
+
+const bold = (text: string): string => `\x1b[1m${text}\x1b[0m`;
+
+const plain = {
+  argsMin: 0,
+  argsMax: 0,
+  ownOptions: [],
+  hasVhost: false,
+  check: () => {},
+} as const;
+
+export const nodeCommands: readonly CliCommand[] = [
+  {
+    ...plain,
+    name: 'ping',
+    group: 'Monitoring, observability and health checks',
+    usage: '',
+    summary: 'Checks that the node OS process is up and CLI tools can authenticate with it',
+    banner: (_args, options, nodeName) =>
+      `Will ping ${nodeName}. This only checks if the OS process is running and registered with epmd. Timeout: ${options.timeoutSeconds * 1000} ms.`,
+    needs: () => 'nothing',
+    run: async ({ link, print }) => {
+      await link.call('Ping', {});
+      print('Ping succeeded\n');
+    },
+  },
+  {
+    ...plain,
+    name: 'status',
+    group: 'Monitoring, observability and health checks',
+    usage: '[--timeout <timeout>]',
+    summary: 'Displays status of a node',
+    banner: (_args, _options, nodeName) => `Status of node ${nodeName} ...`,
+    run: async (context) => {
+      const status = await context.link.call('Status', {});
+      context.print(context.isJson ? `${JSON.stringify(statusJson(status))}\n` : statusText(status));
+    },
+  },
+  {
+    ...plain,
+    name: 'stop',
+    group: 'Nodes',
+    usage: '[--idempotent] [<pidfile>]',
+    summary: 'Stops the node: its process ends.',
+    argsMax: 1,
+    ownOptions: ['idempotent'],
+    banner: (_args, _options, nodeName) => `Stopping and halting node ${nodeName} ...`,
+    needs: () => 'nothing',
+    run: stop,
+  },
+  {
+    ...plain,
+    name: 'stop_app',
+    group: 'Nodes',
+    usage: '',
+    summary: 'Stops the broker; the process goes on and takes commands',
+    needs: () => 'nothing',
+    banner: (_args, _options, nodeName) => `Stopping rabbit application on node ${nodeName} ...`,
+    run: async ({ link }) => void (await link.call('StopApp', {})),
+  },
+  {
+    ...plain,
+    name: 'start_app',
+    group: 'Nodes',
+    usage: '',
+    summary: 'Starts the broker in a process where it was stopped',
+    needs: () => 'nothing',
+    banner: (_args, _options, nodeName) => `Starting node ${nodeName} ...`,
+    run: async ({ link }) => void (await link.call('StartApp', {})),
+  },
+];
+
+/** Asks the process to stop, and waits until it stops answering. */
+async function stop({ link, options }: CommandContext): Promise<void> {
+  await link.call('Stop', {});
+  const untilMs = performance.now() + options.timeoutSeconds * 1000;
+  while (performance.now() < untilMs) {
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    try {
+      await link.call('Ping', {});
+    } catch {
+      return; // expected: it no longer answers
+    }
+  }
+}
+
+/** Returns the status with rabbitmqctl's JSON keys, plus Warren's name and version. */
+function statusJson(status: Fields): Record<string, unknown> {
+  return {
+    pid: numberOf(status, 'pid'),
+    os: textOf(status, 'os'),
+    uptime: numberOf(status, 'uptimeSeconds'),
+    is_under_maintenance: flagOf(status, 'isDrained'),
+    rabbitmq_version: textOf(status, 'rabbitmqVersion'),
+    product_name: 'RabbitMQ',
+    warren_version: textOf(status, 'warrenVersion'),
+    node_name: textOf(status, 'nodeName'),
+    cluster_name: textOf(status, 'clusterName'),
+    erlang_version: textOf(status, 'runtime'),
+    active_plugins: textsOf(status, 'plugins'),
+    data_directory: textOf(status, 'dataDirectory'),
+    config_files: textsOf(status, 'configFiles'),
+    alarms: textsOf(status, 'alarms'),
+    warnings: textsOf(status, 'warnings'),
+    memory: {
+      strategy: 'rss',
+      total: { rss: numberOf(status, 'memoryUsedBytes'), heap: numberOf(status, 'heapUsedBytes') },
+    },
+    vm_memory_high_watermark_limit: numberOf(status, 'memoryLimitBytes'),
+    heap_limit: numberOf(status, 'heapLimitBytes'),
+    file_descriptors: {
+      total_limit: numberOf(status, 'descriptorLimit'),
+      total_used: numberOf(status, 'descriptorsUsed'),
+      sockets_limit: numberOf(status, 'socketLimit'),
+      sockets_used: numberOf(status, 'socketsUsed'),
+    },
+    disk_free: numberOf(status, 'diskFreeBytes'),
+    disk_free_limit: numberOf(status, 'diskLimitBytes'),
+    totals: {
+      connection_count: numberOf(status, 'connections'),
+      queue_count: numberOf(status, 'queues'),
+      virtual_host_count: numberOf(status, 'vhosts'),
+    },
+    listeners: messagesOf(status, 'listeners').map((listener) => ({
+      node: textOf(status, 'nodeName'),
+      interface: textOf(listener, 'interface'),
+      port: numberOf(listener, 'port'),
+      protocol: textOf(listener, 'protocol'),
+      purpose: textOf(listener, 'purpose'),
+    })),
+  };
+}
+
+export function listenerLine(listener: Fields): string {
+  const [host, protocol, purpose] = ['interface', 'protocol', 'purpose'].map((name) => textOf(listener, name));
+  return `Interface: ${host}, port: ${numberOf(listener, 'port')}, protocol: ${protocol}, purpose: ${purpose}`;
+}
+
+function statusText(status: Fields): string {
+  const gigabytes = (name: string): string => `${Number((numberOf(status, name) / 1e9).toFixed(4))} gb`;
+  const countOf = (name: string): string => (numberOf(status, name) < 0 ? 'unknown' : String(numberOf(status, name)));
+  const files = textsOf(status, 'configFiles').map((file) => ` * ${file}`);
+  const plugins = textsOf(status, 'plugins').map((name) => ` * ${name}`);
+  const alarms = textsOf(status, 'alarms');
+  const warnings = textsOf(status, 'warnings');
+  const listeners = messagesOf(status, 'listeners').map(listenerLine);
+  const sections: readonly (readonly [string, readonly string[]])[] = [
+    [
+      'Runtime',
+      [
+        `OS PID: ${numberOf(status, 'pid')}`,
+        `OS: ${textOf(status, 'os')}`,
+        `Uptime (seconds): ${numberOf(status, 'uptimeSeconds')}`,
+        `Is under maintenance?: ${flagOf(status, 'isDrained')}`,
+        `RabbitMQ version: ${textOf(status, 'rabbitmqVersion')}`,
+        `Warren version: ${textOf(status, 'warrenVersion')}`,
+        `Node name: ${textOf(status, 'nodeName')}`,
+        `Cluster name: ${textOf(status, 'clusterName')}`,
+        `Runtime: ${textOf(status, 'runtime')}`,
+      ],
+    ],
+    ['Plugins', plugins.length === 0 ? ['(none)'] : plugins],
+    ['Data directory', [`Node data directory: ${textOf(status, 'dataDirectory')}`]],
+    ['Config files', files.length === 0 ? ['(none)'] : files],
+    ['Alarms', alarms.length === 0 ? ['(none)'] : alarms],
+    ['Warnings', warnings.length === 0 ? ['(none)'] : warnings],
+    [
+      'Memory',
+      [
+        `Total memory used: ${gigabytes('memoryUsedBytes')}`,
+        'Calculation strategy: rss',
+        `Memory high watermark: ${gigabytes('memoryLimitBytes')}`,
+        `Heap used: ${gigabytes('heapUsedBytes')}, limit: ${gigabytes('heapLimitBytes')}`,
+      ],
+    ],
+    [
+      'File Descriptors',
+      [
+        `Total: ${countOf('descriptorsUsed')}, limit: ${countOf('descriptorLimit')}`,
+        `Sockets: ${countOf('socketsUsed')}, limit: ${countOf('socketLimit')}`,
+      ],
+    ],
+    [
+      'Free Disk Space',
+      [
+        `Low free disk space watermark: ${gigabytes('diskLimitBytes')}`,
+        `Free disk space: ${numberOf(status, 'diskFreeBytes') < 0 ? 'unknown' : gigabytes('diskFreeBytes')}`,
+      ],
+    ],
+    [
+      'Totals',
+      [
+        `Connection count: ${numberOf(status, 'connections')}`,
+        `Queue count: ${numberOf(status, 'queues')}`,
+        `Virtual host count: ${numberOf(status, 'vhosts')}`,
+      ],
+    ],
+    ['Listeners', listeners.length === 0 ? ['(none)'] : listeners],
+  ];
+  return `${sections.map(([title, lines]) => `${bold(title)}\n\n${lines.join('\n')}\n`).join('\n')}`;
+}

@@ -1,0 +1,121 @@
+/**
+ * warrenctl commands for replicas of queues. In RabbitMQ, `rebalance` belongs to rabbitmq-queues.
+ *
+ * Source: output of rabbitmqctl and rabbitmq-queues 3.10.8.
+ */
+import { type Fields, flagOf, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
+import type { CliCommand, CommandContext } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { createTableSink } from '../formatters.ts';
+
+const POLL_MS = 200;
+const TYPES: readonly string[] = ['all', 'classic', 'quorum'];
+
+const group = 'Replication';
+
+export const replicaCommands: readonly CliCommand[] = [
+  {
+    name: 'sync_queue',
+    group,
+    usage: '[--vhost <vhost>] <queue>',
+    summary: 'Instructs a mirrored queue with unsynchronised mirrors (follower replicas) to synchronise them',
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: [],
+    hasVhost: true,
+    banner: ([name], { vhost }) => `Synchronising queue '${name}' in vhost '${vhost}' ...`,
+    check: () => {},
+    run: syncQueue,
+  },
+  {
+    name: 'cancel_sync_queue',
+    group,
+    usage: '[--vhost <vhost>] <queue>',
+    summary: 'Instructs a synchronising mirrored queue to stop synchronising itself',
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: [],
+    hasVhost: true,
+    banner: ([name], { vhost }) => `Stopping synchronising queue '${name}' in vhost '${vhost}' ...`,
+    check: () => {},
+    run: async ({ link, args, options, print }) => {
+      const reply = await link.call('CancelSyncQueue', { vhost: options.vhost, name: args[0] });
+      if (!flagOf(reply, 'isChanged')) print('not_syncing\n');
+    },
+  },
+  disputeCommand(
+    'recover_messages',
+    'RecoverMessages',
+    'Publishes confirmed messages that only this node still has to their queue again',
+    'Recovering',
+  ),
+  disputeCommand(
+    'discard_messages',
+    'DiscardMessages',
+    'Deletes confirmed messages that this node has and the leader of their queue lacks',
+    'Discarding',
+  ),
+  {
+    name: 'rebalance',
+    group,
+    usage: '< all | classic | quorum > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
+    summary: 'Re-balances leaders of replicated queues across up-and-running cluster nodes',
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: ['vhostPattern', 'queuePattern'],
+    hasVhost: false,
+    banner: ([type]) => `Re-balancing leaders of ${type} queues...`,
+    check: ([type]) => {
+      if (TYPES.includes(type!)) return;
+      const text = `type ${type} is not supported. Try one of all, classic, quorum.`;
+      throw new CommandFailure(ExitCode.unavailable, text);
+    },
+    run: rebalance,
+  },
+];
+
+/**
+ * Starts a synchronisation. Like RabbitMQ, it returns when the replicas have everything or when the
+ * synchronisation was cancelled.
+ */
+async function syncQueue({ link, args, options }: CommandContext): Promise<void> {
+  const queue = { vhost: options.vhost, name: args[0] };
+  await link.call('SyncQueue', queue);
+  // The connection ends when the command times out. The synchronisation continues.
+  while (flagOf(await link.call('IsSynchronising', queue), 'isSynchronising')) {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+}
+
+async function rebalance({ link, args, options, print, table }: CommandContext): Promise<void> {
+  const { vhostPattern = '', queuePattern = '' } = options.own;
+  const reply = await link.call('Rebalance', { type: args[0], vhostPattern, queuePattern });
+  const { formatter, hasTableHeaders: hasHeaders } = options;
+  const sink = formatter === null ? createTableSink({ formatter: 'pretty_table', hasHeaders, write: print }) : table;
+  sink.begin(['Node name', 'Number of quorum queues', 'Number of replicated classic queues']);
+  for (const node of messagesOf(reply, 'nodes')) sink.row(cellsOf(node));
+  sink.end();
+}
+
+function cellsOf(node: Fields): readonly (string | number)[] {
+  return [textOf(node, 'nodeName'), numberOf(node, 'quorum'), numberOf(node, 'classic')];
+}
+
+function disputeCommand(name: string, method: string, summary: string, verb: string): CliCommand {
+  return {
+    name,
+    group,
+    usage: '[--vhost <vhost>] <queue>',
+    summary,
+    argsMin: 1,
+    argsMax: 1,
+    ownOptions: [],
+    hasVhost: true,
+    banner: ([queue], { vhost }) => `${verb} messages of queue '${queue}' in vhost '${vhost}' ...`,
+    check: () => {},
+    run: async ({ link, args, options, print }) => {
+      const reply = await link.call(method, { vhost: options.vhost, name: args[0] });
+      print(`${numberOf(reply, 'count')} messages\n`);
+    },
+  };
+}

@@ -1,0 +1,159 @@
+/**
+ * Declares the settings of clusters. Keys that begin with `cluster.` are our own, because RabbitMQ uses
+ * Erlang's own flags for these matters.
+ */
+import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
+import { family, scalar } from '../setting.ts';
+import { boolean, filledText, integer, oneOf, port, type ValueType } from '../values.ts';
+
+/** Accepts the name of the backend with or without the prefix of RabbitMQ's plugin. */
+const discoveryBackend: ValueType<'classic_config' | 'dns' | 'k8s'> = {
+  expected: 'one of classic_config, dns, k8s',
+  parse: (text) => oneOf('classic_config', 'dns', 'k8s').parse(text.replace(/^rabbit_peer_discovery_/, '')),
+};
+
+const leaderLocator = oneOf('client-local', 'balanced', 'random', 'min-masters', 'least-leaders');
+const partitionHandling = oneOf('ignore', 'pause_minority', 'pause_if_all_down', 'autoheal');
+/** What Warren does instead of RabbitMQ's behaviour, for each value of `cluster_partition_handling`. */
+export const partitionHandlingNotes = {
+  ignore:
+    'the side without a majority does not continue, unlike in RabbitMQ, because its changes would be lost when the partition ends',
+  pause_minority: 'the side without a majority confirms and declares nothing, but keeps its listeners and connections',
+  pause_if_all_down: 'the side with the majority of the disc nodes continues, not the side with the listed nodes',
+  autoheal: 'the side without a majority confirms nothing, so nothing confirmed is discarded when the partition ends',
+} as const;
+
+const noNodes: readonly string[] = [];
+
+export const clusterSettings = {
+  clusterNodes: family<readonly string[]>({
+    key: 'cluster_formation.classic_config.nodes.*',
+    prefix: 'cluster_formation.classic_config.nodes',
+    suffixes: null,
+    empty: noNodes,
+    default: noNodes,
+    defaultText: 'none (a single node)',
+    expected:
+      'a node name (rabbit@host), followed by the cluster.port of that node if it is not 25672 (rabbit@host:25673)',
+    doc: 'Nodes that form the cluster, one key per node: `cluster_formation.classic_config.nodes.1 = rabbit@host1`. Use the same list on every node; it may include the node itself. A node with an empty data directory creates or joins a cluster with these nodes. Later starts use the list to find the other nodes.',
+    add: (nodes, suffix, text) => {
+      if (suffix === '' || !text.includes('@') || parsePeerAddress(text) === null) return null;
+      return [...nodes, text];
+    },
+  }),
+  peerDiscovery: scalar({
+    key: 'cluster_formation.peer_discovery_backend',
+    type: discoveryBackend,
+    default: 'classic_config',
+    doc: 'How a node with an empty data directory finds the other nodes. `classic_config`: from the list in `cluster_formation.classic_config.nodes`. `dns`: from one host name that has the addresses of all nodes. `k8s`: the other pods of its StatefulSet.',
+  }),
+  clusterSizeHint: scalar({
+    key: 'cluster_formation.target_cluster_size_hint',
+    type: integer(1, 1000),
+    default: null,
+    doc: 'Number of nodes that the cluster will have. Required with `dns` and `k8s`. A node creates no cluster before it knows the names of this many nodes, so that never two clusters are created.',
+  }),
+  discoveryDnsHost: scalar({
+    key: 'cluster_formation.dns.hostname',
+    type: filledText,
+    default: null,
+    doc: 'Host name that has the addresses of all nodes in DNS. A reverse lookup of each address must return the host in the name of that node.',
+  }),
+  discoveryPodAddress: scalar({
+    key: 'cluster_formation.k8s.address_type',
+    type: oneOf('hostname'),
+    default: 'hostname',
+    doc: 'How pods address each other. Only host names are supported, because the IP address of a pod changes with each start.',
+  }),
+  discoveryPodSuffix: scalar({
+    key: 'cluster_formation.k8s.hostname_suffix',
+    type: filledText,
+    default: null,
+    doc: 'Text that is appended to the name of a pod to get its host name, such as `.mq-nodes.prod.svc.cluster.local`. Not used if `warren.node_name` contains a host.',
+  }),
+  discoveryPodService: scalar({
+    key: 'cluster_formation.k8s.service_name',
+    type: filledText,
+    default: null,
+    doc: 'Name of the headless service of the StatefulSet. If `cluster_formation.k8s.hostname_suffix` is not set, the host name of a pod is its name, a dot and this name.',
+  }),
+  clusterPartitionHandling: scalar({
+    key: 'cluster_partition_handling',
+    type: partitionHandling,
+    default: 'pause_minority' as const,
+    doc: 'Accepted for compatibility. All values have the same effect: when the network is partitioned, the side with the majority of the disc nodes continues. For a value that is set, the log says how this differs from RabbitMQ. See [clustering.md](clustering.md).',
+  }),
+  queueLeaderLocator: scalar({
+    key: 'queue_leader_locator',
+    aliases: ['queue_master_locator'],
+    type: leaderLocator,
+    default: 'client-local' as const,
+    doc: 'Node that leads a new queue, if neither a policy nor an argument of the queue chooses one. `client-local`: the node to which the declaring client is connected. All other values: the node that leads the fewest queues.',
+  }),
+  clusterNodeTimeoutMs: scalar({
+    key: 'cluster.node_timeout',
+    type: integer(500, 60_000),
+    default: 1500,
+    unit: 'milliseconds',
+    doc: 'Time without a message from a node after which the cluster considers it dead and other nodes take over its replicated queues. Use the same value on every node.',
+  }),
+  clusterReplicaLagMaxMs: scalar({
+    key: 'cluster.replica_lag_max',
+    type: integer(100, 60_000),
+    default: 2000,
+    unit: 'milliseconds',
+    doc: "Longest time that a queue's leader waits for an answer from a replica. After that, the replica is out of sync, and confirms do not wait for it until it has caught up.",
+  }),
+  clusterDiskStallMaxMs: scalar({
+    key: 'cluster.disk_stall_max',
+    type: integer(500, 600_000),
+    default: 2000,
+    unit: 'milliseconds',
+    doc: "Longest time that a node's disk may complete no write while writes are pending. After that, other nodes take over the queues that this node leads, if they have a replica in sync.",
+  }),
+  clusterSpreadLeaders: scalar({
+    key: 'cluster.spread_leaders',
+    type: boolean,
+    default: true,
+    doc: 'Whether the leaders of replicated queues are distributed evenly over the nodes again after nodes were restarted. This begins 10 seconds after all nodes are up and all replicas are in sync. Use the same value on every node.',
+  }),
+  clusterPort: scalar({
+    key: 'cluster.port',
+    type: port,
+    default: null,
+    defaultText: '25672 if other nodes are configured, otherwise none',
+    doc: 'Port on which this node accepts connections from other nodes. A node that knows no other nodes opens it only if it is set here. If the default port of the admin service (`distribution.port`) is the same, the admin service uses any free port.',
+  }),
+  clusterInterface: scalar({
+    key: 'cluster.interface',
+    type: filledText,
+    default: null,
+    defaultText: 'all interfaces',
+    doc: 'Address on which `cluster.port` is opened. Use an internal network: every program that can connect and knows the cookie can join the cluster.',
+  }),
+  clusterStartCommand: scalar({
+    key: 'cluster.start_command',
+    type: filledText,
+    default: 'ssh {host} sudo systemctl start warren',
+    doc: 'The command that the web UI and `warrenctl explain` suggest for starting a node that is down. `{node}` stands for the name of the node, and `{host}` for its host. Warren never runs the command.',
+  }),
+  clusterTlsCaFile: scalar({
+    key: 'cluster.tls.cacertfile',
+    type: filledText,
+    default: null,
+    defaultText: 'none (no TLS between nodes)',
+    doc: 'PEM file with the certificate authority that signed the certificates of all nodes. Connections between nodes use TLS if the three `cluster.tls` settings are set. Set either all of them or none, and do the same on every node.',
+  }),
+  clusterTlsCertFile: scalar({
+    key: 'cluster.tls.certfile',
+    type: filledText,
+    default: null,
+    doc: 'PEM file with the certificate of this node, valid for both server and client authentication. It must contain the host name by which other nodes connect to this node.',
+  }),
+  clusterTlsKeyFile: scalar({
+    key: 'cluster.tls.keyfile',
+    type: filledText,
+    default: null,
+    doc: 'PEM file with the private key of this certificate, without a passphrase.',
+  }),
+};

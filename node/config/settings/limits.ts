@@ -1,0 +1,110 @@
+/**
+ * Declares the settings of limits and alarms. The defaults are those of RabbitMQ 3.13, unless a `doc` text
+ * says otherwise.
+ */
+import { family, type Setting, scalar } from '../setting.ts';
+import { byteSize, fraction, integer } from '../values.ts';
+
+/** A limit in bytes, or as a share of a size that is measured later. */
+export type Watermark =
+  | { readonly type: 'relative'; readonly fraction: number }
+  | { readonly type: 'absolute'; readonly bytes: number };
+
+const memoryDefault: Watermark = { type: 'relative', fraction: 0.4 };
+const diskDefault: Watermark = { type: 'absolute', bytes: 50_000_000 };
+const memoryFraction = fraction(0, 1);
+const diskFraction = fraction(0, 1000);
+
+function countLimit(key: string, doc: string): Setting<number> {
+  const type = {
+    expected: 'an integer from 0, or infinity',
+    parse: (text: string) => (text === 'infinity' ? Infinity : integer(0, Number.MAX_SAFE_INTEGER).parse(text)),
+  };
+  return scalar({ key, type, default: Infinity, defaultText: 'infinity', doc });
+}
+
+export const limitSettings = {
+  nodeChannelsMax: countLimit(
+    'channel_max_per_node',
+    'Maximum number of channels on this node; 0 means no limit. A connection that opens another one is closed with 530.',
+  ),
+  channelConsumersMax: countLimit(
+    'consumer_max_per_channel',
+    'Maximum number of consumers on one channel. A connection that starts another one is closed with 530.',
+  ),
+  vhostsMax: countLimit(
+    'vhost_max',
+    'Maximum number of vhosts that operators can create through this node. `load_definitions` is not limited.',
+  ),
+  maxMessageBytes: scalar({
+    key: 'max_message_size',
+    type: { ...byteSize, parse: (text) => limited(byteSize.parse(text), 512 * 1024 * 1024) },
+    default: 134_217_728,
+    defaultText: '128 MiB',
+    doc: 'Largest message body, at most 512 MiB. Publishing a larger one closes the channel with 406.',
+  }),
+  memoryWatermark: family<Watermark>({
+    key: 'vm_memory_high_watermark.*',
+    prefix: 'vm_memory_high_watermark',
+    suffixes: ['relative', 'absolute'],
+    empty: memoryDefault,
+    default: memoryDefault,
+    defaultText: 'relative = 0.4',
+    expected: '`.relative`: a number from 0 to 1; `.absolute`: a size (2GB)',
+    environment: 'RABBITMQ_VM_MEMORY_HIGH_WATERMARK',
+    doc: "Memory that the process may use. Above it, the node blocks publishers until memory is free again. `vm_memory_high_watermark.relative` is a fraction of the memory of the machine or container. Publishers are also blocked when V8's heap is at 80 % of its own limit.",
+    add: (_value, suffix, text) => watermark(suffix, text, memoryFraction.parse(text)),
+  }),
+  diskFreeLimit: family<Watermark>({
+    key: 'disk_free_limit.*',
+    prefix: 'disk_free_limit',
+    suffixes: ['relative', 'absolute'],
+    empty: diskDefault,
+    default: diskDefault,
+    defaultText: 'absolute = 272 MiB',
+    expected: "`.absolute`: a size (1GB); `.relative`: a multiple of the machine's memory (1.5)",
+    doc: 'Free space that the disk of the data directory must have. Below it, the node blocks publishers until there is space again. The default is what the storage engine may need to finish its work. A lower value is accepted, with a warning in the log.',
+    add: (_value, suffix, text) => watermark(suffix, text, diskFraction.parse(text)),
+  }),
+  unfinishedContentBytes: scalar({
+    key: 'warren.unfinished_content_bytes',
+    type: byteSize,
+    default: 0,
+    defaultText: '40 % of the memory watermark',
+    doc: 'Memory for messages that clients have sent only in part, for all connections together. Above it, the node closes the connection that uses most of it with 506. The limit is never lower than `max_message_size`. 0 selects the default.',
+  }),
+  consumerTimeoutMs: scalar({
+    key: 'consumer_timeout',
+    type: {
+      expected: 'an integer from 1000 to 2147483647, 0 or undefined for never',
+      parse: (text) => (text === 'undefined' || text === '0' ? 0 : integer(1000, 2_147_483_647).parse(text)),
+    },
+    default: 0,
+    unit: 'milliseconds',
+    doc: 'Longest time that a consumer may keep a delivery without acknowledging it. After that, the node closes its channel with 406 and requeues its messages. Off by default, unlike in RabbitMQ (30 minutes), because a task that takes long is not an error. The queue argument `x-consumer-timeout` and the policy key `consumer-timeout` override this value.',
+  }),
+  queueWindowBytes: scalar({
+    key: 'warren.queue_window_bytes',
+    type: byteSize,
+    default: 8 * 1024 * 1024,
+    defaultText: '8 MiB',
+    doc: "Memory for the contents of one queue's ready messages. Above it, messages are kept on disk only and read when they are needed.",
+  }),
+  queueUnwrittenBytes: scalar({
+    key: 'warren.queue_unwritten_bytes',
+    type: byteSize,
+    default: 2 * 1024 * 1024,
+    defaultText: '2 MiB',
+    doc: 'Amount of data of one queue that may wait to be written to disk. Above it, clients that publish to this queue are paused until half of it is written.',
+  }),
+};
+
+function limited(bytes: number | null, max: number): number | null {
+  return bytes !== null && bytes > 0 && bytes <= max ? bytes : null;
+}
+
+function watermark(suffix: string, text: string, share: number | null): Watermark | null {
+  if (suffix === 'relative') return share === null ? null : { type: 'relative', fraction: share };
+  const bytes = byteSize.parse(text);
+  return bytes === null ? null : { type: 'absolute', bytes };
+}

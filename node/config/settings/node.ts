@@ -1,0 +1,105 @@
+/**
+ * Declares the settings of the node itself: name, data, log, definitions. Keys that begin with `warren.` are
+ * our own, the others are RabbitMQ's.
+ */
+import { family, scalar } from '../setting.ts';
+import { boolean, filledText, nodeName, oneOf, secret } from '../values.ts';
+
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
+
+/** RabbitMQ's names of severities. */
+export const levelByWord: Readonly<Record<string, LogLevel>> = {
+  debug: 'debug',
+  info: 'info',
+  notice: 'info',
+  warning: 'warn',
+  error: 'error',
+  critical: 'error',
+  alert: 'error',
+  emergency: 'error',
+  none: 'silent',
+};
+
+export const nodeSettings = {
+  nodeName: scalar({
+    key: 'warren.node_name',
+    type: nodeName,
+    default: null,
+    defaultText: 'rabbit@ and the short host name at the first start',
+    environment: 'RABBITMQ_NODENAME',
+    flag: '--node-name',
+    doc: 'Name of this node, as clients and tools see it. In a cluster, the part after `@` must be the host at which other nodes reach this node.',
+  }),
+  clusterName: scalar({
+    key: 'cluster_name',
+    type: filledText,
+    default: null,
+    defaultText: 'the name of the node that creates the cluster',
+    doc: 'Name of the cluster, as clients see it. It is used when the cluster is created; later changes of this setting have no effect.',
+  }),
+  dataDir: scalar({
+    key: 'warren.data_dir',
+    type: filledText,
+    default: './data',
+    flag: '--data-dir',
+    doc: 'Directory for all persistent data.',
+  }),
+  isEphemeral: scalar({
+    key: 'warren.ephemeral',
+    type: boolean,
+    default: false,
+    flag: '--ephemeral',
+    doc: 'Keeps all data in memory only. Everything is lost when the process ends.',
+  }),
+  acceptDamage: scalar({
+    key: 'warren.accept_damage',
+    type: boolean,
+    default: false,
+    flag: '--accept-damage',
+    doc: 'Starts although persistent data is damaged or missing, and drops what is lost. Use it for a single start, by hand. See [durability.md](durability.md).',
+  }),
+  cookieFile: scalar({
+    key: 'warren.cookie_file',
+    type: filledText,
+    default: null,
+    defaultText: '.erlang.cookie in the data directory',
+    flag: '--cookie-file',
+    doc: 'File with the secret that all nodes of a cluster and warrenctl share. Only its owner may have access to it (mode 0600). The default file is created if it does not exist.',
+  }),
+  cookie: scalar({
+    key: 'warren.cookie',
+    type: secret,
+    default: null,
+    environment: 'RABBITMQ_ERLANG_COOKIE',
+    doc: 'The shared secret itself. Not used if `warren.cookie_file` is set.',
+  }),
+  definitionsFile: scalar({
+    key: 'load_definitions',
+    aliases: ['definitions.local.path', 'management.load_definitions'],
+    type: filledText,
+    default: null,
+    doc: 'JSON file with definitions, such as users, vhosts and queues, which is imported at each start. If any of it is invalid, nothing is imported and the node does not start. If the file has users, the default user is not created.',
+  }),
+  logLevel: family<LogLevel>({
+    key: 'log.*.level',
+    prefix: 'log',
+    suffixes: ['level', 'console', 'console.level', 'default.level'],
+    empty: 'info',
+    default: 'info',
+    expected: `one of ${Object.keys(levelByWord).join(', ')}; for log.console true or false`,
+    doc: 'Lowest severity that is logged. The key is `log.console.level` or `log.default.level`. `log.console = false` is the same as `none`.',
+    add: (level, suffix, text) => {
+      if (suffix !== 'console') return levelByWord[text] ?? null;
+      const isOn = boolean.parse(text);
+      if (isOn === null) return null;
+      return isOn ? level : 'silent';
+    },
+  }),
+  logFormat: scalar({
+    key: 'log.console.formatter',
+    type: oneOf('plaintext', 'json'),
+    default: null,
+    defaultText: 'plaintext on a terminal, otherwise json',
+    doc: 'Format of the log lines.',
+  }),
+};

@@ -1,0 +1,153 @@
+/** Declares the TCP and WebSocket listeners of a protocol plugin. RabbitMQ's plugins all use the same keys for them. */
+import { family, type Setting, scalar } from '../setting.ts';
+import { textList } from '../setting-collections.ts';
+import { settingGroup } from '../setting-group.ts';
+import {
+  addListener,
+  boolean,
+  filledText,
+  integer,
+  type ListenAddress,
+  listenAddress,
+  listenAddressOrNone,
+  orInfinity,
+  port,
+  urlPath,
+} from '../values.ts';
+import { tlsOptions } from './tls.ts';
+
+export type TcpPortSettings = ReturnType<ReturnType<typeof tcpPortSettings>['read']>;
+export type WebSocketSettings = ReturnType<ReturnType<typeof webSocketSettings>['read']>;
+
+/** The longest delay that a timer supports. */
+export const timeLimit = integer(1, 2 ** 31 - 1);
+
+export function tcpPortSettings<Prefix extends string>(prefix: Prefix, plainPort: number, tlsPort: number) {
+  return settingGroup(prefix, {
+    plainAddresses: addresses(
+      `${prefix}.listeners.tcp`,
+      plainPort,
+      `Port of the [plugin](plugins.md) \`rabbitmq_${prefix}\`. Each key adds one listener, as in \`listeners.tcp.*\`.`,
+    ),
+    tlsAddresses: addresses(
+      `${prefix}.listeners.ssl`,
+      null,
+      `Port with [TLS](tls.md), usually ${tlsPort}. It uses \`ssl_options.*\` and the trust store.`,
+    ),
+    backlog: backlog(`${prefix}.tcp_listen_options.backlog`),
+    hasKeepAlive: scalar({
+      key: `${prefix}.tcp_listen_options.keepalive`,
+      type: boolean,
+      default: false,
+      doc: 'Enables TCP keepalive, which detects dead clients that have turned off their own keep-alive.',
+    }),
+    isNoDelay: scalar({
+      key: `${prefix}.tcp_listen_options.nodelay`,
+      type: boolean,
+      default: true,
+      doc: 'Sends small packets without delay (TCP_NODELAY).',
+    }),
+    hasProxyProtocol: proxyProtocol(prefix),
+  });
+}
+
+export function webSocketSettings<Prefix extends string>(prefix: Prefix, plainPort: number, tlsPort: number) {
+  return settingGroup(prefix, {
+    plainPort: scalar({
+      key: `${prefix}.tcp.port`,
+      type: port,
+      default: null,
+      defaultText: String(plainPort),
+      doc: `Port of the [plugin](plugins.md) \`rabbitmq_${prefix}\`, for [WebSocket](websocket.md) clients.`,
+    }),
+    plainHost: host(`${prefix}.tcp`),
+    plainAddress: address(`${prefix}.tcp`),
+    plainBacklog: backlog(`${prefix}.tcp.backlog`),
+    tlsPort: scalar({
+      key: `${prefix}.ssl.port`,
+      type: port,
+      default: null,
+      defaultText: `${tlsPort} if \`${prefix}.ssl.certfile\` is set`,
+      doc: 'Port for WebSocket clients with [TLS](tls.md).',
+    }),
+    tlsHost: host(`${prefix}.ssl`),
+    tlsAddress: address(`${prefix}.ssl`),
+    tlsBacklog: backlog(`${prefix}.ssl.backlog`),
+    tls: tlsOptions(`${prefix}.ssl`, `of \`${prefix}.ssl.port\``),
+    hasProxyProtocol: proxyProtocol(prefix),
+    path: scalar({ key: `${prefix}.ws_path`, type: urlPath, default: '/ws', doc: 'Path in the URL of the WebSocket.' }),
+    origins: textList(
+      `${prefix}.allow_origins`,
+      'Web pages on other hosts that [may connect](websocket.md#origins). Each key adds one origin, such as `https://app.example.com`. `*` allows all.',
+    ),
+    ...webSocketLimits(prefix),
+  });
+}
+
+function webSocketLimits(prefix: string) {
+  return {
+    connectionsMax: scalar({
+      key: `${prefix}.max_connections`,
+      type: orInfinity(integer(1, 10_000_000)),
+      default: Infinity,
+      defaultText: 'infinity',
+      doc: 'Maximum number of WebSockets on each port. Further requests get status 503.',
+    }),
+    requestMs: scalar({
+      key: `${prefix}.cowboy_opts.idle_timeout`,
+      aliases: [`${prefix}.cowboy_opts.timeout`],
+      type: timeLimit,
+      default: 10_000,
+      unit: 'milliseconds',
+      doc: 'Time limit for the HTTP request that opens a WebSocket.',
+    }),
+    idleMs: scalar({
+      key: `${prefix}.ws_opts.idle_timeout`,
+      type: timeLimit,
+      default: null,
+      doc: 'A WebSocket without traffic for this number of milliseconds is closed.',
+    }),
+    messageBytesMax: scalar({
+      key: `${prefix}.ws_opts.max_frame_size`,
+      type: integer(1, 2 ** 31 - 1),
+      default: null,
+      defaultText: '`max_message_size` + 1 MiB',
+      doc: 'Largest WebSocket message from a client, in bytes. A larger one closes the WebSocket with code 1009.',
+    }),
+  };
+}
+
+function addresses(prefix: string, defaultPort: number | null, doc: string): Setting<readonly ListenAddress[]> {
+  return family<readonly ListenAddress[]>({
+    key: `${prefix}.*`,
+    prefix,
+    suffixes: null,
+    empty: [],
+    default: defaultPort === null ? [] : [{ host: null, port: defaultPort, isExplicit: false }],
+    defaultText: defaultPort === null ? 'none' : `${defaultPort} on all interfaces`,
+    expected: `${listenAddress.expected}; or ${prefix} = none`,
+    doc,
+    add: addListener,
+  });
+}
+
+function host(prefix: string): Setting<string | null> {
+  const doc = `Address on which \`${prefix}.port\` is opened.`;
+  return scalar({ key: `${prefix}.ip`, type: filledText, default: null, defaultText: 'all interfaces', doc });
+}
+
+function address(prefix: string): Setting<ListenAddress | 'none' | null> {
+  const doc = `Replaces \`${prefix}.ip\` and \`${prefix}.port\`. With \`none\`, the port is not opened.`;
+  return scalar({ key: `${prefix}.listener`, type: listenAddressOrNone, default: null, defaultText: 'not set', doc });
+}
+
+/** The default is higher than RabbitMQ's 128, because devices tend to reconnect all at once. */
+function backlog(key: string): Setting<number> {
+  const doc = 'Maximum number of connections that the operating system queues until the node accepts them.';
+  return scalar({ key, type: integer(1, 2 ** 31 - 1), default: 1024, doc });
+}
+
+function proxyProtocol(prefix: string): Setting<boolean> {
+  const doc = 'Every connection must begin with a header of the [PROXY protocol](proxies.md).';
+  return scalar({ key: `${prefix}.proxy_protocol`, type: boolean, default: false, doc });
+}
