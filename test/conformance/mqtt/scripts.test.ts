@@ -11,9 +11,9 @@ const ports = { aedes: await startAedes(), Warren: (await startMqttNode({ after 
 
 for (const [broker, port] of Object.entries(ports)) {
   for (const version of [3, 4] as const) {
-    describe(`[161] MQTT ${version === 3 ? '3.1' : '3.1.1'} on ${broker}`, { concurrency: 4 }, () => {
+    describe(`MQTT ${version === 3 ? '3.1' : '3.1.1'} on ${broker}`, { concurrency: 4 }, () => {
       for (const [index, [title, script]] of SCRIPTS.entries()) {
-        test(title, (context) => script(stageOf(context, port, version, `v${version}s${index}`)));
+        test(`[161] ${title}`, (context) => script(stageOf(context, port, version, `v${version}s${index}`)));
       }
     });
   }
