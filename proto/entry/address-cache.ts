@@ -6,6 +6,7 @@
  * emptied, which only costs a few more objects.
  */
 import { isUtf8Range } from '../base/byte-reader.ts';
+import { equalsRange } from '../base/equals-range.ts';
 import { Address } from './address.ts';
 import { EntryError } from './entry-codec.ts';
 
@@ -22,7 +23,7 @@ export class AddressCache {
    */
   get(bytes: Buffer, start: number, end: number): Address {
     const last = this.last;
-    if (last !== null && last.bytes.length === end - start && last.bytes.compare(bytes, start, end) === 0) return last;
+    if (last !== null && equalsRange(last.bytes, bytes, start, end)) return last;
     const key = bytes.toString('latin1', start, end);
     const known = this.byBytes.get(key);
     if (known !== undefined) {

@@ -188,9 +188,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
     // This node may have accepted it before a restart, so it is marked as redelivered (rule 22).
     if (isRepeated && !publisher.isKnownWhole) message.isRepeated = true;
-    publisher.pending.add(sequence);
-    const outcome = queue.publish(message, publisher, sequence);
-    if (outcome !== PublishOutcome.pending) publisher.onPublished(queue, sequence, outcome);
+    publisher.publish(queue, message, sequence);
   }
 
   /** Returns whether a replicated log already has the publish (rule 20). If not, sets its publisher and sequence. */

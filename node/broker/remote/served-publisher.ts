@@ -3,6 +3,7 @@
  *
  * Source: replication rules 20 and 22.
  */
+import type { Message } from '../../../proto/entry/message.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 
@@ -20,6 +21,8 @@ export class ServedPublisher implements PublishSink {
   private readonly refused = new Map<number, PublishOutcome>();
   private readonly session: () => QueueSession | null;
   private isFlowOpen = true;
+  /** The sequence of the running `publish` call until it is answered; otherwise 0. */
+  private current = 0;
 
   constructor(session: () => QueueSession | null, queue: Queue, lastSequence: number, isKnownWhole: boolean) {
     this.session = session;
@@ -28,8 +31,19 @@ export class ServedPublisher implements PublishSink {
     this.isKnownWhole = isKnownWhole;
   }
 
+  /** Hot path. Transient messages are answered immediately, so they never enter `pending`. */
+  publish(queue: Queue, message: Message, sequence: number): void {
+    if (this.current !== 0) this.pending.add(this.current); // a nested call, as for a dead letter
+    this.current = sequence;
+    const outcome = queue.publish(message, this, sequence);
+    if (outcome !== PublishOutcome.pending) this.onPublished(queue, sequence, outcome);
+    else if (this.current === sequence) this.pending.add(sequence);
+    this.current = 0;
+  }
+
   onPublished(_queue: Queue, sequence: number, outcome: PublishOutcome): void {
-    this.pending.delete(sequence);
+    if (sequence === this.current) this.current = 0;
+    else this.pending.delete(sequence);
     if (outcome !== PublishOutcome.accepted) this.noteRefused(sequence, outcome);
     this.answer(sequence, outcome);
   }

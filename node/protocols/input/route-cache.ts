@@ -7,6 +7,7 @@
  *
  * Callers must check `Publisher.isCurrent(route)`.
  */
+import { equalsRange } from '../../../proto/base/equals-range.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Route } from '../../broker/session.ts';
 
@@ -52,7 +53,7 @@ export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
 
   find(bytes: Buffer, start: number, end: number): Entry | null {
     const last = this.last;
-    if (last !== null && isSame(last.key, bytes, start, end)) return last;
+    if (last !== null && equalsRange(last.key, bytes, start, end)) return last;
     const found = this.byKey.get(bytes.toString('latin1', start, end));
     if (found === undefined) return null;
     this.last = found;
@@ -78,11 +79,4 @@ export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
     this.strangers = 0;
     this.last = null;
   }
-}
-
-function isSame(key: Buffer, bytes: Buffer, start: number, end: number): boolean {
-  const length = key.length;
-  if (end - start !== length) return false;
-  for (let i = 0; i < length; i++) if (key[i] !== bytes[start + i]) return false;
-  return true;
 }
