@@ -15,7 +15,10 @@ import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 test('F2: the next leader accepts a claim only if both epoch and position match its log', () => {
   const claimed: unknown[] = [];
-  const queue = { claim: (holder: number, { position }: QueuedMessage) => claimed.push([holder, position]), open() {} };
+  const queue = {
+    claim: (holder: number, { position }: QueuedMessage) => claimed.push([holder, position]),
+    startServing() {},
+  };
   const found = [0, 1].map((position) => new QueuedMessage(2, position, null, 0, true, 0, 0, 0));
   const log = {
     recovered: { lanes: [{}] },
