@@ -10,8 +10,9 @@
 import type { Removal } from './apply-removal.ts';
 import { PREDECLARED_EXCHANGES, vhostText } from './apply-vhost.ts';
 import type { CommandReply } from './commands.ts';
-import { type ExchangeDefinition, groupKey, rowKey } from './definitions.ts';
+import { type BindingDefinition, type ExchangeDefinition, groupKey, rowKey } from './definitions.ts';
 import type { MetadataState } from './state.ts';
+import { subscriberOf } from './subscription-queue.ts';
 
 export function declareExchange(state: MetadataState, exchange: ExchangeDefinition, index: number): CommandReply {
   if (state.get('vhosts', exchange.vhost) === null) return { type: 'not-found', what: vhostText(exchange.vhost) };
@@ -49,7 +50,7 @@ export function* removeExchange(state: MetadataState, exchange: ExchangeDefiniti
     state.remove('exchanges', next);
     yield;
     for (const binding of state.bindingsFrom(next.vhost, next.name)) {
-      state.remove('bindings', binding);
+      removeOrphan(state, binding);
       yield;
     }
     for (const source of yield* removeBindingsTo(state, next.vhost, 'exchange', next.name)) {
@@ -69,7 +70,7 @@ export function* removeBindingsTo(
   const sources = new Set<string>();
   for (const binding of state.bindingsTo(vhost, kind, destination)) {
     sources.add(binding.source);
-    state.remove('bindings', binding);
+    removeOrphan(state, binding);
     yield;
   }
   return sources;
@@ -82,6 +83,15 @@ export function* removeBindingsTo(
 export function* removeIfUnused(state: MetadataState, vhost: string, name: string): Removal {
   const exchange = unusedAutoDelete(state, vhost, name);
   if (exchange !== null) yield* removeExchange(state, exchange);
+}
+
+/** Removes a binding whose source or destination is being deleted. If it is an MQTT subscription, marks its session. */
+function removeOrphan(state: MetadataState, binding: BindingDefinition): void {
+  state.remove('bindings', binding);
+  const clientId = subscriberOf(binding);
+  const session = clientId === null ? null : state.get('mqttSessions', rowKey(binding.vhost, clientId));
+  if (session === null || session.hasLostSubscriptions === true) return;
+  state.put('mqttSessions', { ...session, hasLostSubscriptions: true });
 }
 
 function unusedAutoDelete(state: MetadataState, vhost: string, name: string): ExchangeDefinition | null {

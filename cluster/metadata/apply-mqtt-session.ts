@@ -4,18 +4,15 @@
  * Each command names the version of the record that it is based on. If a session expires on one node while its client
  * resumes it on another, only one of the two commands takes effect.
  */
-import { findField } from '../../proto/amqp091/field-table.ts';
 import { removeIfUnused } from './apply-exchange.ts';
 import { removeQueue } from './apply-queue.ts';
 import { type Removal, removeAtOnce } from './apply-removal.ts';
 import { vhostText } from './apply-vhost.ts';
 import type { Command, CommandReply } from './commands.ts';
-import { type BindingDefinition, type MqttSessionRecord, rowKey } from './definitions.ts';
+import { type MqttSessionRecord, rowKey } from './definitions.ts';
 import { INTERNAL_QUEUE_PREFIX } from './internal-queue.ts';
 import type { MetadataState } from './state.ts';
-
-/** Each member of a shared subscription has its own binding to the queue. This argument contains its client id. */
-export const MEMBER_ARGUMENT = 'x-mqtt-client-id';
+import { memberOf } from './subscription-queue.ts';
 
 export const SESSION_QUEUE_KINDS = ['qos0', 'qos1'] as const;
 export type SessionQueueKind = (typeof SESSION_QUEUE_KINDS)[number];
@@ -32,12 +29,6 @@ export function journalName(clientId: string): string {
   return `mqtt-qos2-${clientId}`;
 }
 
-/** Returns the client id in the binding of a shared subscription, or null for any other binding. */
-export function memberOf(binding: BindingDefinition): string | null {
-  const member = findField(binding.arguments, MEMBER_ARGUMENT);
-  return member?.t === 'S' ? member.v : null;
-}
-
 /** Stores a record. The session leaves the shared subscriptions that only the previous record lists. */
 export function putMqttSession(state: MetadataState, session: MqttSessionRecord, index: number): CommandReply {
   if (state.get('vhosts', session.vhost) === null) return { type: 'not-found', what: vhostText(session.vhost) };
@@ -46,7 +37,8 @@ export function putMqttSession(state: MetadataState, session: MqttSessionRecord,
   for (const name of stored?.sharedQueues ?? []) {
     if (!session.sharedQueues.includes(name)) removeAtOnce(leaveSharedQueue(state, session, name));
   }
-  state.put('mqttSessions', { ...session, version: index });
+  const { hasLostSubscriptions = stored?.hasLostSubscriptions, ...fields } = session;
+  state.put('mqttSessions', { ...fields, ...(hasLostSubscriptions === true && { hasLostSubscriptions }), version: index });
   return { type: 'ok' };
 }
 

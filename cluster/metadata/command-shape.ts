@@ -15,6 +15,7 @@ type Kind =
   | 'int|null'
   | 'int?'
   | 'flag'
+  | 'flag?'
   | 'texts'
   | 'texts?'
   | 'table'
@@ -95,6 +96,7 @@ const MQTT_SESSION: Shape = {
     expirySeconds: 'int|null',
     will: MQTT_WILL,
     sharedQueues: 'texts',
+    hasLostSubscriptions: 'flag?',
   },
 };
 const PERMISSION: Shape = { fields: { user: 'text', vhost: 'text', configure: 'text', write: 'text', read: 'text' } };
@@ -322,6 +324,8 @@ function isOfKind(value: unknown, kind: Exclude<Kind, Shape | 'commands'>, depth
       return value === undefined || Number.isSafeInteger(value);
     case 'flag':
       return typeof value === 'boolean';
+    case 'flag?':
+      return value === undefined || typeof value === 'boolean';
     case 'texts?':
       return value === undefined || isOfKind(value, 'texts', depth);
     case 'texts':

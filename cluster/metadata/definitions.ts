@@ -189,6 +189,11 @@ export interface MqttSessionRecord {
   readonly will: StoredWill | null;
   /** The queues of its shared subscriptions. */
   readonly sharedQueues: readonly string[];
+  /**
+   * True if a subscription was deleted with its exchange or queue, until the client connects again. Setting it does not
+   * change the version. A command without this field keeps it, and one with false removes it.
+   */
+  readonly hasLostSubscriptions?: boolean;
 }
 
 export interface StoredWill {

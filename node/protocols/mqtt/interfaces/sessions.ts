@@ -39,6 +39,8 @@ export interface SessionClient {
   stopConsuming(source: MessageSource): void;
   /** Disconnects the client, releases its consumers, and calls `MqttSession.close` as soon as `open` has resolved. */
   onTakenOver(): void;
+  /** Like `onTakenOver`, for an error. */
+  fail(text: string): void;
 }
 
 /** A queue of a session, with the subscriptions that it serves. */
@@ -74,7 +76,7 @@ export interface SubscriptionRequest {
 
 /** Calls for different filters may overlap. `close` may be called while they are pending. */
 export interface MqttSession {
-  /** True if an earlier session was resumed. */
+  /** True if an earlier session was resumed with all its subscriptions. */
   readonly isPresent: boolean;
   /** True if any subscription has the option No Local. Read for every publish. */
   readonly hasNoLocal: boolean;

@@ -119,7 +119,13 @@ export class ConnectedSession implements MqttSession {
       if (!(await putRecord(services, connectedRecord(services, request, previous)))) return false;
       this.subscriber = new Subscriber(services, request, this.client, table);
       await this.subscriber.resume();
-      return true;
+      const record = services.metadata.view.get('mqttSessions', claim.key);
+      if (record?.owner.connectionId !== claim.connectionId) throw takenOver();
+      if (record.hasLostSubscriptions !== true) return true;
+      // The client subscribes again only in a new session. It still gets the messages in its queues.
+      this.isPresent = false;
+      if (await putRecord(services, { ...record, hasLostSubscriptions: false })) return true;
+      throw takenOver();
     }
     if (previous === null) await deleteQueues(services, queues);
     else if (!(await endRecord(services, previous))) return false;

@@ -2,7 +2,8 @@
  * The MQTT sessions of one node. Connects the parts of this folder, and passes changes of the metadata to them.
  * docs/mqtt-sessions.md describes the behaviour.
  */
-import type { Change } from '../../../../cluster/metadata/definitions.ts';
+import { type BindingDefinition, type Change, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataListener } from '../../../../cluster/metadata-client.ts';
 import type { MqttSession, MqttSessions, SessionClient, SessionRequest } from '../interfaces/sessions.ts';
 import { ConnectedSession, type SessionServices } from './connected-session.ts';
@@ -53,7 +54,18 @@ export class NodeSessions implements MqttSessions, MetadataListener {
       } else if (table === 'nodes') {
         if (key === nodeId && before?.isUp === false) takeover.announceAll();
         void offline.scheduleAll();
+      } else if (table === 'bindings' && before !== null && after === null) {
+        this.onUnbound(before);
       }
     }
+  }
+
+  /** Disconnects a subscriber whose exchange was deleted. MQTT has no other way to make it subscribe again. */
+  private onUnbound(binding: BindingDefinition): void {
+    const { takeover, metadata, exchange } = this.services;
+    const { vhost, source } = binding;
+    const clientId = source === exchange ? subscriberOf(binding) : null;
+    if (clientId === null || metadata.view.get('exchanges', rowKey(vhost, source)) !== null) return;
+    takeover.clientOf(rowKey(vhost, clientId))?.fail(`exchange '${source}' was deleted with all subscriptions`);
   }
 }

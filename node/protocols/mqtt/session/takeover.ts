@@ -51,6 +51,10 @@ export class Takeover {
     return this.holders.get(key)?.claim ?? null;
   }
 
+  clientOf(key: string): SessionClient | null {
+    return this.holders.get(key)?.client ?? null;
+  }
+
   release(claim: Claim): void {
     if (this.holderOf(claim.key) === claim) this.holders.delete(claim.key);
   }
