@@ -5,6 +5,7 @@
  */
 import { rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { checkPermission } from '../../../broker/declare/permissions.ts';
 import type {
   MqttSession,
   SessionClient,
@@ -16,7 +17,7 @@ import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
 import type { OfflineSessions } from './offline-sessions.ts';
 import { deleteQueues, ignoreRefusal, queuesOf } from './queues.ts';
-import { connectedRecord, dueAtMs, endRecord, endsAtMs, putRecord, storedExpiry, takenOver } from './records.ts';
+import { connectedRecord, dueAtMs, endRecord, endsAtMs, putRecord, recordOf, storedExpiry, takenOver } from './records.ts';
 import { Subscriber } from './subscriber.ts';
 import { checkSubscription, storedSubscriptions } from './subscription.ts';
 import { SubscriptionTable } from './subscription-table.ts';
@@ -40,6 +41,8 @@ export class ConnectedSession implements MqttSession {
   private readonly claim: Claim;
   private readonly unlock: () => void;
   private subscriber: Subscriber | null = null;
+  /** A refused CONNECT neither leaves a new session nor changes the expiry interval of an existing one. */
+  private expirySecondsIfRefused = 0;
 
   private constructor(
     services: SessionServices,
@@ -59,11 +62,10 @@ export class ConnectedSession implements MqttSession {
   static async open(services: SessionServices, request: SessionRequest, client: SessionClient): Promise<MqttSession> {
     const { takeover, locks } = services;
     const { vhost, connectionId } = request.broker.identity;
+    await services.metadata.catchUp();
     // A client that will be refused must not disconnect the current one.
     await whenDecided(() => checkQueues(services, request));
-    if (!request.isCleanStart && queuesOf(services, request).some((queue) => queue.isDurable)) {
-      await loadSubscriptions(services, request);
-    }
+    if (!request.isCleanStart && mayBeResumed(services, request)) await loadSubscriptions(services, request);
     const claim = takeover.claim(rowKey(vhost, request.clientId), connectionId, client);
     if (!request.isIdAssigned) await takeover.announce(claim);
     if (takeover.holderOf(claim.key) !== claim) throw takenOver();
@@ -72,7 +74,7 @@ export class ConnectedSession implements MqttSession {
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) if (await session.start()) return session;
       throw takenOver();
     } catch (error) {
-      await session.end({ isWillDue: false, expirySeconds: request.expirySeconds });
+      await session.end({ isWillDue: false, expirySeconds: session.expirySecondsIfRefused });
       throw error;
     }
   }
@@ -115,11 +117,12 @@ export class ConnectedSession implements MqttSession {
       await services.offline.publishWill(claim.key, previous);
     }
     if (this.isPresent) {
+      this.expirySecondsIfRefused = previous?.expirySeconds ?? Infinity;
       const table = await loadSubscriptions(services, request);
       if (!(await putRecord(services, connectedRecord(services, request, previous)))) return false;
       this.subscriber = new Subscriber(services, request, this.client, table);
       await this.subscriber.resume();
-      const record = services.metadata.view.get('mqttSessions', claim.key);
+      const record = recordOf(services, request);
       if (record?.owner.connectionId !== claim.connectionId) throw takenOver();
       if (record.hasLostSubscriptions !== true) return true;
       // The client subscribes again only in a new session. It still gets the messages in its queues.
@@ -166,6 +169,15 @@ function checkQueues(context: SessionsContext, request: SessionRequest): void {
     if (request.isCleanStart || !isDurable) request.broker.queueForDeleting(name);
     else request.broker.queueForReading(name);
   }
+  // Leaving a shared subscription can delete its messages. Members need no permission to configure its queue.
+  for (const name of recordOf(context, request)?.sharedQueues ?? []) {
+    checkPermission(request.broker.identity, 'read', 'queue', name);
+  }
+}
+
+function mayBeResumed(context: SessionsContext, request: SessionRequest): boolean {
+  const record = recordOf(context, request);
+  return record === null ? queuesOf(context, request).some((queue) => queue.isDurable) : record.expirySeconds !== 0;
 }
 
 /** @throws Refusal access-refused unless the user is allowed to create each of the stored subscriptions */

@@ -2,12 +2,16 @@
  * Reads and changes the records of sessions in the metadata. A change returns false if another node has changed the
  * record since it was read, and throws a `Refusal` if the metadata is unavailable.
  */
-import type { MqttSessionRecord } from '../../../../cluster/metadata/definitions.ts';
+import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../../../cluster/metadata/features.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { SessionRequest } from '../interfaces/sessions.ts';
 import { propose, type SessionsContext } from './context.ts';
 import { storedWillOf } from './will.ts';
+
+export function recordOf({ metadata }: SessionsContext, request: SessionRequest): MqttSessionRecord | null {
+  return metadata.view.get('mqttSessions', rowKey(request.broker.identity.vhost, request.clientId));
+}
 
 /** Returns the record for a connected client. @param resumed the record that it replaces */
 export function connectedRecord(
