@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Queue } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
+import { TopicMapping } from '../../node/protocols/mqtt/mapping/topic-mapping.ts';
 import { Compaction } from '../../node/protocols/mqtt/retained/compaction.ts';
 import { Quota } from '../../node/protocols/mqtt/retained/quota.ts';
 import { encodeDeletion } from '../../node/protocols/mqtt/retained/record.ts';
@@ -22,7 +23,7 @@ test('a paged search finds the same topics as a scan, for every filter', () => {
   const levels = ['a', '', 'a!', 'a0', '$s', '0'];
   const all = paths(levels, 4).filter((topic) => topic !== '');
   const kept = new Set(all.filter((topic, i) => i % 5 !== 0 && !topic.startsWith('a!')).sort());
-  const index = new TopicIndex();
+  const index = new TopicIndex(new TopicMapping(false));
   for (const topic of [...all, ...all]) index.add(topic);
   for (const topic of all) if (!kept.has(topic)) index.delete(topic);
   for (const filter of ['#', ...paths([...levels, '+'], 3).flatMap((path) => [path || '+', `${path}/#`])]) {
@@ -38,7 +39,7 @@ test('a paged search finds the same topics as a scan, for every filter', () => {
 });
 
 test('a search skips the branches that cannot match', () => {
-  const index = new TopicIndex();
+  const index = new TopicIndex(new TopicMapping(false));
   for (let i = 0; i < 30_000; i++) index.add(`site${i % 3}/${i}/state`);
   for (const filter of ['site1/15001/state', '+/15001/#']) {
     const found: string[] = [];

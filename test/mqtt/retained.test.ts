@@ -23,11 +23,11 @@ async function start(t: TestContext, config: StartNodeOptions['config'] = {}) {
 
 test('a new subscription gets the last message of each matching topic', async (t) => {
   const { client, port } = await start(t);
-  await retain(client, { 'a/b': 'old', 'a/a': 'deleted', '$app/b': '1', a: '2', 'a.b': '3', 'z/b': '5' });
+  await retain(client, { 'a/b': 'old', 'a/a': 'deleted', '$app/b': '1', a: '2', 'a-b': '3', 'z/b': '5' });
   await retain(client, { 'a/b': '4', 'a/a': '' });
   await client.publish('a/b', 'not retained', { qos: 1 });
   for (const [filter, expected] of Object.entries({
-    '#': { a: '2', 'a.b': '3', 'a/b': '4', 'z/b': '5' },
+    '#': { a: '2', 'a-b': '3', 'a/b': '4', 'z/b': '5' },
     'a/#': { a: '2', 'a/b': '4' },
     '+/b': { 'a/b': '4', 'z/b': '5' },
     'a/b': { 'a/b': '4' },
@@ -216,4 +216,21 @@ test('policies, queue limits, lists, definitions and AMQP clients do not see an 
   assert.deepEqual(await topics(), ['a', 'b']);
   await api.ok('PUT', '/api/vhost-limits/%2F/max-queues', { value: 1 });
   await api.ok('PUT', '/api/queues/%2F/ordinary', {});
+});
+
+test('a filter matches the same retained and live messages if topics have dots', async (t) => {
+  const { client, newClient } = await start(t);
+  const messages = { 'fw/v1': 'x', 'fw/v1/2': 'x', 'fw/v1.2': 'x', 'fw.v2': 'x' };
+  await retain(client, messages);
+  for (const filter of ['fw/+', 'fw/*', 'fw/+/+', 'fw/v1.2', 'fw/#', '+']) {
+    const subscriber = await newClient();
+    for (const each of [filter, '$end']) await subscriber.subscribe(each);
+    for (const topic of [...Object.keys(messages), '$end']) await client.publish(topic, 'x');
+    const retained: string[] = [];
+    const live: string[] = [];
+    for (let packet = await subscriber.receive(); packet.topic !== '$end'; packet = await subscriber.receive()) {
+      (packet.retain ? retained : live).push(packet.topic);
+    }
+    assert.deepEqual(retained, live, filter);
+  }
 });

@@ -32,6 +32,11 @@ export class TopicMapping {
     return this.routingKeyOf(filter)?.replaceAll('+', '*') ?? null;
   }
 
+  /** Returns a topic or filter with `/` between all the levels that the exchange sees. */
+  pathOf(topic: string): string {
+    return topic.includes('.') ? (this.routingKeyOf(topic) ?? topic).replaceAll('.', '/') : topic;
+  }
+
   /** Returns a valid topic for any key: the empty key gives `/`, and forbidden characters become `_`. */
   topicOf(routingKey: string): string {
     if (routingKey === '') return '/';

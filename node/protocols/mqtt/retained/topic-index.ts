@@ -4,8 +4,12 @@
  * The topics are sorted, so each branch of the topic tree is one range, and a search skips the branches that cannot
  * match. Unlike in a tree of maps, the place of a search is only a text. Any node can continue the search from it, also
  * after topics were added or removed.
+ *
+ * A filter matches the same topics as its binding does. So a topic with dots is sorted by its path, in which they are
+ * separators: its entry is the path, a zero character, and the topic.
  */
 import { matchesFilter } from '../../../../proto/mqtt/topics.ts';
+import type { TopicMapping } from '../mapping/topic-mapping.ts';
 
 /** A larger block is split. An insertion moves the topics of one block. */
 const BLOCK_COUNT_MAX = 512;
@@ -15,25 +19,32 @@ const AFTER_SEPARATOR = '0';
 export class TopicIndex {
   /** Sorted, and none is empty. */
   private readonly blocks: string[][] = [];
+  private readonly mapping: TopicMapping;
+
+  constructor(mapping: TopicMapping) {
+    this.mapping = mapping;
+  }
 
   add(topic: string): void {
-    const blockIndex = Math.min(this.blockFrom(topic), this.blocks.length - 1);
+    const entry = this.entryOf(topic);
+    const blockIndex = Math.min(this.blockFrom(entry), this.blocks.length - 1);
     const block = this.blocks[blockIndex];
     if (block === undefined) {
-      this.blocks.push([topic]);
+      this.blocks.push([entry]);
       return;
     }
-    const index = indexFrom(block, topic);
-    if (block[index] !== topic) block.splice(index, 0, topic);
+    const index = indexFrom(block, entry);
+    if (block[index] !== entry) block.splice(index, 0, entry);
     if (block.length > BLOCK_COUNT_MAX) this.blocks.splice(blockIndex + 1, 0, block.splice(BLOCK_COUNT_MAX / 2));
   }
 
   delete(topic: string): void {
-    const blockIndex = this.blockFrom(topic);
+    const entry = this.entryOf(topic);
+    const blockIndex = this.blockFrom(entry);
     const block = this.blocks[blockIndex];
     if (block === undefined) return;
-    const index = indexFrom(block, topic);
-    if (block[index] === topic) block.splice(index, 1);
+    const index = indexFrom(block, entry);
+    if (block[index] === entry) block.splice(index, 1);
     if (block.length === 0) this.blocks.splice(blockIndex, 1);
   }
 
@@ -44,16 +55,23 @@ export class TopicIndex {
    * @returns where to continue, or null at the end
    */
   search(filter: string | null, from: string, stepsMax: number, take: (topic: string) => boolean): string | null {
-    const levels = filter?.split('/') ?? [];
+    const levels = this.mapping.pathOf(filter ?? '#').split('/').map((level) => (level === '*' ? '+' : level));
+    const pattern = levels.join('/');
     let next: string | null = from;
     for (let step = 0; step < stepsMax && next !== null; step++) {
-      const topic = this.firstFrom(next);
-      if (topic === null) return null;
-      const isMatch = filter === null || matchesFilter(filter, topic);
-      next = isMatch ? successorOf(topic) : nextCandidate(levels, topic);
+      const entry = this.firstFrom(next);
+      if (entry === null) return null;
+      const [path = '', topic = path] = entry.split('\0');
+      const isMatch = filter === null || matchesFilter(pattern, path);
+      next = isMatch ? `${entry}\0` : nextCandidate(levels, path);
       if (isMatch && !take(topic)) break;
     }
     return next;
+  }
+
+  private entryOf(topic: string): string {
+    const path = this.mapping.pathOf(topic);
+    return path === topic ? topic : `${path}\0${topic}`;
   }
 
   private firstFrom(text: string): string | null {
@@ -79,11 +97,7 @@ function nextCandidate(filterLevels: readonly string[], topic: string): string |
     }
     parent += `${level}/`;
   }
-  return successorOf(topic);
-}
-
-function successorOf(text: string): string {
-  return `${text}\0`;
+  return `${topic}\x01`; // after all entries with this path
 }
 
 function indexFrom(block: readonly string[], text: string): number {
