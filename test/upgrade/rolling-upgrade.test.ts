@@ -8,11 +8,13 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
+import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { Load, POLICIES } from '../chaos/load.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
 import { amqpClient } from '../management/objects/support.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { RawMqttClient } from '../mqtt/support/client.ts';
+import { connect5, persistent, willOf } from '../mqtt/support/sessions.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { placesOf, UpgradedNode } from './node.ts';
@@ -131,6 +133,7 @@ test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and ge
   assert.equal(String((await device.receive()).payload), 'command');
   assert.equal(await second.control('-s', 'list_mqtt_connections', 'client_id'), 'device\n');
   assert.match(await last.control('list_connections', 'protocol'), /MQTT 3-1-1/);
+  await assertMqttStateIsRefused(first);
 
   await upgrade(last);
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
@@ -144,6 +147,22 @@ test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and ge
   await device.subscribe('state');
   assert.equal((await device.receive()).retain, true);
 });
+
+/** Sessions, wills, shared subscriptions and retained messages need formats that older members cannot read. */
+async function assertMqttStateIsRefused(node: UpgradedNode): Promise<void> {
+  const port = node.ready.ports.mqtt;
+  for (const fields of [persistent('early'), { will: willOf('will', 'x') }]) {
+    const { reasonCode, properties } = await (await RawMqttClient.open(port, 5)).login(fields);
+    assert.equal(reasonCode, ReasonCode.serverUnavailable);
+    assert.match(String(properties?.reasonString), /feature flag mqtt_sessions: upgrade all nodes/);
+  }
+  assert.equal((await (await RawMqttClient.open(port)).login({ clean: false })).returnCode, 3);
+  const client = await connect5(port);
+  assert.equal(await client.subscribe('$share/group/a', 1), ReasonCode.implementationSpecificError);
+  assert.equal(await client.publish('early', 'x', { qos: 1, retain: true }), ReasonCode.quotaExceeded);
+  assert.match(await node.control('status'), /Retained MQTT messages .* internal_queues: upgrade all nodes/);
+  await client.disconnect();
+}
 
 /** Every client declares, each of them sees what the others have declared, and may use it. */
 async function declareOnAll(nodes: readonly UpgradedNode[], when: string): Promise<void> {
