@@ -1,7 +1,7 @@
 /**
- * Raises up to two warnings about replicas that need an operator, updated once a second. One names queues that have
- * no leader because too few logs can be compared. The other names replicas on this node with confirmed messages that
- * their leaders lack.
+ * Raises up to three warnings about replicas that need an operator, updated once a second. One names queues that have
+ * no leader because too few logs can be compared. Another names replicas on this node with confirmed messages that
+ * their leaders lack. The third names queues that new replicas cannot join.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
@@ -22,6 +22,10 @@ export class ReplicaWarnings {
   show(vacant: readonly QueueDefinition[], disputes: readonly Dispute[]): void {
     this.put('queues without a leader', vacant.length === 0 ? null : this.vacantText(vacant));
     this.put('messages that leaders lack', disputes.length === 0 ? null : disputeText(disputes));
+  }
+
+  showBlocked(queues: readonly QueueDefinition[]): void {
+    this.put('replicas that cannot join', queues.length === 0 ? null : blockedText(queues));
   }
 
   private put(name: string, text: string | null): void {
@@ -48,6 +52,11 @@ function disputeText(disputes: readonly Dispute[]): string {
   const names = namesOf(disputes.map(({ queue }) => queue));
   const remedy = 'recover_messages publishes them again, discard_messages deletes them';
   return `this node has ${count} confirmed messages that the leader lacks, of ${names}: ${remedy}`;
+}
+
+function blockedText(queues: readonly QueueDefinition[]): string {
+  const why = 'messages above 64 KiB from before the cluster remain, or the search for them is still running';
+  return `new replicas cannot join ${namesOf(queues)}: ${why}; consume these messages, or use move_messages`;
 }
 
 function namesOf(queues: readonly QueueDefinition[]): string {
