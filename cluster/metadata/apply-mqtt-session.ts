@@ -38,7 +38,11 @@ export function putMqttSession(state: MetadataState, session: MqttSessionRecord,
     if (!session.sharedQueues.includes(name)) removeAtOnce(leaveSharedQueue(state, session, name));
   }
   const { hasLostSubscriptions = stored?.hasLostSubscriptions, ...fields } = session;
-  state.put('mqttSessions', { ...fields, ...(hasLostSubscriptions === true && { hasLostSubscriptions }), version: index });
+  state.put('mqttSessions', {
+    ...fields,
+    ...(hasLostSubscriptions === true && { hasLostSubscriptions }),
+    version: index,
+  });
   return { type: 'ok' };
 }
 

@@ -35,7 +35,8 @@ test('a warning names a queue that gets no replica until its large message is go
   const port = await freePort();
   const a = await start('a', port);
   const b = await start('b', await freePort());
-  for (const words of [['stop_app'], ['join_cluster', `a@localhost:${port}`], ['start_app']]) await control(b, ...words);
+  for (const words of [['stop_app'], ['join_cluster', `a@localhost:${port}`], ['start_app']])
+    await control(b, ...words);
   const isWarned = async () => /cannot join queue 'images' .* 64 KiB/.test(await control(a, 'status'));
   await eventually(true, isWarned);
   await control(a, 'purge_queue', 'images');

@@ -55,7 +55,10 @@ export class TopicIndex {
    * @returns where to continue, or null at the end
    */
   search(filter: string | null, from: string, stepsMax: number, take: (topic: string) => boolean): string | null {
-    const levels = this.mapping.pathOf(filter ?? '#').split('/').map((level) => (level === '*' ? '+' : level));
+    const levels = this.mapping
+      .pathOf(filter ?? '#')
+      .split('/')
+      .map((level) => (level === '*' ? '+' : level));
     const pattern = levels.join('/');
     let next: string | null = from;
     for (let step = 0; step < stepsMax && next !== null; step++) {

@@ -17,7 +17,16 @@ import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
 import type { OfflineSessions } from './offline-sessions.ts';
 import { deleteQueues, ignoreRefusal, queuesOf } from './queues.ts';
-import { connectedRecord, dueAtMs, endRecord, endsAtMs, putRecord, recordOf, storedExpiry, takenOver } from './records.ts';
+import {
+  connectedRecord,
+  dueAtMs,
+  endRecord,
+  endsAtMs,
+  putRecord,
+  recordOf,
+  storedExpiry,
+  takenOver,
+} from './records.ts';
 import { Subscriber } from './subscriber.ts';
 import { checkSubscription, storedSubscriptions } from './subscription.ts';
 import { SubscriptionTable } from './subscription-table.ts';

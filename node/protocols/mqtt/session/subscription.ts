@@ -3,10 +3,7 @@
  * the options, so any node can restore the subscriptions of a session from the metadata.
  */
 import { createHash } from 'node:crypto';
-import {
-  SESSION_QUEUE_KINDS,
-  sessionQueueName,
-} from '../../../../cluster/metadata/apply-mqtt-session.ts';
+import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import { type BindingDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { FILTER_ARGUMENT, MEMBER_ARGUMENT, memberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
