@@ -310,11 +310,11 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   }
 
   /**
-   * Returns a 48-bit id, the size of the field in a stored message: the low 16 bits of the incarnation and a counter.
+   * Returns an id below `IDEMPOTENT_ID_MIN`: the low 15 bits of the incarnation and a counter.
    */
   private nextPublisherId(): number {
     invariant(this.lastPublisher < 0xffff_ffff, 'a process has fewer than 2^32 publishers');
-    return (this.parts.incarnation & 0xffff) * 0x1_0000_0000 + ++this.lastPublisher;
+    return (this.parts.incarnation & 0x7fff) * 0x1_0000_0000 + ++this.lastPublisher;
   }
 
   /** Runs the due deadlines. Returns the monotonic time of the next call, or Infinity. */
