@@ -178,7 +178,7 @@ export class Channels implements Ending {
 
   private open(number: number): void {
     const { channelMax } = this.host;
-    if (this.byNumber.size >= channelMax) {
+    if (channelMax !== 0 && this.byNumber.size >= channelMax) {
       const text = `number of channels opened (${channelMax}) has reached the negotiated channel_max (${channelMax})`;
       throw connectionError(ReplyCode.notAllowed, text, 0);
     }

@@ -26,7 +26,7 @@ export function connectionStatus(connection: Connection): ConnectionStatus {
     state: stateOf(connection),
     heldBy: gate.heldBy,
     heartbeatSeconds: connection.heartbeatSeconds,
-    frameMax: connection.frameMax,
+    frameMax: connection.tunedFrameMax,
     channelMax: connection.channelMax,
     channels: connection.channelSet.count,
     connectedAtMs: connection.connectedAtMs,

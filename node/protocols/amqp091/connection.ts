@@ -33,6 +33,11 @@ import { DropConnection } from './method-errors.ts';
 import type { ProtocolVersion } from './protocol.ts';
 import { openRefusedError, refusalError } from './reply-codes.ts';
 
+/** Limit for frames that are held in one buffer, even if frame_max is higher or 0. */
+const BUFFERED_FRAME_BYTES_MAX = 16 * 1024 * 1024;
+/** Limit for body frames if frame_max is 0. It is above every max_message_size. */
+const BODY_FRAME_BYTES_MAX = 2 ** 30 - 1;
+
 export class Connection implements ConnectionRoles, SocketListener, ClientConnection, PendingHandshake {
   readonly context: FrontEndContext;
   readonly socket: ClientSocket;
@@ -48,7 +53,10 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   readonly connectedAtMs: number;
   readonly lifecycle: ConnectionLifecycle = new ConnectionLifecycle(this);
   channelMax = 0;
+  /** Largest frame that the node sends. */
   frameMax: number;
+  /** The limit that the client has chosen; 0 means none. */
+  tunedFrameMax = 0;
   heartbeatSeconds = 0;
 
   private readonly version: ProtocolVersion;
@@ -184,9 +192,11 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
 
   onTuned(channelMax: number, frameMax: number, heartbeatSeconds: number): void {
     this.channelMax = channelMax;
-    this.frameMax = frameMax;
+    this.tunedFrameMax = frameMax;
+    this.frameMax = Math.min(frameMax || BUFFERED_FRAME_BYTES_MAX, BUFFERED_FRAME_BYTES_MAX);
     this.heartbeatSeconds = heartbeatSeconds;
-    this.parser.frameMax = frameMax;
+    this.parser.frameMax = this.frameMax;
+    this.parser.bodyFrameMax = frameMax || BODY_FRAME_BYTES_MAX;
     this.heartbeat = new Heartbeat(this, this.timers, heartbeatSeconds);
     this.heartbeat.start();
   }

@@ -146,13 +146,14 @@ export class Handshake {
     this.host.sendMethod({ name: 'connection.tune', channelMax, frameMax, heartbeat: heartbeatSeconds });
   }
 
-  /** The client may only lower the offered limits. 0 means no limit, and so is refused (behaviours 15 to 17). */
+  /** The client may only lower the offered limits. 0 means no limit (behaviours 15 to 17). */
   private onTuneOk({ channelMax, frameMax, heartbeat }: ConnectionTuneOk): void {
     const { settings } = this;
-    if (channelMax === 0 || channelMax > settings.channelMax) {
+    if (exceeds(channelMax, settings.channelMax)) {
       this.host.closeSilently(`channel_max ${channelMax} in tune-ok, expected 1 to ${settings.channelMax}`);
-    } else if (frameMax < FRAME_MAX_MIN || frameMax > settings.frameMax) {
-      this.host.closeSilently(`frame_max ${frameMax} in tune-ok, expected ${FRAME_MAX_MIN} to ${settings.frameMax}`);
+    } else if (exceeds(FRAME_MAX_MIN, frameMax) || exceeds(frameMax, settings.frameMax)) {
+      const range = settings.frameMax === 0 ? 'or more' : `to ${settings.frameMax}`;
+      this.host.closeSilently(`frame_max ${frameMax} in tune-ok, expected ${FRAME_MAX_MIN} ${range}`);
     } else {
       this.state = 'opening';
       this.host.onTuned(channelMax, frameMax, heartbeat);
@@ -207,4 +208,9 @@ function capabilitiesOf(properties: FieldTable): ClientCapabilities {
     connectionBlocked: can('connection.blocked'),
     authenticationFailureClose: can('authentication_failure_close'),
   };
+}
+
+/** Compares two limits, of which 0 is the highest. */
+function exceeds(limit: number, other: number): boolean {
+  return (limit || Infinity) > (other || Infinity);
 }
