@@ -3,7 +3,8 @@
  * the node stops.
  *
  * If the default AMQP port cannot be opened, the node logs a warning and starts without it. If a configured one cannot
- * be opened, the start fails. The ports of other protocols are managed by `ProtocolPorts`.
+ * be opened, or if no listener of any protocol is open, the start fails.
+ * The ports of other protocols are managed by `ProtocolPorts`.
  */
 import { ownDescriptorLimits } from '../cluster/drivers/peer/descriptors.ts';
 import type { MetadataView } from '../cluster/metadata-client.ts';
@@ -18,7 +19,6 @@ import type { Broker } from './broker/broker.ts';
 import { SHUTDOWN_TEXT } from './broker/front-end.ts';
 import type { NodeConfig } from './config/config.ts';
 import type { ListenAddress } from './config/values.ts';
-import type { Log } from './log.ts';
 import type { ClientPorts, NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
 import type { ListenerTls } from './protocols/accept/acceptor.ts';
@@ -45,6 +45,7 @@ import { warrenVersion } from './version.ts';
 
 /** Clients have this long to answer connection.close; then the sockets end with the process. */
 const CLOSE_MS_MAX = 3000;
+const NO_LISTENER = 'no listener for AMQP or MQTT is open; set listeners.tcp.default or listeners.ssl.default';
 
 export interface FrontEndParts extends NodeServices {
   readonly options: NodeOptions;
@@ -86,10 +87,13 @@ export class FrontEnds {
     const context = contextOf(options, broker, access.forProtocol('amqp091'), metadata.view, watch);
     const sharedCertificates = certificatesOnDemand(options, tls);
     const frontEnds = new FrontEnds(broker, context, watch);
+    const faults: string[] = [];
     try {
       for (const { address, listenerTls } of await placesOf(values, sharedCertificates)) {
-        const listener = await openListener(address, listenerTls, values, context, log);
-        if (listener !== null) frontEnds.listeners.push(listener);
+        const listener = await openListener(address, listenerTls, values, context);
+        if (listener instanceof ListenFault)
+          faults.push(`${listener.message}: AMQP is not served there; ${hintOf(address)}`);
+        else frontEnds.listeners.push(listener);
       }
       for (const protocol of pluginProtocols) {
         const own = { ...context, access: access.forProtocol(protocol.name) };
@@ -97,6 +101,8 @@ export class FrontEnds {
         frontEnds.protocolPorts.push(ports);
         await ports.open();
       }
+      if (frontEnds.status().length === 0) throw new StartError(`no client can connect: ${faults[0] ?? NO_LISTENER}`);
+      for (const fault of faults) log.warn(fault);
     } catch (error) {
       await frontEnds.close();
       throw error;
@@ -235,18 +241,23 @@ function certificatesOnDemand({ config: { values }, plugins }: NodeOptions, tls:
   };
 }
 
-/** Returns null if the default port is taken. @throws StartError for a port that was set and can't be opened */
+/** Returns the fault of a default port. @throws StartError for a port that was set and can't be opened */
 async function openListener(
   address: ListenAddress,
   tls: ListenerTls | null,
   values: NodeConfig,
   context: FrontEndContext,
-  log: Log,
-): Promise<Listener | null> {
+): Promise<Listener | ListenFault> {
   const proxy = values.hasProxyProtocol
     ? { trusted: values.trustedProxies, timeoutMs: values.handshakeTimeoutMs }
     : null;
-  const options = { backlog: values.tcpBacklog, tls, proxy };
+  const options = {
+    backlog: values.tcpBacklog,
+    isNoDelay: values.tcpNoDelay,
+    hasKeepAlive: values.tcpKeepAlive,
+    tls,
+    proxy,
+  };
   try {
     return await Listener.open(address, options, context, protocolAcceptor(protocols, context));
   } catch (error) {
@@ -255,8 +266,7 @@ async function openListener(
       const setting = tls === null ? '--port or listeners.tcp.default' : 'listeners.ssl.default';
       throw new StartError(`${error.message}; set another one with ${setting}`, error);
     }
-    log.warn(`${error.message}: AMQP is not served there; ${hintOf(address)}`);
-    return null;
+    return error;
   }
 }
 
