@@ -25,15 +25,18 @@ export function shortHostName(hostName: string): string {
  * @param configured the configured name, with or without a host, or null
  * @param dataDir null for an ephemeral node
  * @param formerName the name before a reset, or null
+ * @param isLong whether a new name gets the whole host name
  */
 export function resolveNodeName(
   configured: string | null,
   dataDir: string | null,
   hostName: string,
   formerName: string | null = null,
+  isLong = false,
 ): NodeName {
-  const host = shortHostName(hostName);
   const kept = dataDir === null ? null : readKept(join(dataDir, fileName));
+  const short = shortHostName(hostName);
+  const host = isLong && !kept?.endsWith(`@${short}`) ? hostName.split('.').map(shortHostName).join('.') : short;
   const wanted = configured === null ? null : configured.includes('@') ? configured : `${configured}@${host}`;
   const name = wanted ?? kept ?? formerName ?? `rabbit@${host}`;
   if (dataDir !== null && name !== kept) writeFileSync(join(dataDir, fileName), `${name}\n`);

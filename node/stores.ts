@@ -85,7 +85,13 @@ export async function openStores(options: NodeOptions, turn: TurnQueue): Promise
 
 /** Returns the name of this node: see `node-name.ts`. */
 export function nameOf({ config, hostName }: NodeOptions, { dataDir, cluster }: NodeStores): NodeName {
-  return resolveNodeName(wantedName(config.values, hostName), dataDir, hostName, cluster.formerName);
+  return resolveNodeName(
+    wantedName(config.values, hostName),
+    dataDir,
+    hostName,
+    cluster.formerName,
+    config.values.hasLongName,
+  );
 }
 
 /** Adds advice for the operator to a `DamageError`. Returns other errors unchanged. */

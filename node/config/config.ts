@@ -3,12 +3,12 @@
  * earlier ones. Each setting is checked against its single declaration.
  *
  * In: texts. Out: typed values and warnings (one per key without effect), or a ConfigError that contains
- * every mistake with its place. Reads no files itself: see `node/config/load-files.ts`.
+ * every mistake with its place. Reads no files itself: see `node/config/load-config.ts`.
  */
 
 import { nearest } from './did-you-mean.ts';
 import { knownKeys, reasonForIgnoring } from './known-keys.ts';
-import { type Entry, Layer, type Problem, type Setting } from './setting.ts';
+import { type Entry, type Environment, Layer, type Problem, type Setting } from './setting.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
 import { eventSettings } from './settings/events.ts';
@@ -22,6 +22,7 @@ import { statisticsSettings } from './settings/statistics.ts';
 import { telemetrySettings } from './settings/telemetry.ts';
 import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
+import { substitute } from './substitution.ts';
 import { usableEntries } from './unusable-values.ts';
 
 /** All settings. */
@@ -73,10 +74,12 @@ export function resolveConfig(
   entries: readonly Entry[],
   problemsSoFar: readonly Problem[] = [],
   warningsSoFar: readonly string[] = [],
+  environment: Environment = {},
 ): ResolvedConfig {
   const problems = [...problemsSoFar];
   const warnings = [...warningsSoFar];
-  const ordered = usableEntries(entries, Object.values(settings), warnings).sort((a, b) => a.layer - b.layer);
+  const byLayer = [...entries].sort((a, b) => a.layer - b.layer);
+  const ordered = usableEntries(substitute(byLayer, environment, problems), Object.values(settings), warnings);
   const values: Record<string, unknown> = {};
   const isSet = new Set<SettingName>();
   const used = new Set<Entry>();
@@ -106,7 +109,7 @@ export function settingNames(): readonly SettingName[] {
 
 /** Reports a key that no setting uses: a warning if RabbitMQ knows it, else a mistake. */
 function judgeUnused(entry: Entry, problems: Problem[], warnings: string[]): void {
-  const reason = reasonForIgnoring(entry.key);
+  const reason = reasonForIgnoring(entry.key) ?? (entry.isOptional ? 'Warren has no such setting' : null);
   if (reason !== null) {
     warnings.push(`${entry.origin}: ${entry.key} has no effect: ${reason}`);
     return;
@@ -147,7 +150,7 @@ export function entryOfSet(argument: string): Entry | null {
 }
 
 /** Reads the environment variables of RabbitMQ's Docker image. Empty ones are ignored. */
-export function entriesOfEnvironment(environment: Readonly<Record<string, string | undefined>>): readonly Entry[] {
+export function entriesOfEnvironment(environment: Environment): readonly Entry[] {
   const entries: Entry[] = [];
   for (const name of settingNames()) {
     const setting = settings[name];

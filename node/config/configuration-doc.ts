@@ -3,7 +3,7 @@
  * program. Returns Markdown.
  */
 import { type SettingName, settingNames, settings } from './config.ts';
-import { knownKeys } from './known-keys.ts';
+import { ignoredKeysByReason } from './reference/ignored-keys.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings } from './settings/cluster.ts';
 import { limitSettings } from './settings/limits.ts';
@@ -43,19 +43,26 @@ If a setting is given in several places, the first of these wins:
 5. the default
 
 The configuration file is a \`rabbitmq.conf\` or a classic \`rabbitmq.config\` with Erlang terms. More files can follow:
-\`RABBITMQ_CONFIG_FILES\` names a folder of \`.conf\` files, \`RABBITMQ_ADVANCED_CONFIG_FILE\` a single file. If two files set the
+\`RABBITMQ_CONFIG_FILES\` names folders of \`.conf\` files or patterns such as \`conf.d/*.conf\`, separated by colons, and
+\`RABBITMQ_ADVANCED_CONFIG_FILE\` a single file. If two files set the
 same key, the later file wins.
+
+In a classic file, settings have their classic names, such as \`rabbit.cluster_nodes\`. Other Erlang applications cause a
+warning. Files are encoded in UTF-8, or in UTF-16 with a byte-order mark.
+
+In a value in \`rabbitmq.conf\`, \`$(name)\` stands for the value of another key or of an environment variable:
+\`cluster_name = orders-$(STAGE)\`. A name that is not set is a mistake. Values from all other places are used as they are.
 
 If the configuration has mistakes, the node reports all of them and exits with code 78.
 
-In sizes, \`KB\`, \`MB\` and \`GB\` are powers of 1000; \`KiB\`, \`MiB\`, \`GiB\`, \`k\`, \`M\` and \`G\` are powers of 1024.`;
+In sizes, \`KB\`, \`MB\` and \`GB\` are powers of 1000; \`KiB\`, \`MiB\`, \`GiB\`, \`Ki\`, \`Mi\`, \`Gi\`, \`k\`, \`M\` and \`G\` are powers of 1024.`;
 
 const withoutEffect = `## RabbitMQ settings without effect
 
 Warren accepts these settings of RabbitMQ 3.13 and ignores them. For each one that is set, the log has a warning with the
-reason. \`*\` stands for one word, \`**\` for any number of words.
+reason. \`*\` stands for one word, \`**\` for any number of words. All other keys of RabbitMQ 3.13 are listed above.
 
-A time-out or size of TLS, HTTP, MQTT, statistics or an authentication backend that is outside the supported range is also
+A time-out or size of AMQP, TLS, HTTP, MQTT, statistics or an authentication backend that is outside the supported range is also
 ignored with a warning. Encrypted values (\`encrypted:...\`) are not decrypted.
 
 | Reason | Settings |
@@ -74,7 +81,7 @@ export function configurationDoc(): string {
     lines.push(rowOf(name));
   }
   lines.push('', withoutEffect);
-  for (const { reason, patterns } of knownKeys) lines.push(tableRow([reason, patterns.map(code).join(', ')]));
+  for (const [reason, keys] of ignoredKeysByReason()) lines.push(tableRow([reason, [...keys].map(code).join(', ')]));
   return `${lines.join('\n')}\n`;
 }
 

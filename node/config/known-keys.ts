@@ -1,7 +1,7 @@
 /**
  * Keys of rabbitmq.conf that RabbitMQ 3.13 and its plugins know but that have no effect here. Each has a
- * reason, which is printed as a warning. `*` stands for one word, a trailing `**` for any number of words,
- * including none.
+ * reason, which is printed as a warning. A declared setting takes precedence, and then the first pattern that
+ * matches. `*` stands for one word or the end of one, a trailing `**` for any number of words, including none.
  *
  * Source: the schema files of RabbitMQ.
  */
@@ -9,6 +9,20 @@
 export interface KnownKeys {
   readonly reason: string;
   readonly patterns: readonly string[];
+}
+
+/** Returns the patterns of TLS options, for all listeners and clients. */
+function tlsOptions(...names: readonly string[]): readonly string[] {
+  const prefixes = [
+    'ssl_options',
+    'management.ssl',
+    'prometheus.ssl',
+    'web_mqtt.ssl',
+    'auth_*.ssl_options',
+    'management.listener.ssl_opts',
+    'definitions.tls',
+  ];
+  return prefixes.flatMap((prefix) => names.map((name) => `${prefix}.${name}`));
 }
 
 export const knownKeys: readonly KnownKeys[] = [
@@ -45,7 +59,12 @@ export const knownKeys: readonly KnownKeys[] = [
       'mnesia_table_loading_retry_limit',
       'mnesia_table_loading_retry_timeout',
       'message_store_shutdown_timeout',
-      'msg_store_file_size_limit',
+      'msg_store_*',
+      'channel_operation_timeout',
+      'credit_flow_default_credit',
+      'mirroring_flow_control',
+      'fhc_*',
+      'disk_monitor_failure_*',
       'queue_index_embed_msgs_below',
       'queue_index_max_journal_entries',
       'vm_memory_high_watermark_paging_ratio',
@@ -64,6 +83,10 @@ export const knownKeys: readonly KnownKeys[] = [
     ],
   },
   {
+    reason: 'the memory limit of a container is detected; to use less, set vm_memory_high_watermark.absolute',
+    patterns: ['total_memory_available_override_value'],
+  },
+  {
     reason: 'traces need no connection and no login',
     patterns: ['tracing.**'],
   },
@@ -74,36 +97,31 @@ export const knownKeys: readonly KnownKeys[] = [
   {
     reason: 'OpenSSL decides this',
     patterns: [
-      'ssl_options.honor_ecc_order',
-      'ssl_options.secure_renegotiate',
-      'ssl_options.bypass_pem_cache',
-      'ssl_options.log_alert',
-      'ssl_options.log_level',
+      ...tlsOptions(
+        'honor_*',
+        'secure_renegotiate',
+        'client_renegotiation',
+        'reuse_session*',
+        'bypass_pem_cache',
+        'log_*',
+      ),
       'ssl_allow_poodle_attack',
-      'web_mqtt.ssl.honor_ecc_order',
-      'web_mqtt.ssl.secure_renegotiate',
     ],
   },
   {
     reason: 'it only says that no other ssl_options are set',
-    patterns: ['ssl_options'],
+    patterns: ['ssl_options', 'auth_*.ssl_options', 'management.listener.ssl_opts'],
   },
   {
     reason: 'certificates and keys are read from files: set certfile, keyfile and cacertfile',
-    patterns: [
-      'ssl_options.cert',
-      'ssl_options.key.*',
-      'ssl_options.cacerts.*',
-      'ssl_options.dh',
-      'ssl_options.psk_identity',
-    ],
+    patterns: tlsOptions('cert', 'key.*', 'cacerts.*', 'dh', 'psk_identity'),
   },
   {
     reason: 'trusted certificates are read from trust_store.directory only',
     patterns: ['trust_store.**'],
   },
   {
-    reason: 'the names of the other pods are derived from the name of this one, without the Kubernetes API',
+    reason: 'the address of the Kubernetes API is taken from the environment of the pod',
     patterns: ['cluster_formation.k8s.**'],
   },
   {
@@ -112,7 +130,27 @@ export const knownKeys: readonly KnownKeys[] = [
   },
   {
     reason: 'nodes that start at the same time agree on which one creates the cluster',
-    patterns: ['cluster_formation.randomized_startup_delay_range.**', 'cluster_formation.lock_*'],
+    patterns: [
+      'cluster_formation.randomized_startup_delay_range.**',
+      'cluster_formation.lock_*',
+      'cluster_formation.internal_lock_retries',
+    ],
+  },
+  {
+    reason: 'a node looks for the other nodes until it finds them',
+    patterns: ['cluster_formation.discovery_retry_*'],
+  },
+  {
+    reason: 'connection_max limits the connections of all listeners',
+    patterns: ['ranch_connection_max'],
+  },
+  {
+    reason: 'HTTP listeners have a fixed shutdown time',
+    patterns: [
+      'management.*.shutdown_timeout',
+      'management.listener.server.shutdown_timeout',
+      'prometheus.*.shutdown_timeout',
+    ],
   },
   {
     reason: 'this part of clustering is not built yet',
@@ -122,6 +160,7 @@ export const knownKeys: readonly KnownKeys[] = [
       'cluster_formation.aws.**',
       'cluster_formation.node_cleanup.**',
       'cluster_formation.node_type',
+      'cluster_formation.proxy.**',
       'cluster_tags.**',
       'aws.**',
     ],
@@ -163,6 +202,8 @@ export const knownKeys: readonly KnownKeys[] = [
     patterns: [
       'reverse_dns_lookups',
       'session_max_per_connection',
+      'cluster_queue_limit',
+      'runtime_parameters.limits.*',
       'default_queue_type',
       'default_users.**',
       'default_policies.**',
@@ -171,7 +212,6 @@ export const knownKeys: readonly KnownKeys[] = [
       'motd_file',
       'product.name',
       'product.version',
-      'total_memory_available_override_value',
       'memory_monitor_interval',
       'definitions.**',
       'config_entry_decoder.**',
@@ -194,7 +234,7 @@ function isMatch(pattern: readonly string[], words: readonly string[]): boolean 
   for (const [place, part] of pattern.entries()) {
     if (part === '**') return true;
     const word = words[place];
-    if (word === undefined || (part !== '*' && part !== word)) return false;
+    if (word === undefined || !(part.endsWith('*') ? word.startsWith(part.slice(0, -1)) : part === word)) return false;
   }
   return words.length === pattern.length;
 }

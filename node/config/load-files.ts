@@ -1,39 +1,30 @@
 /**
- * Finds and reads the configuration files: the one of `--config` or RABBITMQ_CONFIG_FILE, and
+ * Finds and reads the configuration files: the one of `--config` or RABBITMQ_CONFIG_FILE, RABBITMQ_CONFIG_FILES, and
  * RABBITMQ_ADVANCED_CONFIG_FILE. The content determines the format: new style (`key = value`) or classic
  * (Erlang terms). A file that was named but does not exist is a mistake.
  */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { basename, delimiter, dirname, join } from 'node:path';
 import { parseClassicConfig } from './classic/classic-config.ts';
 import { parseRabbitmqConf } from './rabbitmq-conf.ts';
-import type { Entry, Problem } from './setting.ts';
+import type { Entry, Environment, Problem, Source } from './setting.ts';
+import { readTextFile } from './text-file.ts';
 
-export interface LoadedFiles {
-  readonly entries: readonly Entry[];
-  readonly problems: readonly Problem[];
-  readonly warnings: readonly string[];
+export interface LoadedFiles extends Source {
   /** The files that were read, for `status`. */
   readonly files: readonly string[];
 }
 
 /** @param configFile the file of `--config`; null uses the environment variable. */
-export function loadConfigFiles(
-  configFile: string | null,
-  environment: Readonly<Record<string, string | undefined>>,
-): LoadedFiles {
+export function loadConfigFiles(configFile: string | null, environment: Environment): LoadedFiles {
   const entries: Entry[] = [];
   const problems: Problem[] = [];
   const warnings: string[] = [];
   const files: string[] = [];
   for (const { path, origin } of namedFiles(configFile, environment)) {
-    let content: string;
-    try {
-      content = readFileSync(path, 'utf8');
-    } catch (error) {
-      // A fault of the environment: the operator named this file.
-      const cause = error instanceof Error ? error.message : String(error);
-      problems.push({ origin, text: `${path} cannot be read (${cause}), expected a configuration file` });
+    const content = readTextFile(path);
+    if (content instanceof Error) {
+      problems.push({ origin, text: `${path} cannot be read (${content.message}), expected a configuration file` });
       continue;
     }
     files.push(path);
@@ -62,10 +53,7 @@ interface NamedFile {
   readonly origin: string;
 }
 
-function namedFiles(
-  configFile: string | null,
-  environment: Readonly<Record<string, string | undefined>>,
-): readonly NamedFile[] {
+function namedFiles(configFile: string | null, environment: Environment): readonly NamedFile[] {
   const named: NamedFile[] = [];
   const fromEnvironment = environment['RABBITMQ_CONFIG_FILE'];
   if (configFile !== null) {
@@ -73,11 +61,12 @@ function namedFiles(
   } else if (fromEnvironment !== undefined && fromEnvironment !== '') {
     named.push({ path: withEnding(fromEnvironment), origin: 'RABBITMQ_CONFIG_FILE' });
   }
-  const folder = environment['RABBITMQ_CONFIG_FILES'];
-  if (folder !== undefined && folder !== '') named.push(...filesOfFolder(folder));
+  for (const place of environment['RABBITMQ_CONFIG_FILES']?.split(delimiter) ?? []) {
+    if (place !== '') named.push(...filesAt(place).map((path) => ({ path, origin: 'RABBITMQ_CONFIG_FILES' })));
+  }
   const advanced = environment['RABBITMQ_ADVANCED_CONFIG_FILE'];
   if (advanced !== undefined && advanced !== '') {
-    named.push({ path: advanced, origin: 'RABBITMQ_ADVANCED_CONFIG_FILE' });
+    named.push({ path: withEnding(advanced), origin: 'RABBITMQ_ADVANCED_CONFIG_FILE' });
   }
   return named;
 }
@@ -88,20 +77,30 @@ function withEnding(path: string): string {
   return [`${path}.conf`, `${path}.config`].find((candidate) => existsSync(candidate)) ?? path;
 }
 
-/** Returns all `.conf` files of a folder such as `conf.d`, sorted by name. */
-function filesOfFolder(folder: string): readonly NamedFile[] {
-  const origin = 'RABBITMQ_CONFIG_FILES';
-  if (!existsSync(folder) || !statSync(folder).isDirectory()) return [{ path: folder, origin }];
+/** Returns the `.conf` files of a folder such as `conf.d`, or the files of a pattern with `*`, sorted by name. */
+function filesAt(place: string): readonly string[] {
+  const pattern = isFolder(place) ? join(place, '*.conf') : place;
+  const folder = dirname(pattern);
+  if (!basename(pattern).includes('*') || !isFolder(folder)) return [place];
+  const names = new RegExp(
+    `^${basename(pattern)
+      .replace(/[^\w*]/g, '\\$&')
+      .replaceAll('*', '.*')}$`,
+  );
   return readdirSync(folder)
-    .filter((name) => name.endsWith('.conf'))
+    .filter((name) => names.test(name) && !/^\.[_#]/.test(name)) // not the attribute files of macOS or locks of Emacs
     .sort()
-    .map((name) => ({ path: join(folder, name), origin }));
+    .map((name) => join(folder, name));
+}
+
+function isFolder(path: string): boolean {
+  return existsSync(path) && statSync(path).isDirectory();
 }
 
 /** Returns whether the file has the classic format, which begins with `[` after any `%` comments. */
 function isClassic(content: string): boolean {
   for (const raw of content.split('\n')) {
-    const line = raw.replace(/^\uFEFF/, '').trim();
+    const line = raw.trim();
     if (line === '' || line.startsWith('%')) continue;
     return line.startsWith('[');
   }

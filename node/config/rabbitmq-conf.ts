@@ -31,7 +31,8 @@ export function parseRabbitmqConf(
       problems.push({ origin, text: `${key}: the quoted value has no closing quote` });
       continue;
     }
-    entries.push({ key: key.replace(/\\(.)/g, '$1'), text, layer: Layer.file, origin });
+    const entry = { key: key.replace(/\\(.)/g, '$1'), text, layer: Layer.file, origin };
+    entries.push(text.includes('$(') ? { ...entry, hasReferences: true } : entry);
   }
   return { entries, problems };
 }

@@ -19,12 +19,25 @@ export interface Entry {
   readonly layer: Layer;
   /** Where it was written, for people: `rabbitmq.conf:12`, `--set`, `RABBITMQ_NODE_PORT`. */
   readonly origin: string;
+  /** Set if `$(name)` in the text has to be replaced. */
+  readonly hasReferences?: true;
+  /** Set if an unknown key or an invalid text causes a warning instead of a mistake. */
+  readonly isOptional?: true;
 }
 
 export interface Problem {
   readonly origin: string;
   readonly text: string;
 }
+
+/** The result of reading a file or a variable. */
+export interface Source {
+  readonly entries: readonly Entry[];
+  readonly problems: readonly Problem[];
+  readonly warnings: readonly string[];
+}
+
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The parts of a setting that are shown to people. */
 export interface SettingDescription {
@@ -103,7 +116,8 @@ export function scalar<T, D extends T | null>(
 
 /**
  * Declares a setting whose value is made from several keys (`listeners.tcp.1`, `listeners.tcp.default`). Only
- * the entries of the highest layer are used; they replace those of lower layers and the default.
+ * the entries of the highest layer are used; they replace those of lower layers and the default. If files set a key
+ * twice, the later value is used.
  *
  * @param add returns the value with the entry added, or null if the entry is wrong. `suffix` is the part of
  *   the key after the prefix and a dot, or '' if there is none.
@@ -136,11 +150,13 @@ export function family<T>(
     resolve: (entries, problems) => {
       if (entries.length === 0) return declaration.default;
       const layerMax = entries.reduce((highest, entry) => Math.max(highest, entry.layer), 0);
+      const lastByKey = new Map(entries.map((entry) => [entry.key, entry]));
       let result = declaration.empty;
       for (const entry of entries) {
+        const isOverridden = entry.layer === Layer.file && lastByKey.get(entry.key) !== entry;
         const next = declaration.add(result, suffixOf(entry.key) ?? '', entry.text);
         if (next === null) problems.push(problemOf(entry, declaration.expected, description.isSecret));
-        else if (entry.layer === layerMax) result = next;
+        else if (entry.layer === layerMax && !isOverridden) result = next;
       }
       return result;
     },

@@ -11,6 +11,9 @@ const EMPTY = /^$/;
 /** Keys, and the form of their values that is ignored if the setting refuses it. */
 const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
   [/^(collect_statistics_interval|connection_max|ssl_handshake_timeout|trust_store\.refresh_interval)$/, LIMIT],
+  [/^(handshake_timeout|tcp_listen_options\.backlog|initial_frame_max)$/, LIMIT],
+  [/^consumer_timeout$/, /^(\d+|infinity|false)$/],
+  [/^warren\.use_long_name$/, /./],
   [/^auth_(cache|http|ldap|oauth2)\..*(timeout|cache_ttl|pool_size|depth)$/, LIMIT],
   [/^(management|prometheus)\..*(timeout|max_keepalive|backlog|max_age)$/, LIMIT],
   [/^(web_)?mqtt\.(.*(timeout|backlog|max_\w+|_ttl|_limit|_maximum)|prefetch)$/, LIMIT],
@@ -44,7 +47,7 @@ export function usableEntries(
 }
 
 function toleratedProblem(entry: Entry, settings: readonly Setting<unknown>[]): Problem | null {
-  if (!tolerated.some(([key, text]) => key.test(entry.key) && text.test(entry.text))) return null;
+  if (!entry.isOptional && !tolerated.some(([key, text]) => key.test(entry.key) && text.test(entry.text))) return null;
   const problems: Problem[] = [];
   settings.find((setting) => setting.matches(entry.key))?.resolve([entry], problems);
   return problems[0] ?? null;

@@ -37,8 +37,8 @@ export function orInfinity(finite: ValueType<number>): ValueType<number> {
 export const boolean: ValueType<boolean> = {
   expected: 'true or false',
   parse: (text) => {
-    if (text === 'true' || text === 'on' || text === 'yes') return true;
-    if (text === 'false' || text === 'off' || text === 'no') return false;
+    if (/^(true|on|yes)$/i.test(text)) return true;
+    if (/^(false|off|no)$/i.test(text)) return false;
     return null;
   },
 };
@@ -68,12 +68,16 @@ const factorByUnit: Readonly<Record<string, number>> = {
   '': 1,
   b: 1,
   k: 1024,
+  ki: 1024,
   kib: 1024,
   m: 1024 ** 2,
+  mi: 1024 ** 2,
   mib: 1024 ** 2,
   g: 1024 ** 3,
+  gi: 1024 ** 3,
   gib: 1024 ** 3,
   t: 1024 ** 4,
+  ti: 1024 ** 4,
   tib: 1024 ** 4,
   kb: 1000,
   mb: 1000 ** 2,
@@ -81,7 +85,7 @@ const factorByUnit: Readonly<Record<string, number>> = {
   tb: 1000 ** 4,
 };
 
-/** Parses a size: `50MB`, `1GiB` or `1048576`. */
+/** Parses a size: `50MB`, `1GiB`, `600Mi` or `1048576`. */
 export const byteSize: ValueType<number> = {
   expected: 'a size in bytes, optionally with a unit (50MB, 1GiB, 1048576)',
   parse: (value) => {

@@ -68,6 +68,10 @@ test('values are read as RabbitMQ reads them', () => {
     ],
     ['loopback_users = none', (values) => values.loopbackUsers, []],
     ['loopback_users.guest = false', (values) => values.loopbackUsers, []],
+    ['loopback_users.guest = False', (values) => values.loopbackUsers, []],
+    ['disk_free_limit.absolute = 600Mi', (values) => values.diskFreeLimit, { type: 'absolute', bytes: 600 * 2 ** 20 }],
+    ['frame_max = 128KB', (values) => values.frameMax, 131_072],
+    ['frame_max = 4096', (values) => values.frameMax, 4096],
     ['loopback_users.other = true', (values) => values.loopbackUsers, ['other']],
     ['default_user_tags.monitoring = true', (values) => values.defaultUserTags, ['monitoring']],
     [
@@ -99,8 +103,8 @@ test('an error contains file and line, the value found and the expected one', ()
   const cases: readonly (readonly [line: string, text: string])[] = [
     ['heartbeat = abc', "heartbeat = 'abc': expected an integer from 0 to 65535"],
     ['heartbeat = -1', "heartbeat = '-1': expected an integer from 0 to 65535"],
-    ['channel_max = 70000', "channel_max = '70000': expected an integer from 1 to 65535"],
-    ['frame_max = 1', "frame_max = '1': expected an integer from 8192 to 16777216"],
+    ['channel_max = 70000', "channel_max = '70000': expected an integer from 1 to 65535, or 0 for no limit"],
+    ['frame_max = 1', "frame_max = '1': expected a size from 4096 to 1073741824 bytes, or 0 for no limit"],
     [
       'max_message_size = 1TB',
       "max_message_size = '1TB': expected a size in bytes, optionally with a unit (50MB, 1GiB, 1048576)",

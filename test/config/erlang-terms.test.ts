@@ -109,7 +109,6 @@ test('an error in a classic file contains its line', () => {
   const cases: readonly (readonly [text: string, problem: string])[] = [
     ['{rabbit}.', 'f:1: expected a list of {application, [{key, value}]}'],
     ['[{rabbit, 5}].', 'f:1: expected {application, [{key, value}]}'],
-    ['[{rabit, []}].', 'f:1: application rabit is not known, expected rabbit'],
     ['[{rabbit, [\n{tcp_listeners, 5}]}].', 'f:2: tcp_listeners: expected a list of ports or {"address", port}'],
     ['[{rabbit, [{heartbeat, []}]}].', 'f:1: heartbeat: expected a single value'],
     ['[{rabbit,\n[}].', "f:2:2: expected a term, found '}'"],

@@ -8,6 +8,15 @@ const resolve = (...lines: string[]) => resolveConfig(lines.map((line) => entryO
 
 for (const line of [
   'collect_statistics_interval = 0',
+  'handshake_timeout = infinity',
+  'consumer_timeout = 31622400000',
+  'channel_operation_timeout = 15000',
+  'msg_store_credit_disc_bound = 4000',
+  'cluster_formation.discovery_retry_limit = 10',
+  'cluster_formation.discovery_retry_interval = 10',
+  'cluster_formation.lock_retry_limit = 10',
+  'cluster_formation.lock_retry_timeout = 10',
+  'cluster_formation.internal_lock_retries = 10',
   'connection_max = 100000000',
   'ssl_handshake_timeout = 50',
   'ssl_options.versions.1 = sslv3',

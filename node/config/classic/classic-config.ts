@@ -6,9 +6,12 @@
  * effect here.
  */
 
-import { type Entry, Layer, type Problem } from '../setting.ts';
+import { nearest } from '../did-you-mean.ts';
+import { type Entry, Layer, type Problem, type Source } from '../setting.ts';
 import { authEntries, backendListEntries, isAuthApplication } from './classic-auth.ts';
-import { takeListenerSettings } from './classic-listeners.ts';
+import { listenerRulesOf } from './classic-listeners.ts';
+import { applyRules } from './classic-rules.ts';
+import { optionalRulesOf } from './classic-settings.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from './erlang-terms.ts';
 
@@ -39,31 +42,8 @@ const plainKeys: Readonly<Record<string, string>> = {
   queue_leader_locator: 'queue_leader_locator',
 };
 
-/** Applications that are part of RabbitMQ or Erlang. Their settings are accepted without effect. */
-const otherApplications = new Set([
-  'kernel',
-  'ssl',
-  'sasl',
-  'lager',
-  'mnesia',
-  'os_mon',
-  'ra',
-  'osiris',
-  'syslog',
-  'sysmon_handler',
-  'aten',
-  'oauth2_client',
-  'amqp_client',
-]);
-
-export interface ClassicConfig {
-  readonly entries: readonly Entry[];
-  readonly problems: readonly Problem[];
-  readonly warnings: readonly string[];
-}
-
-export function parseClassicConfig(content: string, fileName: string): ClassicConfig {
-  const result = new Translation(fileName);
+export function parseClassicConfig(content: string, fileName: string): Source {
+  const result = new Translation((line) => `${fileName}:${line}`);
   try {
     const root = parseErlangTerm(content);
     if (root !== null) result.addFile(root);
@@ -74,14 +54,21 @@ export function parseClassicConfig(content: string, fileName: string): ClassicCo
   return result;
 }
 
-class Translation implements ClassicConfig {
+/** Translates `{key, value}` terms that are not from a file. */
+export function translateApplication(name: string, items: readonly ErlangTerm[], origin: string): Source {
+  const result = new Translation(() => origin);
+  result.addApplication(name, items, 1);
+  return result;
+}
+
+class Translation implements Source {
   readonly entries: Entry[] = [];
   readonly problems: Problem[] = [];
   readonly warnings: string[] = [];
-  private readonly fileName: string;
+  private readonly originOf: (line: number) => string;
 
-  constructor(fileName: string) {
-    this.fileName = fileName;
+  constructor(originOf: (line: number) => string) {
+    this.originOf = originOf;
   }
 
   addFile(root: ErlangTerm): void {
@@ -99,25 +86,23 @@ class Translation implements ClassicConfig {
     }
   }
 
-  private addApplication(name: string, all: readonly ErlangTerm[], line: number): void {
+  addApplication(name: string, all: readonly ErlangTerm[], line: number): void {
     if (isAuthApplication(name)) {
       for (const item of all) for (const [key, text] of authEntries(name, item)) this.add(key, text, item);
       return;
     }
-    const items = takeListenerSettings(name, all, this);
-    if (name !== 'rabbit' && items.length < all.length) {
+    const rest = applyRules(listenerRulesOf(name), name, all, this);
+    const items = applyRules(optionalRulesOf(name), name, rest, {
+      add: (key, text, term) => void this.entries.push({ ...this.entryOf(key, text, term), isOptional: true }),
+      ignore: (path, term) => this.ignore(path, term),
+    });
+    if (name !== 'rabbit' && (items.length < all.length || Object.keys(optionalRulesOf(name)).length > 0)) {
       for (const item of items) this.ignore(`${name}.${pairOf(item)?.name ?? '?'}`, item);
       return;
     }
     if (name !== 'rabbit') {
-      if (name.startsWith('rabbit') || otherApplications.has(name)) {
-        this.warnings.push(`${this.fileName}:${line}: application ${name} has no effect here`);
-      } else {
-        this.problems.push({
-          origin: `${this.fileName}:${line}`,
-          text: `application ${name} is not known, expected rabbit`,
-        });
-      }
+      const hint = nearest(name, ['rabbit']) === null ? '' : '; did you mean rabbit?';
+      this.warnings.push(`${this.originOf(line)}: application ${name} has no effect here${hint}`);
       return;
     }
     for (const item of items) {
@@ -171,7 +156,7 @@ class Translation implements ClassicConfig {
       this.addWatermark(name, 'absolute', value);
       return;
     }
-    this.warnings.push(`${this.fileName}:${value.line}: rabbit.${name} has no effect here`);
+    this.ignore(`rabbit.${name}`, value);
   }
 
   private addPlain(key: string, name: string, value: ErlangTerm): void {
@@ -229,7 +214,7 @@ class Translation implements ClassicConfig {
       if (pair !== null && text !== null && ['backlog', 'nodelay', 'keepalive'].includes(pair.name)) {
         this.add(`tcp_listen_options.${pair.name}`, text, option);
       } else {
-        this.warnings.push(`${this.fileName}:${option.line}: an option in tcp_listen_options has no effect here`);
+        this.ignore('an option in tcp_listen_options', option);
       }
     }
   }
@@ -244,14 +229,18 @@ class Translation implements ClassicConfig {
   }
 
   ignore(path: string, term: ErlangTerm): void {
-    this.warnings.push(`${this.fileName}:${term.line}: ${path} has no effect here`);
+    this.warnings.push(`${this.originOf(term.line)}: ${path} has no effect here`);
   }
 
   add(key: string, text: string, term: ErlangTerm): void {
-    this.entries.push({ key, text, layer: Layer.file, origin: `${this.fileName}:${term.line}` });
+    this.entries.push(this.entryOf(key, text, term));
+  }
+
+  private entryOf(key: string, text: string, term: ErlangTerm): Entry {
+    return { key, text, layer: Layer.file, origin: this.originOf(term.line) };
   }
 
   private refuse(term: ErlangTerm, text: string): void {
-    this.problems.push({ origin: `${this.fileName}:${term.line}`, text });
+    this.problems.push({ origin: this.originOf(term.line), text });
   }
 }

@@ -1,53 +1,9 @@
 /**
  * Translates the classic names of TLS, proxy, HTTP and MQTT settings into keys of rabbitmq.conf.
- *
- * The names are nested lists of `{name, value}`, so the translation is a tree of rules. A name or a form of value
- * without a rule is reported as having no effect.
  */
+import { each, group, list, type Rule, type Rules, value, values } from './classic-rules.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
 import type { ErlangTerm } from './erlang-terms.ts';
-
-export interface ClassicOutput {
-  add(key: string, text: string, term: ErlangTerm): void;
-  /** @param path the classic name: `rabbit.ssl_options.verify_fun` */
-  ignore(path: string, term: ErlangTerm): void;
-}
-
-type Rule = (term: ErlangTerm, path: string, output: ClassicOutput) => void;
-type Rules = Readonly<Record<string, Rule>>;
-
-function value(key: string, textOf = scalarText): Rule {
-  return (term, path, output) => {
-    const text = textOf(term);
-    if (text === null) output.ignore(path, term);
-    else output.add(key, text, term);
-  };
-}
-
-/** Rules for names that are the same in rabbitmq.conf after `prefix`. */
-function values(prefix: string, ...names: readonly string[]): Rules {
-  return Object.fromEntries(names.map((name) => [name, value(prefix + name)]));
-}
-
-function each(ruleAt: (index: number) => Rule): Rule {
-  return (term, path, output) => {
-    if (term.type !== 'list') output.ignore(path, term);
-    else for (const [index, item] of term.items.entries()) ruleAt(index)(item, path, output);
-  };
-}
-
-function list(key: string, textOf = scalarText): Rule {
-  return each((index) => value(`${key}.${index + 1}`, textOf));
-}
-
-function group(rules: Rules): Rule {
-  return each(() => (term, path, output) => {
-    const pair = pairOf(term);
-    if (pair === null) output.ignore(path, term);
-    else if (Object.hasOwn(rules, pair.name)) rules[pair.name]!(pair.value, `${path}.${pair.name}`, output);
-    else output.ignore(`${path}.${pair.name}`, term);
-  });
-}
 
 function tls(prefix: string): Rules {
   const identity = ['certfile', 'keyfile', 'password'];
@@ -135,7 +91,7 @@ function addressText(term: ErlangTerm): string | null {
   return parts.length === 4 ? parts.join('.') : parts.map((part) => part.toString(16)).join(':');
 }
 
-function rulesOf(application: string): Rules {
+export function listenerRulesOf(application: string): Rules {
   switch (application) {
     case 'rabbit':
       return {
@@ -187,20 +143,4 @@ function rulesOf(application: string): Rules {
     default:
       return {};
   }
-}
-
-/** Translates the listener settings among the items of an application, and returns the other items. */
-export function takeListenerSettings(
-  application: string,
-  items: readonly ErlangTerm[],
-  output: ClassicOutput,
-): readonly ErlangTerm[] {
-  const rules = rulesOf(application);
-  const others: ErlangTerm[] = [];
-  for (const item of items) {
-    const pair = pairOf(item);
-    if (pair === null || !Object.hasOwn(rules, pair.name)) others.push(item);
-    else rules[pair.name]!(pair.value, `${application}.${pair.name}`, output);
-  }
-  return others;
 }

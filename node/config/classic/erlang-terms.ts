@@ -80,7 +80,7 @@ class TermReader {
       } else if (letter === '%') {
         const end = this.text.indexOf('\n', this.at);
         this.at = (end === -1 ? this.text.length : end) - 1;
-      } else if (letter !== ' ' && letter !== '\t' && letter !== '\r' && letter !== '\uFEFF') {
+      } else if (letter.trim() !== '') {
         return;
       }
     }

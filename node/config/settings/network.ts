@@ -7,12 +7,14 @@ import { family, scalar } from '../setting.ts';
 import {
   addListener,
   boolean,
+  byteSize,
   filledText,
   integer,
   type ListenAddress,
   listenAddress,
   orInfinity,
   port,
+  type ValueType,
 } from '../values.ts';
 
 export interface Subnet {
@@ -29,6 +31,21 @@ function parseSubnet(text: string): Subnet | null {
   return version === 0 || prefixBits > bitsMax ? null : { address, prefixBits };
 }
 
+/** In RabbitMQ's frame sizes, `KB` and `MB` are powers of 1024. */
+function frameSize(bytesMax: number): ValueType<number> {
+  return {
+    expected: `a size from 4096 to ${bytesMax} bytes`,
+    parse: (text) => {
+      const bytes = byteSize.parse(text.replace(/b$/i, ''));
+      return bytes !== null && bytes >= 4096 && bytes <= bytesMax ? bytes : null;
+    },
+  };
+}
+
+function orNoLimit(limit: ValueType<number>): ValueType<number> {
+  return { expected: `${limit.expected}, or 0 for no limit`, parse: (text) => (text === '0' ? 0 : limit.parse(text)) };
+}
+
 const noListeners: readonly ListenAddress[] = [];
 const defaultListeners: readonly ListenAddress[] = [{ host: null, port: 5672, isExplicit: false }];
 
@@ -43,7 +60,7 @@ export const networkSettings = {
     expected: `${listenAddress.expected}; or listeners.tcp = none`,
     environment: 'RABBITMQ_NODE_PORT',
     flag: '--port',
-    doc: 'Port for AMQP 0-9-1 clients. Each key adds one listener: `listeners.tcp.default = 5672`, `listeners.tcp.1 = 127.0.0.1:5672`. `listeners.tcp = none` opens none. If a port that is set here is taken, the node does not start. If only the default port is taken, the node logs a warning and starts without it. `RABBITMQ_NODE_IP_ADDRESS` sets the address of the default listener.',
+    doc: 'Port for AMQP 0-9-1 clients. Each key adds one listener: `listeners.tcp.default = 5672`, `listeners.tcp.1 = 127.0.0.1:5672`. `listeners.tcp = none` opens none. If a port that is set here is taken, the node does not start. If only the default port is taken, the node logs a warning and starts without it, provided that it has another listener for AMQP or MQTT. `RABBITMQ_NODE_IP_ADDRESS` sets the address of the default listener.',
     add: addListener,
   }),
   tcpBacklog: scalar({
@@ -56,13 +73,13 @@ export const networkSettings = {
     key: 'tcp_listen_options.nodelay',
     type: boolean,
     default: true,
-    doc: "Has no effect yet: Nagle's algorithm is always off on client connections (TCP_NODELAY), so that small frames are sent without delay.",
+    doc: "Turns off Nagle's algorithm on AMQP connections (TCP_NODELAY), so that small frames are sent without delay.",
   }),
   tcpKeepAlive: scalar({
     key: 'tcp_listen_options.keepalive',
     type: boolean,
     default: false,
-    doc: 'Has no effect yet: TCP keepalive is always off on client connections. Heartbeats detect dead clients.',
+    doc: 'Turns on TCP keepalive on AMQP connections, which detects dead clients that use no heartbeats.',
   }),
   hasProxyProtocol: scalar({
     key: 'proxy_protocol',
@@ -93,21 +110,21 @@ export const networkSettings = {
   }),
   frameMax: scalar({
     key: 'frame_max',
-    type: integer(8192, 16 * 1024 * 1024),
+    type: orNoLimit(frameSize(2 ** 30)),
     default: 131072,
     unit: 'bytes',
-    doc: 'Largest frame that the node proposes to clients. A client may choose a smaller size, but not below 4096. A larger frame closes the connection with 501.',
+    doc: 'Largest frame that the node proposes to clients. A client may choose a smaller size, but not below 4096. A larger frame closes the connection with 501. Only frames with a message body may ever exceed 16 MiB.',
   }),
   initialFrameMax: scalar({
     key: 'initial_frame_max',
-    type: integer(4096, 16 * 1024 * 1024),
+    type: frameSize(16 * 1024 * 1024),
     default: 8192,
     unit: 'bytes',
     doc: 'Largest frame that the node accepts before the client has answered `connection.tune`. A larger frame closes the connection.',
   }),
   channelMax: scalar({
     key: 'channel_max',
-    type: integer(1, 65535),
+    type: orNoLimit(integer(1, 65535)),
     default: 2047,
     doc: 'Maximum number of open channels per connection. A client may choose a lower limit. Opening one more channel closes the connection with 530.',
   }),
@@ -124,6 +141,13 @@ export const networkSettings = {
     default: 10_000,
     unit: 'milliseconds',
     doc: 'Time limit for a client to open its connection, from the TCP connection to `connection.open`. After that, the node closes the socket.',
+  }),
+  hasLongName: scalar({
+    key: 'warren.use_long_name',
+    type: boolean,
+    default: false,
+    environment: 'RABBITMQ_USE_LONGNAME',
+    doc: 'A new node whose name has no host uses the whole host name (`rabbit@mq1.example.com`) instead of its first part.',
   }),
   adminPort: scalar({
     key: 'distribution.port',

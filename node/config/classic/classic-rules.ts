@@ -1,0 +1,76 @@
+/**
+ * Building blocks for translating classic settings into keys of rabbitmq.conf.
+ *
+ * The names are nested lists of `{name, value}`, so a translation is a tree of rules. A name or a form of value
+ * without a rule is reported as having no effect.
+ */
+import { pairOf, scalarText } from './classic-terms.ts';
+import type { ErlangTerm } from './erlang-terms.ts';
+
+export interface ClassicOutput {
+  add(key: string, text: string, term: ErlangTerm): void;
+  /** @param path the classic name: `rabbit.ssl_options.verify_fun` */
+  ignore(path: string, term: ErlangTerm): void;
+}
+
+export type Rule = (term: ErlangTerm, path: string, output: ClassicOutput) => void;
+export type Rules = Readonly<Record<string, Rule>>;
+
+export function value(key: string, textOf = scalarText): Rule {
+  return (term, path, output) => {
+    const text = textOf(term);
+    if (text === null) output.ignore(path, term);
+    else output.add(key, text, term);
+  };
+}
+
+/** Rules for names that are the same in rabbitmq.conf after `prefix`. */
+export function values(prefix: string, ...names: readonly string[]): Rules {
+  return Object.fromEntries(names.map((name) => [name, value(prefix + name)]));
+}
+
+export function each(ruleAt: (index: number) => Rule): Rule {
+  return (term, path, output) => {
+    if (term.type !== 'list') output.ignore(path, term);
+    else for (const [index, item] of term.items.entries()) ruleAt(index)(item, path, output);
+  };
+}
+
+export function list(key: string, textOf = scalarText): Rule {
+  return each((index) => value(`${key}.${index + 1}`, textOf));
+}
+
+export function group(rules: Rules): Rule {
+  return each(() => (term, path, output) => {
+    const pair = pairOf(term);
+    if (pair === null) output.ignore(path, term);
+    else if (Object.hasOwn(rules, pair.name)) rules[pair.name]!(pair.value, `${path}.${pair.name}`, output);
+    else output.ignore(`${path}.${pair.name}`, term);
+  });
+}
+
+/** A list of `{Name, Value}` whose names the user chooses. */
+export function named(ruleOf: (name: string) => Rule): Rule {
+  return each(() => (term, path, output) => {
+    const [first, inner] = term.type === 'tuple' && term.items.length === 2 ? term.items : [];
+    const name = first === undefined ? null : scalarText(first);
+    if (name === null || inner === undefined) output.ignore(path, term);
+    else ruleOf(name)(inner, `${path}.${name}`, output);
+  });
+}
+
+/** Translates the items of an application that have a rule, and returns the other items. */
+export function applyRules(
+  rules: Rules,
+  application: string,
+  items: readonly ErlangTerm[],
+  output: ClassicOutput,
+): readonly ErlangTerm[] {
+  const others: ErlangTerm[] = [];
+  for (const item of items) {
+    const pair = pairOf(item);
+    if (pair === null || !Object.hasOwn(rules, pair.name)) others.push(item);
+    else rules[pair.name]!(pair.value, `${application}.${pair.name}`, output);
+  }
+  return others;
+}

@@ -1,0 +1,143 @@
+/**
+ * Translates the classic names of clustering, logging, definitions, defaults, statistics and events into keys of
+ * rabbitmq.conf. The forms of these settings differ between versions of RabbitMQ, so an unusable one is only a warning.
+ *
+ * Source: the mappings in the schema files of RabbitMQ 3.13.
+ */
+import { group, list, named, type Rule, type Rules, value, values } from './classic-rules.ts';
+import { scalarText } from './classic-terms.ts';
+import type { ErlangTerm } from './erlang-terms.ts';
+
+export function optionalRulesOf(application: string): Rules {
+  switch (application) {
+    case 'rabbit':
+      return {
+        ...clusterRules(),
+        ...logRules(),
+        ...defaultRules(),
+        ...values('', 'collect_statistics_interval'),
+        definitions: tree('definitions', {
+          local_path: value('definitions.local.path'),
+          url: value('definitions.https.url'),
+          hashing_algorithm: value('definitions.hashing.algorithm'),
+          ssl_options: tree('definitions.tls'),
+        }),
+        incoming_message_interceptors: named((name) => value(`message_interceptors.incoming.${name}.overwrite`)),
+      };
+    case 'rabbitmq_management':
+      return {
+        ...statisticsRules(),
+        ...values('management.', 'load_definitions', 'login_session_timeout'),
+        ...values('management.', 'oauth_enabled', 'oauth_client_id', 'oauth_client_secret', 'oauth_scopes'),
+        ...values('management.', 'oauth_provider_url', 'oauth_metadata_url'),
+        ...values('management.', 'oauth_initiated_logon_type', 'oauth_disable_basic_auth'),
+        oauth_resource_servers: tree('management.oauth_resource_servers'),
+        oauth_authorization_endpoint_params: tree('management.oauth_authorization_endpoint_params'),
+        oauth_token_endpoint_params: tree('management.oauth_token_endpoint_params'),
+      };
+    case 'rabbitmq_management_agent':
+      return { ...statisticsRules(), ...values('management_agent.', 'disable_metrics_collector') };
+    case 'rabbitmq_event_exchange':
+      return values('event_exchange.', 'vhost', 'protocol');
+    case 'rabbitmq_tracing':
+      return { directory: value('tracing.dir') };
+    default:
+      return {};
+  }
+}
+
+/** Nested names become dotted keys, and the items of other lists get numbers. */
+function tree(key: string, exceptions: Rules = {}): Rule {
+  return (term, path, output) => {
+    if (term.type !== 'list') value(key)(term, path, output);
+    else if (term.items.every((item) => item.type !== 'tuple')) list(key)(term, path, output);
+    else
+      named((name) => (Object.hasOwn(exceptions, name) ? exceptions[name]! : tree(`${key}.${name}`)))(
+        term,
+        path,
+        output,
+      );
+  };
+}
+
+function clusterRules(): Rules {
+  return {
+    // `{[Node], disc}`, or only the list
+    cluster_nodes: (term, path, output) => {
+      const [nodes = term, kind] = term.type === 'tuple' ? term.items : [];
+      list('cluster_formation.classic_config.nodes')(nodes, path, output);
+      if (kind !== undefined && scalarText(kind) === 'ram') output.add('cluster_formation.node_type', 'ram', kind);
+    },
+    cluster_formation: tree('cluster_formation', {
+      peer_discovery_dns: tree('cluster_formation.dns'),
+      peer_discovery_k8s: named((name) =>
+        tree(`cluster_formation.k8s.${name === 'ssl_options' ? 'tls' : name.replace(/^k8s_/, '')}`),
+      ),
+    }),
+  };
+}
+
+function logRules(): Rules {
+  const sink = (key: string): Rule => tree(key, { enabled: value(key), formatter: formatter(key) });
+  const category = (name: string): Rule =>
+    tree(`log.${name}`, {
+      rotate_on_date: value(`log.${name}.rotation.date`),
+      compress_on_rotate: value(`log.${name}.rotation.compress`),
+      max_no_bytes: value(`log.${name}.rotation.size`),
+      max_no_files: value(`log.${name}.rotation.count`),
+    });
+  return {
+    log_root: value('log.dir'),
+    log_levels: named((name) => value(`log.${name}.level`)),
+    log: group({
+      console: sink('log.console'),
+      exchange: sink('log.exchange'),
+      file: tree('log.file', {
+        ...values('log.file.rotation.', 'date', 'size', 'count', 'compress'),
+        file: value('log.file'),
+        formatter: formatter('log.file'),
+      }),
+      categories: named(category),
+    }),
+  };
+}
+
+/** `{rabbit_logger_json_fmt, Options}` */
+function formatter(sink: string): Rule {
+  return value(`${sink}.formatter`, (term) => {
+    const module = scalarText(term.type === 'tuple' ? (term.items[0] ?? term) : term);
+    if (module === 'rabbit_logger_json_fmt') return 'json';
+    return module === 'rabbit_logger_text_fmt' ? 'plaintext' : null;
+  });
+}
+
+function defaultRules(): Rules {
+  const objects = (prefix: string): Rule =>
+    named((id) =>
+      named((name) => {
+        const field = name.replaceAll('-', '_').replace(/^(ha_|queue_version)/, 'classic_queues.$1');
+        return value(`${prefix}.${id}.${field}`, commaSeparated);
+      }),
+    );
+  return {
+    default_queue_type: value(
+      'default_queue_type',
+      (term) => scalarText(term)?.replace(/^rabbit_(.*)_queue$/, '$1') ?? null,
+    ),
+    default_users: objects('default_users'),
+    default_policies: group({ operator: objects('default_policies.operator') }),
+    default_limits: group({ vhosts: objects('default_limits.vhosts') }),
+  };
+}
+
+function commaSeparated(term: ErlangTerm): string | null {
+  const texts = (term.type === 'list' ? term.items : [term]).map(scalarText);
+  return texts.includes(null) ? null : texts.join(',');
+}
+
+function statisticsRules(): Rules {
+  return {
+    rates_mode: value('management.rates_mode'),
+    sample_retention_policies: tree('management.sample_retention_policies'),
+  };
+}

@@ -1,0 +1,83 @@
+/**
+ * Reads settings from the variables that hold arguments for RabbitMQ's Erlang runtime. `-rabbit heartbeat 30` means the
+ * same as `{rabbit, [{heartbeat, 30}]}` in a classic file. Other arguments cause a warning, which never contains a value.
+ *
+ * Source: Erlang's manual of erl, "-Application Par Val".
+ */
+import { translateApplication } from '../classic/classic-config.ts';
+import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from '../classic/erlang-terms.ts';
+import { type Environment, Layer, type Source } from '../setting.ts';
+
+export const erlangArgumentVariables = [
+  'RABBITMQ_SERVER_ERL_ARGS',
+  'RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS',
+  'RABBITMQ_SERVER_START_ARGS',
+];
+
+export function readErlangArguments(environment: Environment): readonly Source[] {
+  const sources = erlangArgumentVariables.flatMap((variable) =>
+    flagsOf(environment[variable] ?? '').flatMap(([flag = '', ...words]) => readFlag(flag, words, variable)),
+  );
+  if (!environment['RABBITMQ_NODE_PORT']) return sources;
+  // Both are in the same layer, so their listeners would add up.
+  return sources.map((source) => ({
+    ...source,
+    entries: source.entries.filter(({ key }) => !key.startsWith('listeners.tcp')),
+  }));
+}
+
+function readFlag(flag: string, words: readonly string[], variable: string): readonly Source[] {
+  const warning = (text: string): Source => ({ entries: [], problems: [], warnings: [`${variable}: ${text}`] });
+  if (flag === '-setcookie') return [warning('-setcookie has no effect: set RABBITMQ_ERLANG_COOKIE')];
+  if (!flag.startsWith('-rabbit')) return [warning(`${flag} has no effect: Warren does not use the Erlang runtime`)];
+  const sources: Source[] = [];
+  for (let index = 0; index < words.length; index += 2) {
+    const setting = termOf(`{${words[index]}, ${words[index + 1] ?? ''}}.`);
+    if (setting === null) {
+      // The remaining words may be parts of this value, and so of a password.
+      const expected = 'expected an Erlang term as its value, such as 30, true or "text"';
+      return [...sources, warning(`${flag} ${words[index]} and the keys after it have no effect: ${expected}`)];
+    }
+    const { entries, problems, warnings } = translateApplication(flag.slice(1), [setting], variable);
+    sources.push({
+      entries: entries.map((entry) => ({ ...entry, layer: Layer.environment, isOptional: true })),
+      problems: [],
+      warnings: [...warnings, ...problems.map(({ text }) => `${variable}: ${text}; it has no effect`)],
+    });
+  }
+  return sources;
+}
+
+function termOf(text: string): ErlangTerm | null {
+  try {
+    return parseErlangTerm(text);
+  } catch (error) {
+    if (error instanceof ErlangSyntaxError) return null; // a refusal
+    throw error;
+  }
+}
+
+/** Returns each flag with the words that follow it. */
+function flagsOf(value: string): readonly (readonly string[])[] {
+  // Compose files and `docker --env-file` pass on the quotes around a value.
+  const quoted = /^(["'])(.*)\1$/s.exec(value.trim())?.[2];
+  const flags: string[][] = [];
+  for (const word of wordsOf(quoted?.replaceAll('\\"', '"') ?? value)) {
+    if (flags.length === 0 || /^[-+][A-Za-z]/.test(word)) flags.push([word]);
+    else flags.at(-1)!.push(word.replace(/^'(["[{<].*)'$/s, '$1'));
+  }
+  return flags;
+}
+
+/** Splits at white space outside of quotes and brackets. */
+function wordsOf(text: string): readonly string[] {
+  const words = [''];
+  let depth = 0;
+  for (const [part] of text.matchAll(/"(?:\\.|[^"\\])*"|'[^']*'|./gs)) {
+    if (part === '[' || part === '{') depth++;
+    if (part === ']' || part === '}') depth--;
+    if (depth <= 0 && part.trim() === '') words.push('');
+    else words[words.length - 1] += part;
+  }
+  return words.filter((word) => word !== '');
+}

@@ -1,0 +1,33 @@
+/** Reads all sources of the configuration of a `warren` process: rabbitmq-env.conf, environment, files and flags. */
+import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from './config.ts';
+import { withEnvFile } from './environment/env-file.ts';
+import { readErlangArguments } from './environment/erlang-arguments.ts';
+import { readSecretFiles } from './environment/secret-files.ts';
+import { unusedVariableWarnings } from './environment/unused-variables.ts';
+import { loadConfigFiles } from './load-files.ts';
+import type { Entry, Environment } from './setting.ts';
+
+export interface LoadedConfig {
+  readonly config: ResolvedConfig;
+  /** The configuration files that were read. */
+  readonly files: readonly string[];
+  /** Includes the variables of rabbitmq-env.conf. */
+  readonly environment: Environment;
+}
+
+/** @throws ConfigError with the mistakes of all sources */
+export function loadConfig(
+  line: { readonly configFile: string | null; readonly entries: readonly Entry[] },
+  processEnvironment: Environment,
+): LoadedConfig {
+  const { environment, warnings } = withEnvFile(processEnvironment);
+  const files = loadConfigFiles(line.configFile, environment);
+  const sources = [files, ...readErlangArguments(environment), readSecretFiles(environment)];
+  const config = resolveConfig(
+    [...sources.flatMap((source) => source.entries), ...entriesOfEnvironment(environment), ...line.entries],
+    sources.flatMap((source) => source.problems),
+    [...warnings, ...sources.flatMap((source) => source.warnings), ...unusedVariableWarnings(environment)],
+    environment,
+  );
+  return { config, files: files.files, environment };
+}

@@ -1,0 +1,36 @@
+/** Lists the keys of RabbitMQ 3.13 that no setting declares, by the reason for ignoring them. For the documentation. */
+import { settings } from '../config.ts';
+import { reasonForIgnoring } from '../known-keys.ts';
+import { rabbitmqKeys } from './rabbitmq-keys.ts';
+
+/** Returns whether a setting reads a key of `rabbitmqKeys`. */
+export function isDeclared(pattern: string): boolean {
+  const key = pattern.replaceAll('*', '1');
+  return Object.values(settings).some((setting) => setting.matches(key));
+}
+
+/** If several keys have a common prefix, and all keys with that prefix have one reason, they are listed as `prefix.**`. */
+export function ignoredKeysByReason(): ReadonlyMap<string, ReadonlySet<string>> {
+  const decisions = [
+    ...rabbitmqKeys().map((key) => ({ key, reason: isDeclared(key) ? null : reasonForIgnoring(key) })),
+    ...Object.values(settings).map(({ key }) => ({ key, reason: null })),
+  ];
+  const keysByReason = new Map<string, Set<string>>();
+  for (const { key, reason } of decisions) {
+    if (reason === null) continue;
+    const prefix = prefixesOf(key).find((start) => {
+      const family = decisions.filter((other) => `${other.key}.`.startsWith(start));
+      return family.length > 2 && family.every((other) => other.reason === reason);
+    });
+    keysByReason.set(
+      reason,
+      (keysByReason.get(reason) ?? new Set<string>()).add(prefix === undefined ? key : `${prefix}**`),
+    );
+  }
+  return keysByReason;
+}
+
+/** `a.b` has the prefixes `a.` and `a.b.`. */
+function prefixesOf(key: string): readonly string[] {
+  return key.split('.').map((_, index, words) => `${words.slice(0, index + 1).join('.')}.`);
+}

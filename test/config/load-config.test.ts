@@ -1,0 +1,176 @@
+/** Files and environments as users of RabbitMQ have them, read as the `warren` process reads them. */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { withEnvFile } from '../../node/config/environment/env-file.ts';
+import { loadConfig } from '../../node/config/load-config.ts';
+import type { Environment } from '../../node/config/setting.ts';
+import { resolveNodeName } from '../../node/node-name.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+
+const folder = temporaryFolder('config');
+const ARGS = 'RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS';
+
+function file(name: string, content: string | Buffer): string {
+  writeFileSync(join(folder, name), content);
+  return join(folder, name);
+}
+
+function load(content: string | Buffer, environment: Environment = {}) {
+  return loadConfig({ configFile: file('f', content), entries: [] }, environment).config;
+}
+
+for (const [application, terms, ...lines] of [
+  ['rabbit', "{cluster_nodes, {['r@a'], disc}}", 'cluster_formation.classic_config.nodes.1 = r@a'],
+  ['rabbit', '{cluster_nodes, [r@a]}', 'cluster_formation.classic_config.nodes.1 = r@a'],
+  ['rabbit', '{cluster_formation, [{peer_discovery_dns, [{hostname, "h"}]}]}', 'cluster_formation.dns.hostname = h'],
+  [
+    'rabbit',
+    '{cluster_formation, [{peer_discovery_k8s, [{k8s_service_name, "s"}]}]}',
+    'cluster_formation.k8s.service_name = s',
+  ],
+  [
+    'rabbit',
+    '{log, [{console, [{enabled, true}, {level, error}]}]}',
+    'log.console = true',
+    'log.console.level = error',
+  ],
+  ['rabbit', '{log, [{console, [{formatter, {rabbit_logger_json_fmt, #{}}}]}]}', 'log.console.formatter = json'],
+  ['rabbit', '{log, [{categories, [{default, [{level, debug}]}]}]}', 'log.default.level = debug'],
+  ['rabbit', '{definitions, [{local_path, "d.json"}]}', 'definitions.local.path = d.json'],
+  [
+    'rabbit',
+    '{incoming_message_interceptors, [{set_header_timestamp, true}]}',
+    'message_interceptors.incoming.set_header_timestamp.overwrite = true',
+  ],
+  ['rabbitmq_management', '{load_definitions, "d.json"}', 'load_definitions = d.json'],
+  [
+    'rabbitmq_management',
+    '{sample_retention_policies, [{basic, [{605, 5}]}]}',
+    'management.sample_retention_policies.basic.605 = 5',
+  ],
+  ['rabbitmq_management_agent', '{rates_mode, none}', 'management.rates_mode = none'],
+  ['rabbitmq_event_exchange', '{vhost, <<"v">>}', 'event_exchange.vhost = v'],
+  ['rabbitmq_tracing', '{directory, "t"}', 'tracing.dir = t'],
+]) {
+  test(`${terms} of ${application} means ${lines.join(', ')}`, () => {
+    assert.deepEqual(load(`[{${application}, [${terms}]}].`), { ...load(lines.join('\n')), warnings: [] });
+  });
+}
+
+test('an unknown application causes one warning, and so does an unusable optional setting', () => {
+  const { values, warnings } = load(`[{rabbit, [{heartbeat, 30}, {cluster_formation, [{other, 1}]}]},
+    {prometheus, [{a, [{path, "/metrics"}]}, {b, 1}]}, {rabit, []}, {rabbitmq_management, [{rates_mode, fast}]}].`);
+  assert.equal(values.heartbeatSeconds, 30);
+  assert.deepEqual(warnings, [
+    'f:2: application prometheus has no effect here',
+    'f:2: application rabit has no effect here; did you mean rabbit?',
+    "f:2: management.rates_mode = 'fast': expected one of basic, detailed, none; it has no effect",
+    'f:1: cluster_formation.other has no effect: Warren has no such setting',
+  ]);
+});
+
+test('$(name) is the final value of a key, or an environment variable', () => {
+  const content = 'cluster_name = $(default_vhost)-$(STAGE)\ndefault_vhost = $(default_user)\ndefault_user = a';
+  assert.equal(load(content, { STAGE: 'test' }).values.clusterName, 'a-test');
+  assert.equal(load(content, { STAGE: '$&', RABBITMQ_DEFAULT_USER: '$(b)' }).values.clusterName, '$(b)-$&');
+});
+
+test('a $(name) that has no value is a mistake', () => {
+  assert.throws(() => load('default_vhost = $(constructor)'), /f:1: default_vhost: \$\(constructor\) is not set/);
+  assert.throws(() => load('default_pass = a$(secret)'), /default_pass: the name in \$\(\.\.\.\) is not set/);
+  assert.throws(() => load('default_user = $(default_user)$(default_user)'), /no key that refers to itself/);
+});
+
+test('encoding and line endings do not change the meaning of a file', () => {
+  for (const text of ['# a\n\tdefault_user\u00a0= zoë \n', '% a\n[{rabbit,\u00a0\n[{default_user, "zoë"}]}].']) {
+    const utf16 = () => Buffer.from(`\uFEFF${text}`, 'utf16le');
+    const endings = ['\r', '\r\n'].map((ending) => text.replaceAll('\n', ending));
+    for (const saved of [`\uFEFF${text}`, utf16(), utf16().swap16(), ...endings]) {
+      assert.equal(load(saved).values.defaultUser, 'zoë');
+    }
+  }
+});
+
+test('a later file of conf.d replaces a listener with the same key', () => {
+  const files = [file('10.conf', 'listeners.tcp.default = 2'), file('20.conf', 'listeners.tcp.default = 3')];
+  file('._10.conf', '\0\x05');
+  for (const place of [folder, join(folder, '*0.conf'), files.join(':')]) {
+    const { values } = load('listeners.tcp.default = 1', { RABBITMQ_CONFIG_FILES: place });
+    assert.deepEqual(values.tcpListeners, [{ host: null, port: 3, isExplicit: true }]);
+  }
+});
+
+test('the first user and its password can be in files, which must not be missing or empty', () => {
+  const { values, warnings } = load('', {
+    RABBITMQ_DEFAULT_USER_FILE: file('user', 'lena\r\n'),
+    RABBITMQ_DEFAULT_PASS_FILE: file('password', ' a#b\n'),
+  });
+  assert.deepEqual([values.defaultUser, values.defaultPass.expose(), warnings], ['lena', ' a#b', []]);
+  assert.throws(() => load('', { RABBITMQ_DEFAULT_PASS_FILE: join(folder, 'none') }), /PASS_FILE: .* cannot be read/);
+  assert.throws(() => load('', { RABBITMQ_DEFAULT_PASS_FILE: file('empty', '\n') }), /PASS_FILE: .* is empty/);
+});
+
+test('Erlang arguments set classic settings and override files', () => {
+  for (const [words, expected] of [
+    ['-rabbit heartbeat 5 loopback_users []', 'heartbeat = 5\nloopback_users = none'],
+    ['-rabbitmq_management load_definitions "a -b.json"', 'load_definitions = a -b.json'],
+    ['"-rabbitmq_management path_prefix \\"/mq\\""', 'management.path_prefix = /mq'],
+    ["-rabbit disk_free_limit '{mem_relative, 1.5}'", 'disk_free_limit.relative = 1.5'],
+    ['-rabbit log [{console, [{level, error}]}]', 'log.console.level = error'],
+  ]) {
+    assert.deepEqual(load('heartbeat = 1', { [ARGS]: words }), load(`heartbeat = 1\n${expected}`), words);
+  }
+});
+
+test('each unusable Erlang argument causes a warning without secrets', () => {
+  const { warnings } = load('', { [ARGS]: '+S 2:2 -setcookie Secret -rabbit heartbeat soon default_pass Secret' });
+  assert.deepEqual(
+    warnings.map((warning) => warning.split(' ')[1]),
+    ['+S', '-setcookie', '-rabbit', 'heartbeat'],
+  );
+  assert.doesNotMatch(warnings.join(), /Secret/);
+});
+
+test('variables without effect cause warnings, except the service links of Kubernetes', () => {
+  const { warnings } = load('', {
+    RABBITMQ_PASSWORD: 'secret',
+    RABBITMQ_NODE_NAME: 'a',
+    RABBITMQ_PORT: 'tcp://192.0.2.1:5672',
+    RABBITMQ_PORT_5672_TCP_ADDR: '192.0.2.1',
+    RABBITMQ_SERVICE_HOST: '192.0.2.1',
+    RABBITMQ_NODES_SERVICE_PORT_AMQP: '5672',
+  });
+  assert.deepEqual(warnings, [
+    'RABBITMQ_NODE_NAME has no effect: did you mean RABBITMQ_NODENAME?',
+    'RABBITMQ_PASSWORD has no effect: set RABBITMQ_DEFAULT_PASS',
+  ]);
+});
+
+test('rabbitmq-env.conf has the meaning that it has in a shell, or causes warnings', () => {
+  for (const [content, expected, warningCount] of [
+    ["# it's a name\nNODENAME=a@$HOSTNAME # isn't it", 'a@mq.example', 0],
+    ['export RABBITMQ_NODENAME="a@`hostname -s`"', 'a@mq', 0],
+    ['A=\'$b\'\nNODENAME="$A \\\n\\"c\\""', '$b "c"', 0],
+    ['NODENAME=$(cat name)', undefined, 1],
+    ['NODENAME="open', undefined, 1],
+    ['if false; then\nNODENAME=a\nfi\nNODENAME=b$NODENAME', 'b', 3],
+    [`NODENAME=${'a'.repeat(140_000)}`, undefined, 1],
+  ] as const) {
+    const { environment, warnings } = withEnvFile({ RABBITMQ_CONF_ENV_FILE: file('env', content) }, 'mq.example');
+    assert.deepEqual([environment['RABBITMQ_NODENAME'], warnings.length], [expected, warningCount], content);
+  }
+});
+
+test('the environment overrides rabbitmq-env.conf', () => {
+  const path = file('env', 'NODENAME=a\nUSE_LONGNAME=true');
+  const { values } = load('', { RABBITMQ_CONF_ENV_FILE: path, RABBITMQ_NODENAME: 'b' });
+  assert.deepEqual([values.nodeName, values.hasLongName], ['b', true]);
+});
+
+test('long names apply to new nodes only', () => {
+  assert.equal(resolveNodeName(null, null, 'mq.example', null, true).name, 'rabbit@mq.example');
+  resolveNodeName('hare', folder, 'mq.example');
+  assert.deepEqual(resolveNodeName('hare', folder, 'mq.example', null, true), { name: 'hare@mq', warning: null });
+});
