@@ -81,11 +81,12 @@ export class ClusterNode {
     const { options, settings, stores, turn, time, node, warnings } = parts;
     const { log, clock } = options;
     const { clusterNodeTimeoutMs } = options.config.values;
-    const { cookie, tls } = await readLinkFiles(options.config.values);
+    const { cookie, secondaryCookie, tls } = await readLinkFiles(options.config.values);
     let member: ClusterMember | null = null;
     const links: PeerLinks = new PeerLinks({
       node: { ...node, clusterId: null },
       cookie,
+      secondaryCookie,
       listen: settings.listen,
       tls: tls?.pems ?? null,
       clock,

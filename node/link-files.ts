@@ -1,5 +1,5 @@
 /** Reads the files that links between nodes need: the cookie and, with TLS, the certificates. */
-import { loadCookie } from '../cluster/drivers/cookie.ts';
+import { loadCookie, loadSecondaryCookie } from '../cluster/drivers/cookie.ts';
 import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../cluster/drivers/peer/tls.ts';
 import type { NodeConfig } from './config/config.ts';
 import { StartError } from './node-options.ts';
@@ -7,6 +7,7 @@ import type { GrpcTls } from './tls/grpc-tls.ts';
 
 export interface LinkFiles {
   readonly cookie: string;
+  readonly secondaryCookie: string | null;
   /** Null: links are not encrypted. */
   readonly tls: GrpcTls<PeerTls> | null;
 }
@@ -16,11 +17,12 @@ export async function readLinkFiles(config: NodeConfig): Promise<LinkFiles> {
   const { cookieFile, cookie, dataDir } = config;
   try {
     const { text } = await loadCookie({ dataDir, file: cookieFile, environment: cookie?.expose() ?? null });
+    const secondaryCookie = await loadSecondaryCookie(config.secondaryCookieFile, config.secondaryCookie?.expose() ?? null);
     const files = peerTlsFilesOf(config);
-    if (files === null) return { cookie: text, tls: null };
+    if (files === null) return { cookie: text, secondaryCookie, tls: null };
     const { GrpcTls } = await import('./tls/grpc-tls.ts');
     const tls = await GrpcTls.load({ prefix: 'cluster.tls', ...files, read: () => readPeerTls(files) });
-    return { cookie: text, tls };
+    return { cookie: text, secondaryCookie, tls };
   } catch (error) {
     // A fault: a file is missing or invalid.
     throw new StartError(error instanceof Error ? error.message : String(error), error);

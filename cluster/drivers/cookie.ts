@@ -41,6 +41,12 @@ export async function loadCookie(options: CookieOptions): Promise<Cookie> {
   return { text: await readCookieFile(file), file };
 }
 
+/** Returns the second cookie of a rotation, or null. The file takes precedence. @throws Error as `loadCookie` */
+export async function loadSecondaryCookie(file: string | null, text: string | null): Promise<string | null> {
+  if (file !== null) return readCookieFile(file);
+  return text === null || text === '' ? null : checkedText(text, 'warren.secondary_cookie');
+}
+
 /** @throws Error with one line that says how to correct the problem */
 export async function readCookieFile(file: string): Promise<string> {
   let mode: number;

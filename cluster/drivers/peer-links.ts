@@ -43,6 +43,8 @@ import type { LinkEnd, LinkHost, PeerLink } from './peer-link.ts';
 export interface PeerLinksOptions {
   readonly node: OwnNode;
   readonly cookie: string;
+  /** A second cookie that is accepted from nodes that dial this one. */
+  readonly secondaryCookie?: string | null;
   /** Null: other nodes can't dial this one. */
   readonly listen: { readonly host: string | null; readonly port: number } | null;
   readonly tls: PeerTls | null;

@@ -27,25 +27,35 @@ interface Given {
   readonly tokens: Map<string, number>;
 }
 
+interface ServerChallenge {
+  readonly serverNonce: Buffer;
+  readonly serverProof: Buffer;
+  /** Empty without a secondary cookie. */
+  readonly secondaryProof: Buffer;
+}
+
 export class AdminAuth {
-  private readonly key: Buffer;
+  /** The keys of the cookie and, during a rotation, of the secondary cookie. */
+  private readonly keys: readonly Buffer[];
   private readonly clock: Clock;
   private readonly random: (count: number) => Buffer;
   private readonly givenByPeer = new Map<string, Given>();
 
-  constructor(cookie: string, clock: Clock, random: (count: number) => Buffer) {
-    this.key = deriveKey(cookie);
+  constructor(cookie: string, clock: Clock, random: (count: number) => Buffer, secondaryCookie: string | null = null) {
+    this.keys = [cookie, secondaryCookie].filter((text) => text !== null).map(deriveKey);
     this.clock = clock;
     this.random = random;
   }
 
   /** Null when the client's nonce has another length than 32 bytes. */
-  challenge(peer: string, clientNonce: Buffer): { readonly serverNonce: Buffer; readonly serverProof: Buffer } | null {
+  challenge(peer: string, clientNonce: Buffer): ServerChallenge | null {
     if (clientNonce.length !== NONCE_BYTES) return null;
     const serverNonce = this.random(NONCE_BYTES);
     const { challenges } = this.givenTo(peer);
     this.remember(challenges, noncesKey(clientNonce, serverNonce), challengeLifetimeMs, challengesMax);
-    return { serverNonce, serverProof: makeProof(this.key, 'server', adminChallenge(clientNonce, serverNonce)) };
+    const both = adminChallenge(clientNonce, serverNonce);
+    const [serverProof, secondaryProof = Buffer.alloc(0)] = this.keys.map((key) => makeProof(key, 'server', both));
+    return { serverNonce, serverProof: serverProof!, secondaryProof };
   }
 
   /** A token, or null when the proof is wrong, the challenge unknown, used, too old or another peer's. */
@@ -53,7 +63,8 @@ export class AdminAuth {
     const { challenges, tokens } = this.givenTo(peer);
     if (!this.isGood(challenges, noncesKey(clientNonce, serverNonce))) return null;
     challenges.delete(noncesKey(clientNonce, serverNonce));
-    if (!isProofOf(this.key, 'client', adminChallenge(clientNonce, serverNonce), clientProof)) return null;
+    const both = adminChallenge(clientNonce, serverNonce);
+    if (!this.keys.some((key) => isProofOf(key, 'client', both, clientProof))) return null;
     const token = this.random(NONCE_BYTES).toString('base64url');
     this.remember(tokens, token, tokenLifetimeMs, tokensMax);
     return token;

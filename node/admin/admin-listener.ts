@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadCookie } from '../../cluster/drivers/cookie.ts';
+import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
 import { readPem } from '../../cluster/drivers/peer/pem.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { NodeOptions } from '../node-options.ts';
@@ -94,7 +94,9 @@ export class AdminListener {
       const dataDir = temporaryFolder ?? config.values.dataDir;
       const cookie = await loadCookie({ dataDir, file: cookieFile, environment: environment?.expose() ?? null });
       const [{ AdminAuth }, { AdminServer, adminStrangers: strangers, usualAdminPort }] = await AdminListener.load();
-      const auth = new AdminAuth(cookie.text, clock, randomBytes);
+      const { secondaryCookieFile, secondaryCookie } = config.values;
+      const secondary = await loadSecondaryCookie(secondaryCookieFile, secondaryCookie?.expose() ?? null);
+      const auth = new AdminAuth(cookie.text, clock, randomBytes, secondary);
       const listen = (port: number | null): Promise<AdminServer> => {
         const isStrict = port !== null;
         const place = { host: '127.0.0.1', port: port ?? usualAdminPort(amqpPort), isStrict };

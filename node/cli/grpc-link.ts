@@ -151,7 +151,8 @@ export class GrpcLink implements AdminLink {
     const serverNonce = bytesOf(challenge, 'serverNonce');
     const key = deriveKey(this.options.cookie);
     const both = adminChallenge(clientNonce, serverNonce);
-    if (!isProofOf(key, 'server', both, bytesOf(challenge, 'serverProof'))) {
+    const proofs = [bytesOf(challenge, 'serverProof'), bytesOf(challenge, 'secondaryProof')];
+    if (!proofs.some((proof) => isProofOf(key, 'server', both, proof))) {
       throw new LinkFault('wrong-cookie', `the node at ${this.options.address} has another cookie`);
     }
     const clientProof = makeProof(key, 'client', both);

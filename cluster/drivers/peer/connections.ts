@@ -75,6 +75,7 @@ export class PeerConnections {
   private readonly timings: PeerTimings;
   private readonly user: ConnectionsUser;
   private readonly key: Buffer;
+  private readonly secondaryKey: Buffer | null;
   private readonly processId = randomBytes(PROCESS_ID_BYTES).toString('hex');
   private readonly refusals: RefusalLog;
   private readonly known = new Map<string, KnownProcess>();
@@ -96,6 +97,7 @@ export class PeerConnections {
     this.user = user;
     this.clusterId = options.node.clusterId;
     this.key = deriveKey(options.cookie);
+    this.secondaryKey = options.secondaryCookie ? deriveKey(options.secondaryCookie) : null;
     this.refusals = new RefusalLog(options.log);
   }
 
@@ -305,6 +307,7 @@ export class PeerConnections {
     return {
       codec: this.codec,
       key: this.key,
+      secondaryKey: this.secondaryKey,
       random: randomBytes,
       ownCard: () => this.ownCard(),
       judge: (own, other) => this.judge(own, other),

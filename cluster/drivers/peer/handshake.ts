@@ -29,6 +29,8 @@ export interface HandshakeContext {
   readonly codec: LinkCodec;
   /** The result of `deriveKey`. */
   readonly key: Uint8Array;
+  /** The key of a second cookie that is accepted from dialers during a rotation, or null. */
+  readonly secondaryKey: Uint8Array | null;
   random(count: number): Buffer;
   ownCard(): PeerCard;
   /** Returns why a node is refused although it knows the cookie, or null if it is accepted. */
@@ -165,12 +167,14 @@ export class ListenerHandshake extends LinkHandshake {
 
   private welcome(proof: Buffer): void {
     const { hello, challenge } = this.asked!;
-    if (!isProofOf(this.context.key, 'client', challenge, proof)) {
+    const keys = [this.context.key, this.context.secondaryKey].filter((key) => key !== null);
+    const key = keys.find((candidate) => isProofOf(candidate, 'client', challenge, proof));
+    if (key === undefined) {
       this.refuse(wrongCookie(this.own, hello.identity));
       return;
     }
     this.isProved = true;
-    const ownProof = makeProof(this.context.key, 'server', challenge);
+    const ownProof = makeProof(key, 'server', challenge);
     const refusal = this.context.judge(this.own, hello.identity);
     if (refusal !== null) {
       this.refuse(refusal, ownProof);

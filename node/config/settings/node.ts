@@ -58,6 +58,19 @@ export const nodeSettings = {
     flag: '--accept-damage',
     doc: 'Starts although persistent data is damaged or missing, and drops what is lost. Use it for a single start, by hand. See [durability.md](durability.md).',
   }),
+  secondaryCookie: scalar({
+    key: 'warren.secondary_cookie',
+    type: secret,
+    default: null,
+    environment: 'WARREN_SECONDARY_COOKIE',
+    doc: 'A second cookie that this node accepts from other nodes and from warrenctl, while you [rotate the cookie](runbook.md#rotate-the-cookie).',
+  }),
+  secondaryCookieFile: scalar({
+    key: 'warren.secondary_cookie_file',
+    type: filledText,
+    default: null,
+    doc: 'File with the second cookie (mode 0600). It takes precedence over `warren.secondary_cookie`.',
+  }),
   cookieFile: scalar({
     key: 'warren.cookie_file',
     type: filledText,
