@@ -96,6 +96,7 @@ export class ClusterNode {
       onDiskRefused: (text) => member?.onDiskRefused(text) ?? false,
       whySuperseded: (identity) => member?.whySuperseded(identity) ?? null,
       onSuperseded: (text) => member?.onSuperseded(text) ?? false,
+      onTool: options.adminEndpoint?.adopt ?? null,
       log: (level, text) => log[level](text),
     });
     tls?.keepCurrent(links);
@@ -165,6 +166,7 @@ export class ClusterNode {
       const text = error instanceof Error ? error.message : String(error);
       throw new StartError(`no port for other nodes: ${text}; set another one with cluster.port`, error);
     }
+    adminEndpoint?.onLinksListening(this.links.port);
     // The wait for other nodes can be long. Open the admin service first, so that operators can query or abort it.
     await adminEndpoint?.open(options.config.values.tcpListeners[0]?.port ?? null);
     giveUp?.addEventListener('abort', () => void this.member.stop());

@@ -45,7 +45,8 @@ export function clusterSettingsOf(values: NodeConfig, name: string, known: Known
   const isAlone = !isMember && configured.length === 0 && searchedHost === null;
   if (isAlone && values.clusterPort === null) return null;
   const own = configured.find((address) => address.name === name);
-  const port = values.clusterPort ?? own?.port ?? (known.port === 0 ? USUAL_PEER_PORT : known.port);
+  const port =
+    values.clusterPort ?? own?.port ?? (known.port === 0 ? (values.clusterJoinPort ?? USUAL_PEER_PORT) : known.port);
   const searched = known.isTold ? known.members : configured;
   return {
     configured: configured.filter((address) => address.name !== name),

@@ -17,7 +17,10 @@ export async function readLinkFiles(config: NodeConfig): Promise<LinkFiles> {
   const { cookieFile, cookie, dataDir } = config;
   try {
     const { text } = await loadCookie({ dataDir, file: cookieFile, environment: cookie?.expose() ?? null });
-    const secondaryCookie = await loadSecondaryCookie(config.secondaryCookieFile, config.secondaryCookie?.expose() ?? null);
+    const secondaryCookie = await loadSecondaryCookie(
+      config.secondaryCookieFile,
+      config.secondaryCookie?.expose() ?? null,
+    );
     const files = peerTlsFilesOf(config);
     if (files === null) return { cookie: text, secondaryCookie, tls: null };
     const { GrpcTls } = await import('./tls/grpc-tls.ts');

@@ -15,6 +15,7 @@
  * Source: docs/cluster-links.md; docs/replication.md, rule 22.
  */
 
+import type { Socket } from 'node:net';
 import type { Clock } from '../../proto/base/clock.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
@@ -69,6 +70,8 @@ export interface PeerLinksOptions {
   readonly whySuperseded?: (identity: PeerIdentity) => string | null;
   /** Called when another cluster reports that this node's disk was replaced. Returns true to suppress the log line. */
   readonly onSuperseded?: (text: string) => boolean;
+  /** Takes over connections of warrenctl to the port. */
+  readonly onTool?: ((socket: Socket) => void) | null;
   readonly log: PeerLog;
   readonly timings?: Partial<PeerTimings>;
 }

@@ -5,6 +5,7 @@
  *   guarded listener (count, time) -> stream gate (one stream, few bytes) -> grpc-js -> onStream
  */
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import type { Socket } from 'node:net';
 import { Server, type ServerDuplexStream } from '@grpc/grpc-js';
 import { listenerOptions } from './peer/grpc-options.ts';
 import { GuardedListener } from './peer/guarded-listener.ts';
@@ -13,6 +14,7 @@ import { keepGrpcQuiet } from './peer/quiet-grpc.ts';
 import { PeerStream } from './peer/stream.ts';
 import { addressOf, cut, gateStreams, isCompressed } from './peer/stream-gate.ts';
 import { ListenerCredentials, type PeerTls } from './peer/tls.ts';
+import { detectTunnel } from './peer/tool-tunnel.ts';
 
 /** Two messages (a hello and a proof), each after the 5 bytes with flag and length that gRPC adds. */
 const UNPROVED_BYTES_MAX = 2 * (LINK_MESSAGE_BYTES_MAX + 5);
@@ -30,6 +32,8 @@ export interface PeerServerOptions {
   /** Called when `pendingMax` is exceeded. Not called again until the number has fallen to half of it. */
   onCrowd(max: number): void;
   onStream(stream: PeerStream, isBulk: boolean): void;
+  /** Takes over connections of warrenctl. Not used with TLS, which admits only nodes with a certificate. */
+  readonly onTool: ((socket: Socket) => void) | null;
   /** Called when the listener has failed. Existing connections continue. */
   onFault(error: Error): void;
 }
@@ -53,7 +57,14 @@ export class PeerServer {
       if (this.isAllowed(stream, headers)) serve();
       else cut(stream);
     });
-    listener.serve((socket) => injector.injectConnection(socket));
+    const { onTool, tls } = options;
+    listener.serve((socket) => {
+      if (onTool === null || tls !== null) return injector.injectConnection(socket);
+      detectTunnel(socket, (isTunnel) => {
+        if (isTunnel) onTool(listener.release(socket));
+        else injector.injectConnection(socket);
+      });
+    });
   }
 
   /** @throws Error with the port number if the port is in use or not permitted */

@@ -28,6 +28,7 @@ interface Given {
 }
 
 interface ServerChallenge {
+  readonly instanceId: string;
   readonly serverNonce: Buffer;
   readonly serverProof: Buffer;
   /** Empty without a secondary cookie. */
@@ -35,6 +36,8 @@ interface ServerChallenge {
 }
 
 export class AdminAuth {
+  /** Distinguishes this process from others that had the same port, name and cookie. Not a secret. */
+  readonly instanceId: string;
   /** The keys of the cookie and, during a rotation, of the secondary cookie. */
   private readonly keys: readonly Buffer[];
   private readonly clock: Clock;
@@ -45,6 +48,7 @@ export class AdminAuth {
     this.keys = [cookie, secondaryCookie].filter((text) => text !== null).map(deriveKey);
     this.clock = clock;
     this.random = random;
+    this.instanceId = random(16).toString('hex');
   }
 
   /** Null when the client's nonce has another length than 32 bytes. */
@@ -55,7 +59,7 @@ export class AdminAuth {
     this.remember(challenges, noncesKey(clientNonce, serverNonce), challengeLifetimeMs, challengesMax);
     const both = adminChallenge(clientNonce, serverNonce);
     const [serverProof, secondaryProof = Buffer.alloc(0)] = this.keys.map((key) => makeProof(key, 'server', both));
-    return { serverNonce, serverProof: serverProof!, secondaryProof };
+    return { instanceId: this.instanceId, serverNonce, serverProof: serverProof!, secondaryProof };
   }
 
   /** A token, or null when the proof is wrong, the challenge unknown, used, too old or another peer's. */

@@ -6,6 +6,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
@@ -27,6 +28,7 @@ interface EncryptedServer {
 
 export class AdminListener {
   readonly cookieFile: string | null;
+  readonly instanceId: string;
   private server: AdminServer;
   private readonly listen: (port: number | null) => Promise<AdminServer>;
   /** The TLS server for remote administrators, or null if none is configured. */
@@ -39,7 +41,9 @@ export class AdminListener {
     listen: (port: number | null) => Promise<AdminServer>,
     cookieFile: string | null,
     temporaryFolder: string | null,
+    instanceId: string,
   ) {
+    this.instanceId = instanceId;
     this.server = server;
     this.encrypted = encrypted;
     this.listen = listen;
@@ -79,11 +83,15 @@ export class AdminListener {
     return [local, { ...remote, certificates: tls.status() }];
   }
 
-  /** @throws StartError for an unusable cookie or a port that was set and is taken */
+  /**
+   * @param standbyPort a port that already leads to this service, or null
+   * @throws StartError for an unusable cookie or a port that was set and is taken
+   */
   static async start(
     options: Pick<NodeOptions, 'config' | 'clock' | 'log'>,
     amqpPort: number | null,
     operations: AdminOperations,
+    standbyPort: number | null,
   ): Promise<AdminListener> {
     const { config, clock, log } = options;
     const { cookieFile, cookie: environment, adminPort, adminTlsPort, adminTlsInterface: host } = config.values;
@@ -110,13 +118,18 @@ export class AdminListener {
         encrypted = { server, host, tls };
         log.info(`administrators reach the admin service with TLS on port ${server.port}`);
       }
-      return new AdminListener(await listen(adminPort), encrypted, listen, cookie.file, temporaryFolder);
+      const server = await listen((adminPort ?? usualAdminPort(amqpPort)) === standbyPort ? 0 : adminPort);
+      return new AdminListener(server, encrypted, listen, cookie.file, temporaryFolder, auth.instanceId);
     } catch (error) {
       await encrypted?.server.stop();
       if (temporaryFolder !== null) rmSync(temporaryFolder, { recursive: true, force: true });
       if (!(error instanceof Error)) throw error;
       throw new StartError(error.message, error); // a fault: cookie, port
     }
+  }
+
+  adopt(socket: Socket): void {
+    this.server.adopt(socket);
   }
 
   /** Moves the service to a free port. Calls in progress finish on the old port. */

@@ -4,6 +4,7 @@
  *
  * This module is loaded on demand, because grpc-js slows down the start.
  */
+import type { Socket } from 'node:net';
 import {
   Server,
   type ServerReadableStream,
@@ -111,6 +112,11 @@ export class AdminServer {
 
   get port(): number {
     return this.listener.port;
+  }
+
+  /** Serves a connection that arrived on the cluster port. */
+  adopt(socket: Socket): void {
+    this.listener.adopt(socket);
   }
 
   /** Replaces the certificate for new connections. */

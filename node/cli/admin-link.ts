@@ -5,6 +5,17 @@
 import type { Fields } from '../admin/admin-codec.ts';
 import type { AdminRefusalKind } from '../admin/operations.ts';
 
+export interface LinkOptions {
+  /** HOST:PORT. */
+  readonly address: string;
+  readonly cookie: string;
+  /** The time limit for all calls together. */
+  readonly timeoutMs: number;
+  readonly connectMs?: number;
+  /** The id of the process that must answer, if it is known. */
+  readonly instanceId?: string | null;
+}
+
 export interface AdminLink {
   call(method: string, request: Fields): Promise<Fields>;
   /** Returns the messages that the server streams, in order. */

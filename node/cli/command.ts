@@ -2,7 +2,8 @@
  * The interface of a warrenctl command, and the context in which it runs.
  */
 import type { Fields } from '../admin/admin-codec.ts';
-import type { AdminLink } from './admin-link.ts';
+import type { NodeRecord } from '../admin/reach/node-records.ts';
+import type { AdminLink, LinkOptions } from './admin-link.ts';
 import type { TableSink } from './formatters.ts';
 import type { CliOptions } from './options.ts';
 
@@ -10,6 +11,8 @@ import type { CliOptions } from './options.ts';
 export interface CliWorld {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly hostName: string;
+  /** True if both outputs go to a terminal that shows bold text. */
+  readonly isTerminal: boolean;
   writeOut(text: string): void;
   writeErr(text: string): void;
   /** @throws Error with a code such as ENOENT. */
@@ -19,7 +22,10 @@ export interface CliWorld {
   canConnect(host: string, port: number, patienceMs: number): Promise<boolean>;
   /** Returns everything from standard input. */
   readStdin(): Promise<string>;
-  openLink(options: { address: string; cookie: string; timeoutMs: number }): Promise<AdminLink>;
+  /** Returns the running nodes of this user on this machine. */
+  localNodes(): readonly NodeRecord[];
+  isProcessRunning(pid: number): boolean;
+  openLink(options: LinkOptions): Promise<AdminLink>;
 }
 
 export interface CommandContext {
@@ -59,6 +65,8 @@ export interface CliCommand {
   run(context: CommandContext): Promise<void>;
   /** Runs instead of `run` with `--offline`, or if the node of this machine is down. */
   runOffline?(context: OfflineContext): Promise<void>;
+  /** True if `runOffline` always runs, without a connection being opened for it. */
+  readonly isLocal?: true;
 }
 
 type Declaration = Partial<CliCommand> & Pick<CliCommand, 'name' | 'group' | 'usage' | 'summary' | 'run'>;

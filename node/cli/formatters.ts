@@ -216,3 +216,7 @@ function erlangTerm(value: unknown): string {
     .map(([name, item]) => `{${JSON.stringify(name)},${erlangTerm(item)}}`)
     .join(',')}]`;
 }
+
+export function bold(text: string, isTerminal: boolean): string {
+  return isTerminal ? `\x1b[1m${text}\x1b[0m` : text;
+}

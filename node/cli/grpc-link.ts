@@ -10,28 +10,23 @@ import { invariant } from '../../proto/base/invariant.ts';
 import { adminChallenge } from '../admin/admin-auth.ts';
 import { type AdminMethodDefinition, bytesOf, type Fields, loadAdminMethods, textOf } from '../admin/admin-codec.ts';
 import type { AdminRefusalKind } from '../admin/operations.ts';
-import { type AdminLink, LinkFault, NodeRefusal } from './admin-link.ts';
+import { type AdminLink, LinkFault, type LinkOptions, NodeRefusal } from './admin-link.ts';
 
 const tokenKey = 'warren-token';
 const refusalKey = 'warren-refusal';
 const messageBytesMax = 64 * 1024 * 1024;
 const CONNECT_MS = 10_000;
-
-export interface GrpcLinkOptions {
-  /** HOST:PORT. */
-  readonly address: string;
-  readonly cookie: string;
-  readonly timeoutMs: number;
-}
+/** The time that must be left for an attempt through a tunnel. */
+const RETRY_MS_MIN = 50;
 
 export class GrpcLink implements AdminLink {
   private readonly client: Client;
   private readonly methods: ReadonlyMap<string, AdminMethodDefinition>;
-  private readonly options: GrpcLinkOptions;
+  private readonly options: LinkOptions;
   private readonly deadline: Date;
   private readonly metadata = new Metadata();
 
-  private constructor(options: GrpcLinkOptions) {
+  private constructor(options: LinkOptions, isTunnel: boolean) {
     this.options = options;
     this.deadline = new Date(Date.now() + options.timeoutMs);
     this.methods = loadAdminMethods();
@@ -39,14 +34,30 @@ export class GrpcLink implements AdminLink {
     this.client = new Client(options.address, credentials.createInsecure(), {
       'grpc.max_receive_message_length': messageBytesMax,
       'grpc.enable_http_proxy': 0,
+      'grpc.use_local_subchannel_pool': 1, // a new link does not inherit the back-off of a failed one
+      ...(isTunnel ? { 'grpc.http_connect_target': 'dns:warren-admin' } : {}),
     });
   }
 
-  /** @throws LinkFault unreachable, wrong-cookie */
-  static async open(options: GrpcLinkOptions): Promise<GrpcLink> {
-    const link = new GrpcLink(options);
+  /**
+   * Connects to an admin port, or through a tunnel if the address is a cluster port (`tool-tunnel.ts`).
+   * @throws LinkFault unreachable, wrong-cookie
+   */
+  static async open(options: LinkOptions): Promise<GrpcLink> {
+    const connectBy = new Date(Date.now() + Math.min(options.timeoutMs, options.connectMs ?? CONNECT_MS));
     try {
-      await link.connect();
+      return await GrpcLink.attempt(options, false, connectBy);
+    } catch (error) {
+      const isOtherService = error instanceof LinkFault && (error.kind === 'unreachable' || error.kind === 'failed');
+      if (!isOtherService || options.instanceId || Date.now() >= connectBy.getTime() - RETRY_MS_MIN) throw error;
+      return GrpcLink.attempt(options, true, connectBy);
+    }
+  }
+
+  private static async attempt(options: LinkOptions, isTunnel: boolean, connectBy: Date): Promise<GrpcLink> {
+    const link = new GrpcLink(options, isTunnel);
+    try {
+      await link.connect(connectBy);
       await link.authenticate();
     } catch (error) {
       link.close();
@@ -130,9 +141,8 @@ export class GrpcLink implements AdminLink {
    * Connects. A refused connection is final, because nobody listens on this port. `waitForReady` would retry
    * until its deadline and keep the process running.
    */
-  private connect(): Promise<void> {
+  private connect(connectBy: Date): Promise<void> {
     const channel = this.client.getChannel();
-    const connectBy = new Date(Math.min(this.deadline.getTime(), Date.now() + CONNECT_MS));
     return new Promise((resolve, reject) => {
       const fail = (): void => reject(new LinkFault('unreachable', `no node answers at ${this.options.address}`));
       const watch = (): void => {
@@ -148,6 +158,10 @@ export class GrpcLink implements AdminLink {
   private async authenticate(): Promise<void> {
     const clientNonce = randomBytes(32);
     const challenge = await this.callOnce('Challenge', { clientNonce });
+    const { instanceId, address } = this.options;
+    if (instanceId && instanceId !== textOf(challenge, 'instanceId')) {
+      throw new LinkFault('unreachable', `the node has ended, and another one uses its address ${address}`);
+    }
     const serverNonce = bytesOf(challenge, 'serverNonce');
     const key = deriveKey(this.options.cookie);
     const both = adminChallenge(clientNonce, serverNonce);

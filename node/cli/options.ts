@@ -11,6 +11,7 @@ export interface CliOptions {
   readonly cookieFile: string | null;
   readonly cookie: string | null;
   readonly dataDir: string;
+  readonly isDataDirGiven: boolean;
   readonly vhost: string;
   readonly isQuiet: boolean;
   /** Suppresses banners and table headers. */
@@ -45,7 +46,9 @@ export const VALUE_SEPARATOR = '\n';
 const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--online', 'online'],
   ['--offline', 'offline'],
-  ['--all', 'all'],
+  ['-a, --all', 'all'],
+  ['-d, --duration <seconds>', 'duration'],
+  ['-P, --pid <pid>', 'pid'],
   ['-v, --verbose', 'verbose'],
   ['-m, --minimal', 'minimal'],
   ['-E, --enabled', 'enabled'],
@@ -107,14 +110,15 @@ function newProgram(): Command {
     .addOption(new Option('--address <address>'))
     .addOption(new Option('--cookie-file <file>'))
     .addOption(new Option('--erlang-cookie <cookie>'))
-    .addOption(new Option('--data-dir <dir>').default('./data'))
+    .addOption(new Option('--data-dir <dir>'))
     .addOption(new Option('-p, --vhost <vhost>').default('/'))
     .addOption(new Option('-q, --quiet'))
     .addOption(new Option('-s, --silent'))
     .addOption(new Option('-l, --longnames'))
     .addOption(new Option('--script-name <name>'))
-    .addOption(new Option('-t, --timeout <seconds>').default('60'))
+    .addOption(new Option('-t, --timeout <seconds>'))
     .addOption(new Option('--formatter <name>'))
+    .addOption(new Option('--table-headers'))
     .addOption(new Option('--no-table-headers'))
     .addOption(new Option('-h, --help'))
     .addOption(new Option('--version'));
@@ -138,6 +142,7 @@ export function parseLine(words: readonly string[]): ParsedLine {
   }
   const given = program.opts<Record<string, unknown>>();
   const [command, ...args] = program.args;
+  given['timeout'] ??= command === 'await_startup' ? '300' : '60'; // as in rabbitmqctl
   return { command: command ?? null, args, options: optionsOf(given) };
 }
 
@@ -160,6 +165,7 @@ function optionsOf(given: Readonly<Record<string, unknown>>): CliOptions {
     cookieFile: textOrNull(given['cookieFile']),
     cookie: textOrNull(given['erlangCookie']),
     dataDir: textOrNull(given['dataDir']) ?? './data',
+    isDataDirGiven: given['dataDir'] !== undefined,
     vhost: textOrNull(given['vhost']) ?? '/',
     isQuiet: given['quiet'] === true || isSilent,
     isSilent,
@@ -177,7 +183,7 @@ function textOrNull(value: unknown): string | null {
 }
 
 function timeoutOf(value: unknown): number {
-  const seconds = value === 'infinity' ? 86_400 : Number(value);
+  const seconds = value === 'infinity' || value === '-1' ? 86_400 : Number(value);
   if (Number.isFinite(seconds) && seconds > 0 && seconds <= 86_400) return seconds;
   throw new UsageMistake(`timeout ${String(value)}: expected seconds from 1 to 86400, or infinity`);
 }

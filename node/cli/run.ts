@@ -3,13 +3,10 @@
  * and converts every result into rabbitmqctl's exit codes. Files, output and transport are injected.
  */
 
-import { type Fields, textOf } from '../admin/admin-codec.ts';
 import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.ts';
 import { nearest } from '../config/did-you-mean.ts';
-import { shortHostName } from '../node-name.ts';
 import { withoutSecrets } from '../process-title.ts';
 import { rabbitmqVersion, warrenVersion } from '../version.ts';
-import type { AdminLink } from './admin-link.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
 import type { CliCommand, CliWorld, CommandContext } from './command.ts';
 import { accessCommands } from './commands/access.ts';
@@ -30,15 +27,19 @@ import { replicaCommands } from './commands/replicas.ts';
 import { reportCommands } from './commands/report.ts';
 import { tlsCommands } from './commands/tls.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
-import { createTableSink, isForPeople } from './formatters.ts';
+import { bold, createTableSink, isForPeople } from './formatters.ts';
 import { type CliOptions, flagOfOwnOption, type ParsedLine, parseLine, UsageMistake } from './options.ts';
 import { mqttCommands } from './plugins/commands-mqtt.ts';
 import { pluginCommands } from './plugins/commands-plugins.ts';
 import { retainedCommands } from './plugins/commands-retained.ts';
 import { traceCommands } from './plugins/commands-traces.ts';
+import { type ConnectedNode, connect, connectUnlessOffline } from './reach/connect.ts';
+import { guessedName } from './reach/find-node.ts';
+import { waitCommands } from './reach/wait-commands.ts';
 
 export const cliCommands: readonly CliCommand[] = [
   ...nodeCommands,
+  ...waitCommands,
   ...healthCommands,
   ...tlsCommands,
   ...messageCommands,
@@ -104,7 +105,7 @@ async function execute(
   const say = (text: string): void => {
     if (isChatty) world.writeOut(`${text}\n`);
   };
-  let link: AdminLink | null = null;
+  let node: ConnectedNode | null = null;
   let isBannerDue = true;
   const showBanner = (nodeName: string): void => {
     const banner = isBannerDue ? command.banner(args, options, nodeName) : null;
@@ -115,14 +116,14 @@ async function execute(
     command.check(args, options, world);
     const print = (text: string): void => world.writeOut(text);
     const common = { args, options, world, say, print, isJson: formatter === 'json' };
-    link = await (command.runOffline === undefined ? open(options, world) : openUnlessOffline(options, world));
-    if (link === null) {
+    const open = command.runOffline === undefined ? connect : connectUnlessOffline;
+    node = command.isLocal === true ? null : await open(options, world);
+    if (node === null) {
       await command.runOffline?.({ ...common, nodeName: guessedName(options, world) });
       return ExitCode.ok;
     }
-    const ping = await link.call('Ping', {});
-    const nodeName = nameIn(ping, options);
-    const unmet = whyNotNow(command, textOf(ping, 'appState'), options);
+    const { link, nodeName, appState } = node;
+    const unmet = whyNotNow(command, appState, options);
     if (unmet !== null) return usageFailure(world, words, unmet, command, 'Error');
     showBanner(nodeName);
     const table = createTableSink({ formatter, hasHeaders: options.hasTableHeaders, write: print });
@@ -133,41 +134,8 @@ async function execute(
     if (error instanceof LinkFault) showBanner(guessedName(options, world));
     return failure(error, command, words, options, world);
   } finally {
-    link?.close();
+    node?.link.close();
   }
-}
-
-async function open(options: CliOptions, world: CliWorld): Promise<AdminLink> {
-  const address = addressOf(options, world);
-  const cookie = cookieOf(options, world);
-  return world.openLink({ address, cookie, timeoutMs: options.timeoutSeconds * 1000 });
-}
-
-/** Returns null with `--offline`, and if the node of this machine is down or has never run. */
-async function openUnlessOffline(options: CliOptions, world: CliWorld): Promise<AdminLink | null> {
-  if (options.own['offline'] === true) return null;
-  try {
-    return await open(options, world);
-  } catch (error) {
-    const hasNoCookie = error instanceof CommandFailure && options.cookieFile === null;
-    const isDown = hasNoCookie || (error instanceof LinkFault && error.kind === 'unreachable');
-    const needsNode = options.own['online'] === true || options.node !== null || options.address !== null;
-    if (isDown && !needsNode) return null;
-    throw error;
-  }
-}
-
-/** Returns the node's name. @throws LinkFault if it is not the node that the user named. */
-function nameIn(ping: Fields, options: CliOptions): string {
-  const name = textOf(ping, 'nodeName');
-  const wanted = options.node;
-  if (wanted !== null && wanted !== name && wanted !== name.slice(0, name.indexOf('@'))) {
-    throw new LinkFault(
-      'unreachable',
-      `the node that answers is ${name}, not ${wanted}; name it with --address HOST:PORT`,
-    );
-  }
-  return name;
 }
 
 /** Returns why the command can't run now, or null. @param state state of the broker; '' if it is running */
@@ -178,52 +146,6 @@ function whyNotNow(command: CliCommand, state: string, options: CliOptions): str
   }
   if (need === 'running' && state !== '') return APP_MUST_RUN;
   return need === 'stopped' && state !== 'stopped' ? APP_MUST_BE_STOPPED : null;
-}
-
-function guessedName(options: CliOptions, world: CliWorld): string {
-  return options.node ?? world.environment['RABBITMQ_NODENAME'] ?? `rabbit@${shortHostName(world.hostName)}`;
-}
-
-/** Returns `--address`, else the address in the data directory, else the default port. */
-function addressOf(options: CliOptions, world: CliWorld): string {
-  if (options.address !== null) return options.address;
-  const told = readOrNull(world, `${options.dataDir}/admin-address`);
-  if (told !== null && options.node === null) return told;
-  const distPort = world.environment['RABBITMQ_DIST_PORT'];
-  const amqpPort = world.environment['RABBITMQ_NODE_PORT'];
-  const port = distPort ? distPort : amqpPort ? String(Number(amqpPort) + 20_000) : '25672';
-  const host = options.node?.split('@')[1];
-  const isHere = host === undefined || host === shortHostName(world.hostName) || host === 'localhost';
-  return `${isHere ? '127.0.0.1' : host}:${port}`;
-}
-
-/** Returns the cookie. It searches in the same order as the node, then beside the default data directory. */
-function cookieOf(options: CliOptions, world: CliWorld): string {
-  if (options.cookie !== null) return options.cookie;
-  if (options.cookieFile !== null) {
-    const cookie = readOrNull(world, options.cookieFile);
-    if (cookie === null)
-      throw new CommandFailure(ExitCode.noPermission, `the cookie file ${options.cookieFile} cannot be read`);
-    return cookie;
-  }
-  const variable = world.environment['RABBITMQ_ERLANG_COOKIE'];
-  if (variable !== undefined && variable !== '') return variable;
-  const path = `${options.dataDir}/.erlang.cookie`;
-  const cookie = readOrNull(world, path);
-  if (cookie !== null) return cookie;
-  throw new CommandFailure(
-    ExitCode.noPermission,
-    `no cookie: ${path} cannot be read. Say where it is with --data-dir DIR or --cookie-file FILE, or set RABBITMQ_ERLANG_COOKIE`,
-  );
-}
-
-function readOrNull(world: CliWorld, path: string): string | null {
-  try {
-    const text = world.readFile(path).trim();
-    return text === '' ? null : text;
-  } catch {
-    return null; // expected: the file is optional
-  }
 }
 
 function failure(
@@ -332,7 +254,9 @@ function usageFailure(
   head = 'Error (argument validation)',
 ): ExitCode {
   const usage = command === null ? `${usageHead} <command> [<command options>]` : usageOf(command);
-  world.writeErr(`${head}: ${text}\nArguments given:\n\t${withoutSecrets(words)}\n\n\x1b[1mUsage\x1b[0m\n\n${usage}\n`);
+  world.writeErr(
+    `${head}: ${text}\nArguments given:\n\t${withoutSecrets(words)}\n\n${bold('Usage', world.isTerminal)}\n\n${usage}\n`,
+  );
   return ExitCode.usage;
 }
 
@@ -350,21 +274,24 @@ function unknownCommand(world: CliWorld, name: string): ExitCode {
   return ExitCode.usage;
 }
 
-function help(world: CliWorld, name: string | null | undefined): ExitCode {
+async function help(world: CliWorld, name: string | null | undefined): Promise<ExitCode> {
   if (name !== null && name !== undefined) {
     const command = commandOf(name);
     if (command === null) return unknownCommand(world, name);
-    world.writeOut(`\n\x1b[1mUsage\x1b[0m\n\n${usageOf(command)}\n\n${command.summary}\n`);
+    const { columnHelp } = await import('./column-help.ts');
+    world.writeOut(
+      `\n${bold('Usage', world.isTerminal)}\n\n${usageOf(command)}\n\n${command.summary}\n${columnHelp(name)}`,
+    );
     return ExitCode.ok;
   }
   const groups = [...new Set(cliCommands.map((command) => command.group))];
   const sections = groups.map((group) => {
     const own = cliCommands.filter((command) => command.group === group);
     const lines = own.map((command) => `   ${command.name.padEnd(29)} ${command.summary}`);
-    return `\x1b[1m${group}\x1b[0m:\n\n${lines.join('\n')}\n`;
+    return `${bold(group, world.isTerminal)}:\n\n${lines.join('\n')}\n`;
   });
   world.writeOut(
-    `\n\x1b[1mUsage\x1b[0m\n\n${usageHead} <command> [<command options>]\n\nAvailable commands:\n\n${sections.join('\n')}\nUse 'warrenctl help <command>' to learn more about a specific command\n`,
+    `\n${bold('Usage', world.isTerminal)}\n\n${usageHead} <command> [<command options>]\n\nAvailable commands:\n\n${sections.join('\n')}\nUse 'warrenctl help <command>' to learn more about a specific command\n`,
   );
   return ExitCode.ok;
 }

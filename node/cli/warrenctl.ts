@@ -5,6 +5,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
+import { isatty } from 'node:tty';
+import { isProcessRunning, registeredNodes } from '../admin/reach/node-records.ts';
 import { hideSecretsInTitle } from '../process-title.ts';
 import { isReaderGone, writeText } from '../standard-output.ts';
 import type { CliWorld } from './command.ts';
@@ -18,9 +20,12 @@ function onOutput(error: Error | null): void {
   process.exitCode = ExitCode.output;
 }
 
-const world: CliWorld = {
+export const world: CliWorld = {
   environment: process.env,
   hostName: hostname(),
+  isTerminal: isatty(1) && isatty(2) && !process.env['NO_COLOR'] && process.env['TERM'] !== 'dumb',
+  localNodes: registeredNodes,
+  isProcessRunning,
   writeOut: (text) => writeText(process.stdout, text, onOutput),
   writeErr: (text) => writeText(process.stderr, text),
   readFile: (path) => readFileSync(path, 'utf8'),

@@ -11,12 +11,14 @@ import { AdminRefusal } from '../admin/operations.ts';
 import { readLinkFiles } from '../link-files.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { warrenVersion } from '../version.ts';
+import { requestLinks } from './first-join.ts';
 
 const PATIENCE_MS = 5000;
 
 /** Returns the identity of the node at `address`. `name` is the name of this node. @throws AdminRefusal no-peer */
 export async function meetMember(options: NodeOptions, name: string, address: PeerAddress): Promise<PeerIdentity> {
   const { cookie, tls } = await readLinkFiles(options.config.values);
+  if (tls === null) await requestLinks(address, cookie);
   const where = addressText(address);
   let why = `no node answers at ${where}`;
   const links = new PeerLinks({
@@ -43,7 +45,8 @@ export async function meetMember(options: NodeOptions, name: string, address: Pe
   links.setPeers([address]);
   try {
     return await new Promise<PeerIdentity>((resolve, reject) => {
-      const hint = 'A node that was started alone listens for others only where cluster.port is set';
+      const hint =
+        'A node that was started alone listens for others only where cluster.port or cluster.join_port is set';
       const refuse = (): void =>
         reject(new AdminRefusal('no-peer', `unable to reach node ${address.name}: ${why}. ${hint}`));
       const timer = setTimeout(refuse, PATIENCE_MS);

@@ -8,7 +8,7 @@
  *
  * Source: rabbitmqctl stop_app, start_app, reset, join_cluster and related commands.
  */
-import { AdminEndpoint } from '../admin/admin-endpoint.ts';
+import { type AdminContact, AdminEndpoint } from '../admin/admin-endpoint.ts';
 import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
 import { RecentLog } from '../admin/inspection/recent-log.ts';
 import { AdminRefusal, type AppState, type ProcessOperations } from '../admin/operations.ts';
@@ -18,8 +18,8 @@ import type { NodeOptions, RunningNode } from '../node-options.ts';
 export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp' | 'recentLog'> {
   /** False leaves the admin service (and grpc-js) out. */
   readonly isAdminOn: boolean;
-  /** Called when the admin service starts to listen on `port` of 127.0.0.1. */
-  onAdminPort(port: number): void;
+  /** Called when the admin service starts to listen on a port of 127.0.0.1. */
+  onAdminPort(contact: AdminContact): void;
   /** Called each time the broker has started, with the duration of the start. */
   onServing(node: RunningNode, tookMs: number): void;
   /** Called when `stop_app` has stopped the broker. */
@@ -40,6 +40,12 @@ export class NodeHost implements ProcessOperations {
   private starting: Start | null = null;
   private stopping: Promise<void> | null = null;
   private isCommandRunning = false;
+  /** The restart for the first join, which all joining nodes wait for. */
+  private restarting: Promise<void> | null = null;
+  /** The number of stops that were asked for. A stop cancels a restart. */
+  private stopCount = 0;
+  /** True if the next start opens links, because a node has asked to join. */
+  private isJoinRequested = false;
 
   constructor(options: HostOptions) {
     const recentLog = new RecentLog(options.log, options.config.values.logLevel, options.clock);
@@ -79,6 +85,7 @@ export class NodeHost implements ProcessOperations {
 
   /** Stops the broker and the admin service. The process may exit afterwards. */
   async stop(): Promise<void> {
+    this.stopCount++;
     await this.end();
     await this.adminEndpoint?.close();
   }
@@ -88,10 +95,12 @@ export class NodeHost implements ProcessOperations {
   }
 
   async stopApp(): Promise<void> {
+    this.stopCount++;
     if (this.appState === 'stopped') return;
     this.options.log.info('the broker is stopped by an operator; the process goes on');
     await this.end();
     this.options.onAppStopped();
+    await this.standBy();
   }
 
   async startApp(): Promise<void> {
@@ -102,6 +111,7 @@ export class NodeHost implements ProcessOperations {
     try {
       await done;
     } catch (error) {
+      await this.standBy();
       // A fault that the operator can fix: a port in use, a wrong cookie, or a cluster that refuses this node.
       const text = error instanceof Error ? error.message : String(error);
       throw new AdminRefusal('unavailable', giveUp.signal.aborted ? 'the start was given up: stop_app' : text);
@@ -120,6 +130,13 @@ export class NodeHost implements ProcessOperations {
     return this.runOffline((commands) => commands.join(member, kind));
   }
 
+  acceptMembers(name: string): Promise<void> {
+    this.restarting ??= this.restartWithLinks(name).finally(() => {
+      this.restarting = null;
+    });
+    return this.restarting;
+  }
+
   changeType(kind: 'disc' | 'ram'): Promise<boolean> {
     return this.runOffline((commands) => commands.changeType(kind));
   }
@@ -132,13 +149,42 @@ export class NodeHost implements ProcessOperations {
     return this.runOffline((commands) => commands.forgetOffline(name));
   }
 
+  private async restartWithLinks(name: string): Promise<void> {
+    const { adminEndpoint, stopCount } = this;
+    if (adminEndpoint === null || adminEndpoint.hasLinks) return;
+    const { clusterJoinPort, isEphemeral } = this.options.config.values;
+    if (name !== this.name) throw new AdminRefusal('no-node', `the node that answers is ${this.name}`);
+    if (clusterJoinPort === null || isEphemeral) {
+      throw new AdminRefusal('unavailable', 'it accepts no other nodes: start it with cluster.port');
+    }
+    this.isJoinRequested = true;
+    const { checkRestartIsSafe } = await import('./first-join.ts');
+    await checkRestartIsSafe(adminEndpoint.operations.tables);
+    this.options.log.warn(
+      'another node joins: the broker restarts as a member of a cluster, and clients must reconnect',
+    );
+    await this.end();
+    if (this.stopCount !== stopCount) throw new AdminRefusal('unavailable', 'an operator has stopped it');
+    this.options.onAppStopped();
+    await this.startApp();
+  }
+
+  /** Keeps a stopped node reachable from other hosts. */
+  private async standBy(): Promise<void> {
+    if (this.appState === 'stopped' && !this.isCommandRunning) await this.adminEndpoint?.openStandby();
+  }
+
   private begin(): Start {
     const giveUp = new AbortController();
     const { adminEndpoint } = this;
     const sinceMs = this.options.clock.monotonicMs();
-    const done = WarrenNode.start({ ...this.options, adminEndpoint, giveUp: giveUp.signal }).then(
+    const { values } = this.options.config;
+    const clusterPort = values.clusterPort ?? (this.isJoinRequested ? values.clusterJoinPort : null);
+    const config = { ...this.options.config, values: { ...values, clusterPort } };
+    const done = WarrenNode.start({ ...this.options, config, adminEndpoint, giveUp: giveUp.signal }).then(
       (node) => {
         this.node = node;
+        this.isJoinRequested = false; // the metadata has recorded the port
         this.starting = null;
         this.options.onServing(node, this.options.clock.monotonicMs() - sinceMs);
       },
@@ -170,10 +216,12 @@ export class NodeHost implements ProcessOperations {
     this.checkFree();
     this.isCommandRunning = true;
     try {
+      await this.adminEndpoint?.closeStandby(); // leaving a cluster needs the port
       const { OfflineCommands } = await import('./offline-commands.ts');
       return await run(new OfflineCommands({ ...this.options, adminEndpoint: null, giveUp: null }));
     } finally {
       this.isCommandRunning = false;
+      await this.standBy();
     }
   }
 

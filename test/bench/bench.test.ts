@@ -23,7 +23,8 @@ async function measure(
       error === null ? resolve(stdout) : reject(error),
     );
   });
-  assert.deepEqual(readdirSync(folder), ['json']);
+  const left = readdirSync(folder).filter((name) => !name.startsWith('.warren-nodes-')); // shared by a user's nodes
+  assert.deepEqual(left, ['json']);
   return { out, json: readFileSync(join(folder, 'json'), 'utf8') };
 }
 

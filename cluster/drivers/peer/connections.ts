@@ -208,6 +208,7 @@ export class PeerConnections {
       pendingMax: this.timings.pendingMax,
       pendingMs: this.timings.handshakeMs,
       onCrowd: (max) => log('warn', `${max} connections to the port for nodes prove nothing: the oldest are dropped`),
+      onTool: this.options.onTool ?? null,
       onStream: (stream, isBulk) => this.greet(stream, isBulk),
       onFault: (error) => log('warn', `the port for nodes takes no more connections: ${error.message}`),
     });

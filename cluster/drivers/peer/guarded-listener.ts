@@ -132,6 +132,19 @@ export class GuardedListener {
     });
   }
 
+  /** Treats a connection that another listener has released like an accepted one. */
+  adopt(socket: Socket): void {
+    if (this.listener.listening && !socket.destroyed) this.listener.emit('connection', socket);
+    else socket.destroy();
+  }
+
+  /** Gives up a connection, for `adopt` of another listener. The limits and `stop` of this one do not apply to it. */
+  release(socket: Socket): Socket {
+    this.settle(socket);
+    this.sockets.delete(socket);
+    return socket;
+  }
+
   socketAt(address: string): Socket | null {
     return this.socketByAddress.get(address) ?? null;
   }
@@ -155,9 +168,10 @@ export class GuardedListener {
 
   /** Also ends all connections. Resolves when the port is free. */
   async stop(): Promise<void> {
-    const closed = new Promise<void>((resolve) => this.listener.close(() => resolve()));
-    for (const socket of this.sockets) socket.destroy();
-    await closed;
+    this.listener.close(); // its callback would also wait for released connections
+    await Promise.all(
+      [...this.sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve).destroy())),
+    );
   }
 
   /** Returns whether enough file descriptors are left, after disconnecting a stranger if necessary. */

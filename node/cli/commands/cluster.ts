@@ -8,8 +8,8 @@ import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../.
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { bold } from '../formatters.ts';
 
-const bold = (text: string): string => `\x1b[1m${text}\x1b[0m`;
 const POLL_MS = 200;
 const OFFLINE_WITHOUT_FLAG =
   "{:offline_node_no_offline_flag, 'You are trying to remove a node from an offline node. That is dangerous, but can be done with the --offline flag. Please consult the manual for warrenctl for more information.'}";
@@ -39,7 +39,7 @@ export const clusterCommands: readonly CliCommand[] = [
     hasVhost: false,
     banner: (_args, _options, nodeName) => `Cluster status of node ${nodeName} ...`,
     check: () => {},
-    run: async ({ link, isJson, print }) => {
+    run: async ({ link, isJson, print, world }) => {
       const status = await link.call('ClusterStatus', {});
       const members = messagesOf(status, 'members').map(memberOf);
       const clusterName = textOf(status, 'clusterName');
@@ -50,7 +50,7 @@ export const clusterCommands: readonly CliCommand[] = [
       print(
         isJson
           ? `${JSON.stringify(clusterJson(clusterName, members, flags))}\n`
-          : clusterText(clusterName, members, flags),
+          : clusterText(clusterName, members, flags, world.isTerminal),
       );
     },
   },
@@ -203,7 +203,12 @@ function clusterJson(
   };
 }
 
-function clusterText(clusterName: string, members: readonly Member[], flags: readonly FeatureFlag[]): string {
+function clusterText(
+  clusterName: string,
+  members: readonly Member[],
+  flags: readonly FeatureFlag[],
+  isTerminal: boolean,
+): string {
   const running = members.filter(({ isRunning }) => isRunning);
   const ram = namesOf(members.filter(({ isRam }) => isRam));
   const versions = running.map(({ name, report }) =>
@@ -231,7 +236,7 @@ function clusterText(clusterName: string, members: readonly Member[], flags: rea
     ['Feature flags', flags.map(({ name, state }) => `Flag: ${name}, state: ${state}`)],
   ];
   const shown = sections.map(
-    ([title, lines]) => `${bold(title)}\n\n${(lines.length === 0 ? ['(none)'] : lines).join('\n')}\n`,
+    ([title, lines]) => `${bold(title, isTerminal)}\n\n${(lines.length === 0 ? ['(none)'] : lines).join('\n')}\n`,
   );
   return shown.join('\n');
 }

@@ -1,8 +1,7 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
-
-const bold = (text: string): string => `\x1b[1m${text}\x1b[0m`;
+import { bold } from '../formatters.ts';
 
 const plain = {
   argsMin: 0,
@@ -36,7 +35,9 @@ export const nodeCommands: readonly CliCommand[] = [
     banner: (_args, _options, nodeName) => `Status of node ${nodeName} ...`,
     run: async (context) => {
       const status = await context.link.call('Status', {});
-      context.print(context.isJson ? `${JSON.stringify(statusJson(status))}\n` : statusText(status));
+      context.print(
+        context.isJson ? `${JSON.stringify(statusJson(status))}\n` : statusText(status, context.world.isTerminal),
+      );
     },
   },
   {
@@ -139,7 +140,7 @@ export function listenerLine(listener: Fields): string {
   return `Interface: ${host}, port: ${numberOf(listener, 'port')}, protocol: ${protocol}, purpose: ${purpose}`;
 }
 
-function statusText(status: Fields): string {
+function statusText(status: Fields, isTerminal: boolean): string {
   const gigabytes = (name: string): string => `${Number((numberOf(status, name) / 1e9).toFixed(4))} gb`;
   const countOf = (name: string): string => (numberOf(status, name) < 0 ? 'unknown' : String(numberOf(status, name)));
   const files = textsOf(status, 'configFiles').map((file) => ` * ${file}`);
@@ -200,5 +201,5 @@ function statusText(status: Fields): string {
     ],
     ['Listeners', listeners.length === 0 ? ['(none)'] : listeners],
   ];
-  return `${sections.map(([title, lines]) => `${bold(title)}\n\n${lines.join('\n')}\n`).join('\n')}`;
+  return `${sections.map(([title, lines]) => `${bold(title, isTerminal)}\n\n${lines.join('\n')}\n`).join('\n')}`;
 }

@@ -124,6 +124,14 @@ export const clusterSettings = {
     defaultText: '25672 if other nodes are configured, otherwise none',
     doc: 'Port on which this node accepts connections from other nodes. A node that knows no other nodes opens it only if it is set here. If the default port of the admin service (`distribution.port`) is the same, the admin service uses any free port.',
   }),
+  clusterJoinPort: scalar({
+    key: 'cluster.join_port',
+    type: integer(1, 65_535),
+    default: null,
+    defaultText: 'none; 25672 in the container image and the Debian package',
+    environment: 'WARREN_JOIN_PORT',
+    doc: 'Port of `cluster.interface` on which a single node accepts `join_cluster`, and `warrenctl` from other hosts. The first `join_cluster` restarts its broker with this port as `cluster.port`. Not used with `cluster.tls`.',
+  }),
   clusterInterface: scalar({
     key: 'cluster.interface',
     type: filledText,

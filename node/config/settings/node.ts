@@ -44,6 +44,13 @@ export const nodeSettings = {
     flag: '--data-dir',
     doc: 'Directory for all persistent data.',
   }),
+  pidFile: scalar({
+    key: 'warren.pid_file',
+    type: filledText,
+    default: null,
+    environment: 'RABBITMQ_PID_FILE',
+    doc: 'File to which the process writes its id when it starts, for `warrenctl wait`. It is removed at the stop.',
+  }),
   isEphemeral: scalar({
     key: 'warren.ephemeral',
     type: boolean,

@@ -3,6 +3,7 @@
  * exit code.
  */
 import type { AdminOperations } from '../../../node/admin/operations.ts';
+import type { NodeRecord } from '../../../node/admin/reach/node-records.ts';
 import type { LinkFault } from '../../../node/cli/admin-link.ts';
 import type { CliWorld } from '../../../node/cli/command.ts';
 import { runCli } from '../../../node/cli/run.ts';
@@ -23,6 +24,9 @@ export interface RunOptions {
   readonly files?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string>>;
   readonly stdin?: string;
+  readonly isTerminal?: boolean;
+  readonly localNodes?: readonly NodeRecord[];
+  readonly runningPids?: readonly number[];
   /** `host:port` without a listener. */
   readonly closedPort?: string;
 }
@@ -37,6 +41,9 @@ export async function run(line: readonly string[], options: RunOptions = {}): Pr
   const world: CliWorld = {
     environment: options.environment ?? {},
     hostName: 'fake.example.com',
+    isTerminal: options.isTerminal ?? false,
+    localNodes: () => options.localNodes ?? [],
+    isProcessRunning: (pid) => options.runningPids?.includes(pid) ?? false,
     writeOut: (text) => void (out += text),
     writeErr: (text) => void (err += text),
     readFile: (path) => {

@@ -1,0 +1,55 @@
+/** Connects to the node that the command line means, and checks that this node answers before a command is sent. */
+import { textOf } from '../../admin/admin-codec.ts';
+import { type AdminLink, LinkFault } from '../admin-link.ts';
+import type { CliWorld } from '../command.ts';
+import { CommandFailure } from '../exit-code.ts';
+import type { CliOptions } from '../options.ts';
+import { findCookie, findNode, isNamed, type NodePlace } from './find-node.ts';
+
+export interface ConnectedNode {
+  readonly link: AdminLink;
+  readonly nodeName: string;
+  /** 'stopped', 'starting', or '' while the broker is running. */
+  readonly appState: string;
+}
+
+/** @throws LinkFault, CommandFailure, UsageMistake */
+export async function connect(options: CliOptions, world: CliWorld): Promise<ConnectedNode> {
+  const { address, name, record } = placeOf(options, world);
+  const cookie = findCookie(options, world, record);
+  const timeoutMs = options.timeoutSeconds * 1000;
+  const link = await world.openLink({ address, cookie, timeoutMs, instanceId: record?.instanceId ?? null });
+  try {
+    const ping = await link.call('Ping', {});
+    const nodeName = textOf(ping, 'nodeName');
+    if (name === null || isNamed(nodeName, name)) return { link, nodeName, appState: textOf(ping, 'appState') };
+    throw new LinkFault('unreachable', `${address}: the node that answers is ${nodeName}, not ${name}`);
+  } catch (error) {
+    link.close();
+    throw error;
+  }
+}
+
+/** Returns null with `--offline`, and if the node of this machine is down or has never run. */
+export async function connectUnlessOffline(options: CliOptions, world: CliWorld): Promise<ConnectedNode | null> {
+  if (options.own['offline'] === true) return null;
+  try {
+    return await connect(options, world);
+  } catch (error) {
+    const hasNoCookie = error instanceof CommandFailure && options.cookieFile === null;
+    const isDown = hasNoCookie || (error instanceof LinkFault && error.kind === 'unreachable');
+    const needsNode = options.own['online'] === true || options.node !== null || options.address !== null;
+    if (isDown && !needsNode) return null;
+    throw error;
+  }
+}
+
+function placeOf(options: CliOptions, world: CliWorld): NodePlace {
+  try {
+    return findNode(options, world);
+  } catch (error) {
+    // A missing cookie is reported first: to a user who may not read the data directory, a running node looks down.
+    if (error instanceof LinkFault) findCookie(options, world, null);
+    throw error;
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * Both sides of the first `join_cluster` with a single node. Such a node has no links, which makes it faster and
+ * smaller. The joining node asks its admin service to restart the broker with links.
+ */
+import { addressText, type PeerAddress } from '../../cluster/drivers/peer/address.ts';
+import { AdminRefusal, type TableOperations } from '../admin/operations.ts';
+import { LinkFault, NodeRefusal } from '../cli/admin-link.ts';
+import { GrpcLink } from '../cli/grpc-link.ts';
+
+const CONNECT_MS = 3000;
+const RESTART_MS = 50_000;
+const QUEUES_PER_TURN = 200;
+
+/** Resolves when the node accepts links, or cannot be asked. @throws AdminRefusal no-peer if it refuses */
+export async function requestLinks(address: PeerAddress, cookie: string): Promise<void> {
+  let link: GrpcLink | null = null;
+  try {
+    link = await GrpcLink.open({ address: addressText(address), cookie, timeoutMs: RESTART_MS, connectMs: CONNECT_MS });
+    await link.call('AcceptMembers', { name: address.name ?? '' });
+  } catch (error) {
+    if (!(error instanceof NodeRefusal || error instanceof LinkFault)) throw error;
+    // After other faults, the attempt to link decides: a member of an older release has no admin service on this port.
+    if (error instanceof LinkFault && error.kind !== 'wrong-cookie') return;
+    const why =
+      error instanceof NodeRefusal ? error.message : 'the nodes have different cookies: give both the same one';
+    throw new AdminRefusal('no-peer', `unable to join node ${address.name}: ${why}`);
+  } finally {
+    link?.close();
+  }
+}
+
+/** @throws AdminRefusal unavailable if a restart of the broker would lose a message */
+export async function checkRestartIsSafe(tables: TableOperations): Promise<void> {
+  const columns = ['name', 'durable', 'exclusive', 'messages', 'messages_persistent'];
+  let queueCount = 0;
+  for await (const [vhost] of tables.list('vhosts', '', ['name'], 'all').rows) {
+    for await (const row of tables.list('queues', String(vhost), columns, 'all').rows) {
+      const [name, isDurable, isExclusive, messages, persistent] = row;
+      const keptCount = isDurable === true && isExclusive !== true ? Number(persistent) : 0;
+      if (Number(messages) > keptCount) {
+        throw new AdminRefusal(
+          'unavailable',
+          `its broker must restart to form a cluster, and would lose the transient messages of queue '${name}' in vhost '${vhost}'. ` +
+            'Consume them, or discard them with stop_app and start_app on that node. Then join again',
+        );
+      }
+      if (++queueCount % QUEUES_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+    }
+  }
+}

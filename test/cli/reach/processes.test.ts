@@ -1,0 +1,114 @@
+/** warrenctl with real processes: waiting for a start, stale files, the first join, and a rotation of the cookie. */
+import assert from 'node:assert/strict';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, afterEach, test } from 'node:test';
+import { connect } from 'amqplib';
+import { runCli } from '../../../node/cli/run.ts';
+import { world } from '../../../node/cli/warrenctl.ts';
+import { freePort } from '../../support/broker/ports.ts';
+import { WarrenProcess } from '../../support/broker/warren-process.ts';
+import { eventually } from '../../support/wait-for.ts';
+
+type Settings = Readonly<Record<string, string>>;
+
+const folder = mkdtempSync(join(tmpdir(), 'warren-reach-'));
+process.env['TMPDIR'] = folder; // hides the nodes of other tests
+const started: WarrenProcess[] = [];
+afterEach(() => Promise.all(started.splice(0).map((node) => node.kill())));
+after(() => rmSync(folder, { recursive: true, force: true }));
+
+async function start(name: string, settings: Settings, environment: Settings = {}): Promise<WarrenProcess> {
+  const usual = { 'warren.node_name': `${name}@localhost`, 'cluster.interface': '127.0.0.1', 'distribution.port': '0' };
+  const node = await WarrenProcess.start({
+    dataDir: join(folder, name),
+    settings: { ...usual, ...settings },
+    environment,
+  });
+  started.push(node);
+  return node;
+}
+
+/** Returns the exit code, a space, and the output. */
+async function control(line: string, cookie = 'old'): Promise<string> {
+  let text = '';
+  const write = (part: string): void => void (text += part);
+  const environment = { RABBITMQ_ERLANG_COOKIE: cookie };
+  const code = await runCli(['-s', ...line.split(' ')], { ...world, environment, writeOut: write, writeErr: write });
+  return `${code} ${text}`;
+}
+
+test('a script waits for a node that has written nothing yet, and finds it and its cookie by name', async () => {
+  const pidFile = join(folder, 'run', 'late.pid');
+  const waits = ['await_startup', `wait ${pidFile}`].map((line) => control(`--data-dir ${folder}/late ${line}`, ''));
+  const node = await start('late', {}, { RABBITMQ_PID_FILE: pidFile });
+  assert.deepEqual(await Promise.all(waits), ['0 ', '0 ']);
+  assert.equal(readFileSync(pidFile, 'utf8'), `${node.pid}\n`);
+  assert.equal(await control('-n late@localhost stop_app', ''), '0 ');
+  const waiting = control(`--data-dir ${folder}/late wait ${pidFile}`, '');
+  await node.stop();
+  assert.match(await waiting, /^69 .*process_not_running/s);
+  assert.equal(existsSync(pidFile), false);
+});
+
+test('a command for a killed node does not reach another one with its port, name and cookie', async () => {
+  const same = { 'warren.node_name': 'twin', 'warren.cookie': 'old', 'distribution.port': String(await freePort()) };
+  await (await start('killed', same)).kill();
+  await start('other', same);
+  assert.match(await control(`--data-dir ${folder}/killed add_vhost v`), /^69 .*another one uses its address/s);
+  assert.equal(await control('-n twin list_vhosts'), '0 /\n');
+});
+
+test('single nodes form a cluster by commands on their cluster ports, and lose no message', async () => {
+  const ports = [await freePort(), await freePort()];
+  const [a, b] = [`a@localhost:${ports[0]}`, `b@localhost:${ports[1]}`];
+  const settings = (index: number) => ({ 'warren.cookie': 'old', 'cluster.join_port': String(ports[index]) });
+  const [first] = await Promise.all([start('a', settings(0)), start('b', settings(1))]);
+  const client = await connect(`amqp://127.0.0.1:${first.address.port}`);
+  const channel = await client.createConfirmChannel();
+  for (const queue of ['kept', 'transient']) {
+    await channel.assertQueue(queue);
+    channel.sendToQueue(queue, Buffer.from('m'), { persistent: queue === 'kept' });
+  }
+  await channel.waitForConfirms();
+  await client.close();
+
+  assert.match(await control(`-n ${a} ping`, 'wrong'), /^77 /);
+  assert.equal(await control(`-n ${b} stop_app`), '0 ');
+  assert.match(await control(`-n ${b} join_cluster x${a}`), /the node that answers is a@localhost/);
+  assert.match(await control(`-n ${b} join_cluster ${a}`), /would lose the transient messages of queue 'transient'/);
+  assert.match(await control(`-n ${a} delete_queue transient`), /^0 /);
+  assert.doesNotMatch(await control(`-n ${a} cluster_status`), /inter-node/);
+  for (const line of [`join_cluster ${a}`, 'start_app', 'stop_app', 'start_app', 'await_online_nodes 2']) {
+    assert.equal(await control(`-n ${b} ${line}`), '0 ', line);
+  }
+  await eventually('0 kept\t1\n', () => control(`-n ${b} list_queues`));
+  for (const line of ['stop_app', 'reset', 'start_app', 'list_queues']) {
+    assert.equal(await control(`-n ${b} ${line}`), '0 ', line);
+  }
+});
+
+test('the members agree after each restart of a rolling rotation, and refuse the old cookie at its end', async () => {
+  const names = ['c', 'd'];
+  const ports = [await freePort(), await freePort()];
+  const list = names.map((name, i) => [`cluster_formation.classic_config.nodes.${i}`, `${name}@localhost:${ports[i]}`]);
+  const startWith = (name: string, cookies: Settings) => start(name, { ...Object.fromEntries(list), ...cookies });
+  writeFileSync(join(folder, 'old'), 'old\n', { mode: 0o600 });
+  const rounds: readonly (readonly [cookies: Settings, withOld: RegExp])[] = [
+    [{ 'warren.cookie': 'old', 'warren.secondary_cookie': 'new' }, /^0 /],
+    [{ 'warren.cookie': 'new', 'warren.secondary_cookie_file': join(folder, 'old') }, /^0 /],
+    [{ 'warren.cookie': 'new' }, /^77 /],
+  ];
+  const nodes = await Promise.all(names.map((name) => startWith(name, { 'warren.cookie': 'old' })));
+  for (const [round, [cookies, withOld]] of rounds.entries()) {
+    for (const [index, name] of names.entries()) {
+      await nodes[index]!.stop();
+      nodes[index] = await startWith(name, cookies);
+      await eventually('0 ', () => control(`-n ${name} add_vhost ${name}${round}`, 'new'));
+      assert.equal(await control(`-n ${name} await_online_nodes 2`, 'new'), '0 ');
+      assert.match(await control(`-n ${name} ping`, 'old'), withOld);
+    }
+  }
+  for (const node of started) assert.doesNotMatch(node.output, /different cookies/);
+});
