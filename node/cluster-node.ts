@@ -24,6 +24,7 @@ import type { Warnings } from './alarms/warnings.ts';
 import { type ClusterSettings, mergeAddresses } from './cluster-settings.ts';
 import { searchNodes } from './discovery/dns-search.ts';
 import { readLinkFiles } from './link-files.ts';
+import { inCategory } from './logging/category.ts';
 import { addressesOf, memberText } from './membership-note.ts';
 import type { NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
@@ -128,8 +129,8 @@ export class ClusterNode {
       nodeTimeoutMs: clusterNodeTimeoutMs,
       events: {
         onFatal: (error) => options.onFatal(error),
-        onLeader: (leader, term) => log.debug('metadata leader', { leader, term }),
-        log: (line) => log.debug(line.text, { raft: line.level }),
+        onLeader: (leader, term) => log.debug('metadata leader', inCategory('ra', { leader, term })),
+        log: (line) => log.debug(line.text, inCategory('ra', { raft: line.level })),
         onWaiting: (text) => log.info(text),
         onDiskStalled: (nodeId, isStalled) => {
           const name = member?.metadata.view.get('nodes', nodeId)?.name ?? nodeId;

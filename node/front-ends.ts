@@ -19,6 +19,7 @@ import type { Broker } from './broker/broker.ts';
 import { SHUTDOWN_TEXT } from './broker/front-end.ts';
 import type { NodeConfig } from './config/config.ts';
 import type { ListenAddress } from './config/values.ts';
+import { inCategory } from './logging/category.ts';
 import type { ClientPorts, NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
 import type { ListenerTls } from './protocols/accept/acceptor.ts';
@@ -200,7 +201,10 @@ function contextOf(
       platform: `Node.js ${process.versions.node}`,
       clusterName: () => view.get('cluster', 'cluster')?.name ?? '',
     },
-    log: { info: (text) => log.info(text), warning: (text) => log.warn(text) },
+    log: {
+      info: (text) => log.info(text, inCategory('connection')),
+      warning: (text, category = 'connection') => log.warn(text, inCategory(category)),
+    },
     room,
     handshakes,
     endings: new Endings(broker.turn),

@@ -12,9 +12,11 @@ import { hostname } from 'node:os';
 import { SystemClock } from '../proto/base/clock.ts';
 import { resolveConfig } from './config/config.ts';
 import { type Entry, Layer } from './config/setting.ts';
-import type { LogLevel } from './config/settings/node.ts';
+import type { LogLevel } from './config/settings/log.ts';
 import { NodeHost } from './host/node-host.ts';
-import { createLog, type Log, silentLog } from './log.ts';
+import { createLog, type Log } from './log.ts';
+import type { LogOutput } from './logging/node-log.ts';
+import { openLog } from './logging/open-log.ts';
 import { type NodePorts, type NodeTesting, type RunningNode, StartError } from './node-options.ts';
 import { pluginsOfSettings } from './plugins/catalogue.ts';
 import { Plugins } from './plugins/plugins.ts';
@@ -56,11 +58,12 @@ export interface StartedNode {
 export async function startNode(options: StartNodeOptions = {}): Promise<StartedNode> {
   const isAdminOn = options.admin ?? false;
   const config = resolveConfig(entriesOf(options));
+  const clock = new SystemClock();
   let started: RunningNode | null = null;
   const host: NodeHost = new NodeHost({
     config,
-    clock: new SystemClock(),
-    log: await logOf(options.log),
+    clock,
+    log: await openLog(config.values, clock, await outputOf(options.log)),
     hostName: hostname(),
     isAdminOn,
     configFiles: [],
@@ -108,10 +111,11 @@ function entriesOf(options: StartNodeOptions): readonly Entry[] {
   return entries;
 }
 
-async function logOf(log: LogLevel | Log | undefined): Promise<Log> {
-  if (log === undefined || log === 'silent') return silentLog;
-  if (typeof log !== 'string') return log;
-  return createLog({ level: log, format: null, stream: process.stderr });
+async function outputOf(log: LogLevel | Log | undefined): Promise<LogOutput | null> {
+  if (log === undefined || log === 'silent') return null;
+  if (typeof log !== 'string') return { log, level: 'debug', location: null };
+  const stream = process.stderr;
+  return { log: await createLog({ level: 'debug', format: null, stream }), level: log, location: '<stderr>' };
 }
 
 /** Nobody listens: the program has to hear of it some way. */

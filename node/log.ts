@@ -7,7 +7,7 @@
  * silent is made, so that an embedded broker does not pay for it.
  */
 import { hideCredentials, Secret } from './config/secret.ts';
-import type { LogLevel } from './config/settings/node.ts';
+import type { LogLevel } from './config/settings/log.ts';
 import { type TextStream, writeText } from './standard-output.ts';
 
 export type LogFields = Readonly<Record<string, unknown>>;
@@ -28,8 +28,10 @@ export const silentLog: Log = {
 
 export interface LogOptions {
   readonly level: LogLevel;
-  /** Null: plaintext on a terminal, json elsewhere. */
-  readonly format: 'plaintext' | 'json' | null;
+  /** Null: plaintext on a terminal, json elsewhere. A function converts each JSON line. */
+  readonly format: 'plaintext' | 'json' | null | ((json: string) => string);
+  /** False: no colours, even on a terminal. */
+  readonly hasColors?: boolean;
   readonly stream: TextStream;
 }
 
@@ -39,13 +41,11 @@ const UNREAD_BYTES_MAX = 1024 * 1024;
 export async function createLog(options: LogOptions): Promise<Log> {
   if (options.level === 'silent') return silentLog;
   const { pino } = await import('./log-pino.ts');
-  const isPlain = options.format === null ? options.stream.isTTY === true : options.format === 'plaintext';
+  const convert = converterOf(options);
   const outlet = new LineOutlet(options.stream, (lines, error) =>
     log.warn('lines of this log were lost', { lines, error }),
   );
-  const destination = isPlain
-    ? { write: (line: string) => outlet.write(plainLine(line, options.stream.isTTY === true)) }
-    : { write: (line: string) => outlet.write(line) };
+  const destination = { write: (line: string) => outlet.write(convert(line)) };
   const logger = pino(
     { level: options.level, base: null, formatters: { level: (label: string) => ({ level: label }) } },
     destination,
@@ -61,6 +61,13 @@ export async function createLog(options: LogOptions): Promise<Log> {
     error: writerOf('error'),
   };
   return log;
+}
+
+function converterOf({ format, stream, hasColors = true }: LogOptions): (json: string) => string {
+  if (typeof format === 'function') return format;
+  const isTerminal = stream.isTTY === true;
+  const isPlain = format === null ? isTerminal : format === 'plaintext';
+  return isPlain ? (json) => plainLine(json, isTerminal && hasColors) : (json) => json;
 }
 
 /** Counts the lines that could not be written, and reports their number after the next successful write. */

@@ -34,6 +34,8 @@ export interface NodeOptions {
   readonly log: Log;
   /** Has the latest lines of `log`. */
   readonly recentLog: RecentLog;
+  /** The outputs of `log`, for `status`. */
+  readonly logFiles: readonly string[];
   /** This machine's name, short: the default node name is rabbit@ and this. */
   readonly hostName: string;
   /** By which operators reach this node and its process; null leaves the admin service (and grpc-js) out. */

@@ -12,6 +12,7 @@ import { REPLICATION_TICK_MS, ReplicationDriver } from '../cluster/replicas/repl
 import type { TurnQueue } from '../proto/base/turn-queue.ts';
 import { ReplicaWarnings } from './alarms/replica-warnings.ts';
 import type { Warnings } from './alarms/warnings.ts';
+import { inCategory } from './logging/category.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { NodeStores } from './stores.ts';
 
@@ -61,7 +62,10 @@ export class NodeReplication {
       replicaLagMaxMs: config.values.clusterReplicaLagMaxMs,
       tailBytesMax: TAIL_BYTES_MAX,
       isSpreadingLeaders: config.values.clusterSpreadLeaders,
-      events: { info: (text) => log.info(text), warn: (text) => log.warn(text) },
+      events: {
+        info: (text) => log.info(text, inCategory('mirroring')),
+        warn: (text) => log.warn(text, inCategory('mirroring')),
+      },
     });
   }
 

@@ -38,6 +38,7 @@ import { withLogExchange } from './events/log-exchange.ts';
 import { stampOf } from './events/stamp-settings.ts';
 import { foundingOf } from './founding.ts';
 import { FrontEnds } from './front-ends.ts';
+import { inCategory } from './logging/category.ts';
 import { HttpServices } from './management/http-services.ts';
 import { NodeMetrics } from './metrics/node-metrics.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
@@ -132,8 +133,7 @@ export class WarrenNode implements RunningNode {
         stopParts.push(referencedTimers.every(TIME_TICK_MS, () => clockWarning.show(agreement.clockDifferences())));
       }
 
-      const onNote = (text: string): void => log.info(text);
-      const permissions = new InternalPermissions(metadata.view, onNote);
+      const permissions = new InternalPermissions(metadata.view, (text) => log.info(text));
       metadata.subscribe(permissions);
 
       const brokerClock = new BrokerClock(clock);
@@ -155,7 +155,7 @@ export class WarrenNode implements RunningNode {
         channelsMax: values.nodeChannelsMax,
         random: pooledRandom(randomBytes),
         wake: brokerClock.wake,
-        onNote,
+        onNote: (text) => log.info(text, inCategory('queue')),
       });
       for (const _ of broker.load()) await new Promise<void>((resolve) => setImmediate(resolve));
       const metadataWarnings = new MetadataWarnings(metadata.view, warnings);
@@ -346,9 +346,9 @@ async function openAgreement(
     random: Math.random,
     events: {
       onFatal: (error) => options.onFatal(error),
-      onLeader: (leader, term) => log.debug('metadata leader', { leader, term }),
+      onLeader: (leader, term) => log.debug('metadata leader', inCategory('ra', { leader, term })),
       onMessage: () => {}, // a single node has no peers to send to
-      log: (line) => log.debug(line.text, { raft: line.level }),
+      log: (line) => log.debug(line.text, inCategory('ra', { raft: line.level })),
     },
   });
   stores.tellRaftFaults(metadata);

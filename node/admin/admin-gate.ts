@@ -13,6 +13,7 @@ import { status } from '@grpc/grpc-js';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
 import { addressOf, cut, isCompressed, type StreamGate } from '../../cluster/drivers/peer/stream-gate.ts';
 import type { Log } from '../log.ts';
+import { refusedLoginText } from '../logging/refused-login.ts';
 import type { AdminAuth } from './admin-auth.ts';
 import { failureOf, NotAdmitted } from './admin-failures.ts';
 import type { AdminOperations } from './operations.ts';
@@ -34,6 +35,8 @@ export interface AdminGateOptions {
 
 export class AdminGate {
   private readonly options: AdminGateOptions;
+  /** Addresses of the open connections that have begun to prove the cookie. */
+  private readonly challenged = new Set<string>();
 
   constructor(options: AdminGateOptions) {
     this.options = options;
@@ -56,9 +59,21 @@ export class AdminGate {
       this.refuse(stream, new NotAdmitted('a proof is not compressed', status.UNIMPLEMENTED));
     } else {
       stranger?.countBytes(stream);
+      if (stranger !== null) this.challenged.add(address);
       serve();
     }
   };
+
+  /** A client with another cookie disconnects when it sees the node's proof, so this is where its failure shows. */
+  onClosed(address: string): void {
+    const { auth, log } = this.options;
+    if (this.challenged.delete(address) && !auth.hasProved(address)) {
+      log.warn(
+        `${address}: admin ${refusedLoginText('', 'the client did not prove that it has the cookie of this node')}`,
+      );
+    }
+    auth.forget(address);
+  }
 
   private askForPassword(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, serve: () => void): void {
     const login = loginOf(headers.authorization);
@@ -86,7 +101,7 @@ export class AdminGate {
     const refusal = await operations.logins.refuse(login.name, login.password, address);
     if (refusal === null) return;
     if (refusal.retryAfterMs !== undefined) throw new NotAdmitted(refusal.reason, status.RESOURCE_EXHAUSTED);
-    log.warn(`login to the admin service refused, from ${peer}: ${refusal.reason}`);
+    log.warn(`${peer}: admin ${refusedLoginText(login.name, refusal.reason)}`);
     throw new NotAdmitted('name or password are wrong, or this user is no administrator');
   }
 

@@ -105,7 +105,7 @@ export class AdminServer {
     gateStreams(grpc, gate.decide);
     listener.serve(
       (socket) => injector.injectConnection(socket),
-      (address) => auth.forget(address),
+      (address) => gate.onClosed(address),
     );
     return new AdminServer(grpc, listener, credentials);
   }

@@ -15,6 +15,8 @@ export interface CliWorld {
   readonly isTerminal: boolean;
   writeOut(text: string): void;
   writeErr(text: string): void;
+  /** Returns true after a write to standard output has failed, as in `warrenctl log_tail_stream | head`. */
+  isOutputClosed?(): boolean;
   /** @throws Error with a code such as ENOENT. */
   readFile(path: string): string;
   writeFile(path: string, content: string): void;

@@ -17,6 +17,7 @@ import { explainCommands } from './commands/explain.ts';
 import { healthCommands } from './commands/health.ts';
 import { limitCommands } from './commands/limits.ts';
 import { listCommands } from './commands/list.ts';
+import { logCommands } from './commands/log.ts';
 import { loginCommands } from './commands/logins.ts';
 import { memberCommands } from './commands/members.ts';
 import { membershipCommands } from './commands/membership.ts';
@@ -55,6 +56,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...mqttCommands,
   ...accessCommands,
   ...loginCommands,
+  ...logCommands,
   ...retainedCommands,
   ...reportCommands(commandOf),
   ...limitCommands,

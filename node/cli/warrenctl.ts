@@ -13,8 +13,11 @@ import type { CliWorld } from './command.ts';
 import { ExitCode } from './exit-code.ts';
 import { runCli } from './run.ts';
 
+let isOutputClosed = false;
+
 /** Comes after the command's end, too. */
 function onOutput(error: Error | null): void {
+  if (error !== null) isOutputClosed = true;
   if (error === null || isReaderGone(error) || process.exitCode === ExitCode.output) return;
   writeText(process.stderr, `Error:\nthe output could not be written: ${error.message}\n`);
   process.exitCode = ExitCode.output;
@@ -28,6 +31,7 @@ export const world: CliWorld = {
   isProcessRunning,
   writeOut: (text) => writeText(process.stdout, text, onOutput),
   writeErr: (text) => writeText(process.stderr, text),
+  isOutputClosed: () => isOutputClosed,
   readFile: (path) => readFileSync(path, 'utf8'),
   writeFile: (path, content) => writeFileSync(path, content),
   canConnect: (host, port, patienceMs) =>

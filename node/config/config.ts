@@ -13,6 +13,7 @@ import { authSettings } from './settings/auth.ts';
 import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
 import { eventSettings } from './settings/events.ts';
 import { limitSettings } from './settings/limits.ts';
+import { logSettings } from './settings/log.ts';
 import { managementSettings } from './settings/management.ts';
 import { mqttSettings } from './settings/mqtt.ts';
 import { networkSettings } from './settings/network.ts';
@@ -38,6 +39,7 @@ export const settings = {
   ...prometheusSettings,
   ...telemetrySettings,
   ...nodeSettings,
+  ...logSettings,
   ...statisticsSettings,
   ...eventSettings,
 };
@@ -125,7 +127,7 @@ function judgeUnused(entry: Entry, problems: Problem[], warnings: string[]): voi
 function* candidateKeys(): Generator<string> {
   for (const name of settingNames()) {
     const setting = settings[name];
-    yield setting.key.replace('log.*.level', 'log.console.level').replace(/\.\*$/, '');
+    yield setting.key.replace(/\.\*$/, '');
     if (setting.key === 'listeners.tcp.*') yield 'listeners.tcp.default';
     if (setting.key === 'listeners.ssl.*') yield 'listeners.ssl.default';
     if (setting.key === 'vm_memory_high_watermark.*') yield 'vm_memory_high_watermark.relative';

@@ -7,6 +7,7 @@ import type { Entry, Problem, Setting } from './setting.ts';
 
 const LIMIT = /^(-?\d+|infinity)$/;
 const EMPTY = /^$/;
+const ANY = /^/;
 
 /** Keys, and the form of their values that is ignored if the setting refuses it. */
 const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
@@ -22,6 +23,8 @@ const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
   [/^(ssl_options|management|prometheus|web_mqtt)\.(.+\.)?(password$|ciphers\.)/, EMPTY],
   [/^(prometheus\.path|event_exchange\.vhost|mqtt\.(vhost|exchange)|web_mqtt\.ws_path)$/, EMPTY],
   [/^event_exchange\.protocol$/, /^amqp_1_0$/],
+  [/^log\.(dir|file|connection|channel|queue|mirroring|ra)(\.|$)/, ANY],
+  [/^log\.(default\.rotation\.|console\.(formatter\.|stdio|use_colors))/, ANY],
 ];
 
 /** Returns the entries that the settings should get, and adds a warning for each unusable value. */

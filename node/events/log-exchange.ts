@@ -7,7 +7,7 @@
  * Source: log exchange of RabbitMQ 3.13.7.
  */
 import type { AnnouncedMessage, Announcer } from '../broker/announcer.ts';
-import type { LogLevel } from '../config/settings/node.ts';
+import type { LogLevel } from '../config/settings/log.ts';
 import { type Log, type LogFields, plainText } from '../log.ts';
 import type { NodeOptions } from '../node-options.ts';
 

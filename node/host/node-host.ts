@@ -10,12 +10,13 @@
  */
 import { type AdminContact, AdminEndpoint } from '../admin/admin-endpoint.ts';
 import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
-import { RecentLog } from '../admin/inspection/recent-log.ts';
 import { AdminRefusal, type AppState, type ProcessOperations } from '../admin/operations.ts';
+import type { NodeLog } from '../logging/node-log.ts';
 import { WarrenNode } from '../node.ts';
 import type { NodeOptions, RunningNode } from '../node-options.ts';
 
-export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp' | 'recentLog'> {
+export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp' | 'recentLog' | 'logFiles'> {
+  readonly log: NodeLog;
   /** False leaves the admin service (and grpc-js) out. */
   readonly isAdminOn: boolean;
   /** Called when the admin service starts to listen on a port of 127.0.0.1. */
@@ -34,7 +35,7 @@ interface Start {
 }
 
 export class NodeHost implements ProcessOperations {
-  private readonly options: HostOptions & Pick<NodeOptions, 'recentLog'>;
+  private readonly options: HostOptions & Pick<NodeOptions, 'recentLog' | 'logFiles'>;
   private readonly adminEndpoint: AdminEndpoint | null;
   private node: WarrenNode | null = null;
   private starting: Start | null = null;
@@ -48,8 +49,7 @@ export class NodeHost implements ProcessOperations {
   private isJoinRequested = false;
 
   constructor(options: HostOptions) {
-    const recentLog = new RecentLog(options.log, options.config.values.logLevel, options.clock);
-    this.options = { ...options, log: recentLog, recentLog };
+    this.options = { ...options, recentLog: options.log.recent, logFiles: options.log.locations };
     this.adminEndpoint = options.isAdminOn ? new AdminEndpoint(this.options, this, options) : null;
   }
 
@@ -59,6 +59,10 @@ export class NodeHost implements ProcessOperations {
 
   get plugins(): ProcessOperations['plugins'] {
     return this.options.plugins;
+  }
+
+  get log(): NodeLog {
+    return this.options.log;
   }
 
   get appState(): AppState {
@@ -88,6 +92,7 @@ export class NodeHost implements ProcessOperations {
     this.stopCount++;
     await this.end();
     await this.adminEndpoint?.close();
+    this.log.closeFiles();
   }
 
   requestStop(): void {

@@ -85,8 +85,8 @@ export class HttpServices {
   private constructor(parts: HttpServiceParts) {
     const { options, access, metadata } = parts;
     this.parts = parts;
-    this.login = new Login(access, metadata.view, options.config.values.isBasicAuthDisabled, (reason, address) =>
-      options.log.warn('HTTP login refused', { reason, address }),
+    this.login = new Login(access, metadata.view, options.config.values.isBasicAuthDisabled, (text, address) =>
+      options.log.warn(`${address}: HTTP ${text}`),
     );
     this.unsubscribe = options.plugins.subscribe(() => this.follow());
   }

@@ -10,6 +10,7 @@ import type { Access, Rights } from '../access/access.ts';
 import { AskedRights } from '../access/asked-rights.ts';
 import { UserRights } from '../access/internal-permissions.ts';
 import { SplitRights } from '../access/split-rights.ts';
+import { refusedLoginText } from '../logging/refused-login.ts';
 import { ApiError, type ApiUser, notAuthorised, type UserTag } from './route.ts';
 
 /** Tags of which each includes the tag `management`. */
@@ -34,13 +35,13 @@ export class Login {
   private readonly access: AccessOfUsers;
   private readonly view: MetadataView;
   private readonly isTokenOnly: boolean;
-  private readonly onRefused: (reason: string, address: string) => void;
+  private readonly onRefused: (text: string, address: string) => void;
 
   constructor(
     access: AccessOfUsers,
     view: MetadataView,
     isTokenOnly: boolean,
-    onRefused: (reason: string, address: string) => void,
+    onRefused: (text: string, address: string) => void,
   ) {
     this.access = access;
     this.view = view;
@@ -63,13 +64,15 @@ export class Login {
     const result = await this.access.authenticate(name, password, address);
     if (result.type === 'refused') {
       if (result.retryAfterMs !== undefined) throw new ApiError(429, 'too_many_requests', result.reason);
-      this.onRefused(result.reason, address);
+      this.onRefused(refusedLoginText(name, result.reason), address);
       throw new ApiError(401, 'not_authorized', result.isExpired === true ? 'the token has expired' : 'Not_Authorized');
     }
     const { rights } = result;
     const rightsKey =
       rights instanceof UserRights ? '' : hash('sha256', JSON.stringify([address, name, password]), 'base64');
     const user = new LoggedIn(result.user, result.tags, rights, rightsKey);
+    // `checkTag` refuses the request.
+    if (!user.has('management')) this.onRefused(refusedLoginText(user.name, 'the user has no management tag'), address);
     const permissions = rights instanceof SplitRights ? rights.permissions : rights;
     if (permissions instanceof AskedRights) {
       const vhosts = user.has('management') ? [...this.view.rows('vhosts')] : [];

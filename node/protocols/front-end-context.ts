@@ -41,7 +41,7 @@ export interface ProductInfo {
 /** Logs opened, refused and closed connections. Never log single messages or secrets. */
 export interface ConnectionLog {
   info(text: string): void;
-  warning(text: string): void;
+  warning(text: string, category?: 'connection' | 'channel'): void;
 }
 
 export interface FrontEndContext {

@@ -92,8 +92,8 @@ test('values are read as RabbitMQ reads them', () => {
     ['consumer_timeout = undefined', (values) => values.consumerTimeoutMs, 0],
     ["default_pass = 'a # b'", (values) => values.defaultPass.expose(), 'a # b'],
     ['default_user = alice # the admin', (values) => values.defaultUser, 'alice'],
-    ['log.console.level = warning', (values) => values.logLevel, 'warn'],
-    ['log.console = false', (values) => values.logLevel, 'silent'],
+    ['log.console.level = warning', (values) => values.consoleLogLevel, 'warn'],
+    ['log.console = false', (values) => values.hasConsoleLog, false],
     ['definitions.local.path = /etc/d.json', (values) => values.definitionsFile, '/etc/d.json'],
   ];
   for (const [line, read, expected] of cases) assert.deepEqual(read(fromFile(line).values), expected, line);

@@ -1,8 +1,11 @@
-/** The method of the admin service for the recent log of this node. */
+/** The methods of the admin service for the log of this node. */
+
+import { severity } from '../../config/settings/log.ts';
 import { printable } from '../../log.ts';
-import { numberOf } from '../admin-codec.ts';
+import { numberOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
-import type { LogLine } from './recent-log.ts';
+import { AdminRefusal } from '../operations.ts';
+import { LINES_MAX, type LogLine } from './recent-log.ts';
 
 export const logMethods: Readonly<Record<string, AdminMethod>> = {
   TailLog: {
@@ -12,6 +15,37 @@ export const logMethods: Readonly<Record<string, AdminMethod>> = {
       const filter = { level: 'debug', text: '', count: numberOf(request, 'count') };
       const lines = await (await inspection()).log(node.name, filter);
       return { lines: lines.map(formatLine) };
+    },
+  },
+  FollowLog: {
+    kind: 'unary',
+    isChange: false,
+    handle: ({ process }, request) => {
+      const { recent } = process.log;
+      const fromId = numberOf(request, 'fromId') || recent.nextId;
+      const lines = recent.read({ level: 'debug', text: '', count: LINES_MAX }).filter(({ id }) => id >= fromId);
+      return { lines: lines.map(formatLine), nextId: recent.nextId };
+    },
+  },
+  LogLocations: { kind: 'unary', isChange: false, handle: ({ process }) => ({ locations: process.log.locations }) },
+  SetLogLevel: {
+    kind: 'unary',
+    isChange: true,
+    handle: ({ process }, request) => {
+      const level = severity.parse(textOf(request, 'level'));
+      if (level === null) throw new AdminRefusal('invalid', `level: expected ${severity.expected}`);
+      process.log.setLevel(level);
+      return {};
+    },
+  },
+  RotateLogs: {
+    kind: 'unary',
+    isChange: true,
+    handle: async ({ process }) => {
+      await process.log.rotate().catch((fault: Error) => {
+        throw new AdminRefusal('unavailable', `a log file cannot be rotated: ${fault.message}`);
+      });
+      return {};
     },
   },
 };

@@ -5,7 +5,6 @@
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import type { LogLevel } from '../../config/settings/node.ts';
 import { type Log, type LogFields, plainText } from '../../log.ts';
 
 /** RabbitMQ's names, the least severe first. */
@@ -34,37 +33,32 @@ export interface LogFilter {
 }
 
 export class RecentLog implements Log {
-  private readonly log: Log;
   private readonly clock: Pick<Clock, 'wallMs'>;
-  private readonly levels: readonly LineLevel[];
   private readonly notes = new RingQueue<LogLine>();
   private readonly problems = new RingQueue<LogLine>();
   private lastId = 0;
 
-  /** @param log also gets every line */
-  constructor(log: Log, level: LogLevel, clock: Pick<Clock, 'wallMs'>) {
-    this.log = log;
+  constructor(clock: Pick<Clock, 'wallMs'>) {
     this.clock = clock;
-    this.levels = level === 'silent' ? [] : levelsFrom(level === 'warn' ? 'warning' : level);
+  }
+
+  get nextId(): number {
+    return this.lastId + 1;
   }
 
   debug(text: string, fields?: LogFields): void {
-    this.log.debug(text, fields);
     this.keep(this.notes, 'debug', text, fields);
   }
 
   info(text: string, fields?: LogFields): void {
-    this.log.info(text, fields);
     this.keep(this.notes, 'info', text, fields);
   }
 
   warn(text: string, fields?: LogFields): void {
-    this.log.warn(text, fields);
     this.keep(this.problems, 'warning', text, fields);
   }
 
   error(text: string, fields?: LogFields): void {
-    this.log.error(text, fields);
     this.keep(this.problems, 'error', text, fields);
   }
 
@@ -80,7 +74,6 @@ export class RecentLog implements Log {
   }
 
   private keep(ring: RingQueue<LogLine>, level: LineLevel, text: string, fields?: LogFields): void {
-    if (!this.levels.includes(level)) return;
     if (ring.length === LINES_MAX) ring.shift();
     ring.push({ id: ++this.lastId, timestamp: this.clock.wallMs(), level, text: truncated(plainText(text, fields)) });
   }

@@ -104,6 +104,7 @@ function statusJson(status: Fields): Record<string, unknown> {
     active_plugins: textsOf(status, 'plugins'),
     data_directory: textOf(status, 'dataDirectory'),
     config_files: textsOf(status, 'configFiles'),
+    log_files: textsOf(status, 'logFiles'),
     alarms: textsOf(status, 'alarms'),
     warnings: textsOf(status, 'warnings'),
     memory: {
@@ -166,6 +167,7 @@ function statusText(status: Fields, isTerminal: boolean): string {
     ['Plugins', plugins.length === 0 ? ['(none)'] : plugins],
     ['Data directory', [`Node data directory: ${textOf(status, 'dataDirectory')}`]],
     ['Config files', files.length === 0 ? ['(none)'] : files],
+    ['Log file(s)', textsOf(status, 'logFiles').map((file) => ` * ${file}`)],
     ['Alarms', alarms.length === 0 ? ['(none)'] : alarms],
     ['Warnings', warnings.length === 0 ? ['(none)'] : warnings],
     [

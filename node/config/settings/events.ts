@@ -3,13 +3,8 @@
  */
 
 import { scalar } from '../setting.ts';
-import { boolean, byteSize, filledText, oneOf, type ValueType } from '../values.ts';
-import { type LogLevel, levelByWord } from './node.ts';
-
-const severity: ValueType<LogLevel> = {
-  expected: `one of ${Object.keys(levelByWord).join(', ')}`,
-  parse: (text) => (Object.hasOwn(levelByWord, text) ? levelByWord[text]! : null),
-};
+import { boolean, byteSize, filledText, oneOf } from '../values.ts';
+import { type LogLevel, severity } from './log.ts';
 
 const interceptor = { default: null, defaultText: 'off' } as const;
 

@@ -1,24 +1,9 @@
 /**
- * Declares the settings of the node itself: name, data, log, definitions. Keys that begin with `warren.` are
+ * Declares the settings of the node itself: name, data, definitions. Keys that begin with `warren.` are
  * our own, the others are RabbitMQ's.
  */
-import { family, scalar } from '../setting.ts';
-import { boolean, filledText, nodeName, oneOf, secret } from '../values.ts';
-
-export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
-
-/** RabbitMQ's names of severities. */
-export const levelByWord: Readonly<Record<string, LogLevel>> = {
-  debug: 'debug',
-  info: 'info',
-  notice: 'info',
-  warning: 'warn',
-  error: 'error',
-  critical: 'error',
-  alert: 'error',
-  emergency: 'error',
-  none: 'silent',
-};
+import { scalar } from '../setting.ts';
+import { boolean, filledText, nodeName, secret } from '../values.ts';
 
 export const nodeSettings = {
   nodeName: scalar({
@@ -99,27 +84,5 @@ export const nodeSettings = {
     type: filledText,
     default: null,
     doc: 'JSON file with definitions, such as users, vhosts and queues, which is imported at each start. If any of it is invalid, nothing is imported and the node does not start. If the file has users, the default user is not created.',
-  }),
-  logLevel: family<LogLevel>({
-    key: 'log.*.level',
-    prefix: 'log',
-    suffixes: ['level', 'console', 'console.level', 'default.level'],
-    empty: 'info',
-    default: 'info',
-    expected: `one of ${Object.keys(levelByWord).join(', ')}; for log.console true or false`,
-    doc: 'Lowest severity that is logged. The key is `log.console.level` or `log.default.level`. `log.console = false` is the same as `none`.',
-    add: (level, suffix, text) => {
-      if (suffix !== 'console') return levelByWord[text] ?? null;
-      const isOn = boolean.parse(text);
-      if (isOn === null) return null;
-      return isOn ? level : 'silent';
-    },
-  }),
-  logFormat: scalar({
-    key: 'log.console.formatter',
-    type: oneOf('plaintext', 'json'),
-    default: null,
-    defaultText: 'plaintext on a terminal, otherwise json',
-    doc: 'Format of the log lines.',
   }),
 };

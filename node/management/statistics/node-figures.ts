@@ -83,7 +83,7 @@ export class NodeFigures implements AnsweringFigures {
       contexts: contextObjects(status.nodeName, status.listeners),
       warnings: status.warnings,
       applications: [{ name: 'warren', description: 'Warren', version: status.warrenVersion }],
-      log_files: ['<stdout>'],
+      log_files: status.logFiles,
       db_dir: status.dataDirectory,
       config_files: status.configFiles,
     };

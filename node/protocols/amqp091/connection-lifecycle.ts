@@ -65,7 +65,7 @@ export class ConnectionLifecycle {
   }
 
   refuseLogin(text: string, reason: string): void {
-    this.warn(`login refused: ${reason}`);
+    this.warn(reason);
     this.sendClose(new AmqpError('connection', ReplyCode.accessRefused, text));
   }
 

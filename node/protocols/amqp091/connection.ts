@@ -341,7 +341,10 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   // Log and statistics.
 
   onChannelClosing(channel: Channel, error: AmqpError): void {
-    this.context.log.warning(`${this.name}: channel ${channel.number} closed: ${error.replyCode} ${error.replyText}`);
+    this.context.log.warning(
+      `${this.name}: channel ${channel.number} closed: ${error.replyCode} ${error.replyText}`,
+      'channel',
+    );
   }
 
   onChannelClosed(channel: Channel): void {

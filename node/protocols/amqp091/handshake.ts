@@ -14,6 +14,7 @@ import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto
 import { type Access, type AuthResult, noRights, type Rights, Undecided } from '../../access/access.ts';
 import type { ClientEvents } from '../../broker/client-events.ts';
 import { lookup } from '../../broker/queue/arguments.ts';
+import { refusedLoginText } from '../../logging/refused-login.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndSettings, ProductInfo } from '../front-end-context.ts';
 import type { ClientCapabilities } from './channel-host.ts';
@@ -113,7 +114,7 @@ export class Handshake {
     // Rejected only by a bug: a wrong login is a result.
     void login.then((result) => {
       this.tell(user, result);
-      if (this.state === 'authenticating') this.onAuthenticated(result);
+      if (this.state === 'authenticating') this.onAuthenticated(user, result);
     });
   }
 
@@ -131,11 +132,11 @@ export class Handshake {
     });
   }
 
-  private onAuthenticated(result: AuthResult): void {
+  private onAuthenticated(user: string, result: AuthResult): void {
     if (result.type === 'refused') {
-      if (this.capabilities.authenticationFailureClose)
-        this.host.refuseLogin(refusedText(this.mechanism), result.reason);
-      else this.host.closeSilently(`login refused: ${result.reason}`);
+      const reason = refusedLoginText(user, result.reason);
+      if (this.capabilities.authenticationFailureClose) this.host.refuseLogin(refusedText(this.mechanism), reason);
+      else this.host.closeSilently(reason);
       return;
     }
     this.user = result.user;

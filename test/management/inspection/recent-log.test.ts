@@ -2,17 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LINE_LENGTH_MAX, LINES_MAX, type LogFilter, RecentLog } from '../../../node/admin/inspection/recent-log.ts';
-import { silentLog } from '../../../node/log.ts';
 
-const newLog = (): RecentLog => new RecentLog(silentLog, 'info', { wallMs: () => 0 });
+const newLog = (): RecentLog => new RecentLog({ wallMs: () => 0 });
 
 function textsOf(log: RecentLog, filter: Partial<LogFilter> = {}): readonly string[] {
   return log.read({ level: 'debug', text: '', count: LINES_MAX, ...filter }).map(({ text }) => text);
 }
 
-test('lines at the configured level are read in order, by level, text and count', () => {
+test('lines are read in order, by level, text and count', () => {
   const log = newLog();
-  log.debug('detail');
   log.error('Disk full');
   log.info('disk free');
   log.warn('slow');

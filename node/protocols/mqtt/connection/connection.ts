@@ -214,7 +214,7 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     const error = isRunning ? expectedError(cause) : expectedError(cause, ReasonCode.serverUnavailable);
     if (this.isEnded) return;
     const { reasonCode } = error;
-    if (error instanceof LoginRefused) this.warn(`login refused: ${error.detail}`);
+    if (error instanceof LoginRefused) this.warn(error.detail);
     else if (!(error instanceof MissingExchange))
       this.warn(`closed with 0x${reasonCode.toString(16)}: ${error.message}`);
     const { version } = this.input.parser;

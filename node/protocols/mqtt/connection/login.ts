@@ -10,6 +10,7 @@ import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { Connect } from '../../../../proto/mqtt/packets.ts';
 import type { AuthResult } from '../../../access/access.ts';
 import type { Identity } from '../../../broker/session.ts';
+import { refusedLoginText } from '../../../logging/refused-login.ts';
 import { certificateUser } from '../../../tls/certificate-user.ts';
 import { type ClientSocket, connectionName } from '../../client-socket.ts';
 import type { MqttContext } from '../context.ts';
@@ -69,7 +70,7 @@ export async function logIn(
     isTls: socket.isTls,
     error: result.type === 'refused' ? result.reason : null,
   });
-  if (result.type === 'refused') throw new LoginRefused(result.reason);
+  if (result.type === 'refused') throw new LoginRefused(refusedLoginText(attempt.user, result.reason));
   const { user, tags, rights } = result;
   const vhost = attempt.vhost ?? mappedVhost(context, PORT_MAPPING, String(socket.port)) ?? context.settings.vhost;
   const connectionId = broker.nextConnectionId();

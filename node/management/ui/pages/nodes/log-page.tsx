@@ -45,8 +45,7 @@ export function LogPage() {
   const log = useApi<readonly LogLine[]>(node === '' ? null : call, { isPolled: isFollowing.value });
   const empty = (
     <Empty title="No matching lines">
-      A node keeps its latest lines in memory until it stops. The setting <code>log.console.level</code> decides which
-      lines it logs.
+      A node keeps its latest lines in memory until it stops. Its log level decides which lines it logs.
     </Empty>
   );
   const copy = log.data && <CopyButton text={log.data.map(plainLine).join('\n')}>Copy lines</CopyButton>;
