@@ -5,6 +5,7 @@
 import type { Founding } from '../cluster/drivers/metadata-driver.ts';
 import type { Command } from '../cluster/metadata/commands.ts';
 import { DEFAULT_HASHING_ALGORITHM, hashPassword } from './access/password-hash.ts';
+import { VhostDefaults } from './admin/defaults/vhost-defaults.ts';
 import type { NodeConfig } from './config/config.ts';
 
 /** Returns the initial metadata. It has no default user if the definitions file defines users (`hasOwnUsers`). */
@@ -37,13 +38,14 @@ export function foundingOf(
     maxConnections: -1,
     maxChannels: -1,
   };
-  const putUser: readonly Command[] = [
+  const withUser: readonly Command[] = [
     { type: 'put-user', mode: 'create', user },
+    putVhost,
     { type: 'put-permission', permission: { user: defaultUser, vhost: defaultVhost, ...defaultPermissions } },
   ];
   return {
     clusterId: random(16).toString('hex'),
     name: config.clusterName ?? nodeName,
-    defaults: hasOwnUsers ? [putVhost] : [putVhost, ...putUser],
+    defaults: (hasOwnUsers ? [putVhost] : withUser).flatMap(new VhostDefaults(config).expander(null)),
   };
 }

@@ -20,6 +20,7 @@ import { pooledRandom } from '../proto/base/random-pool.ts';
 import { TurnQueue } from '../proto/base/turn-queue.ts';
 import { InternalPermissions } from './access/internal-permissions.ts';
 import { openAccess } from './access/open-access.ts';
+import { readRules } from './admin/defaults/rules.ts';
 import { adminOperations } from './admin/node-operations.ts';
 import type { ClusterPeers } from './admin/peers/cluster-operations.ts';
 import { ClockWarning } from './alarms/clock-warning.ts';
@@ -113,6 +114,7 @@ export class WarrenNode implements RunningNode {
         stopTime();
         time.stop();
       });
+      for (const text of readRules(values).warnings) log.warn(text);
       const founding = foundingOf(values, name, randomBytes, definitions !== null && definitions.users.length > 0);
       const agreement = await openAgreement(options, stores, turn, time, name, founding, warnings);
       const { metadata, network, policies, placement } = agreement;
@@ -152,6 +154,7 @@ export class WarrenNode implements RunningNode {
         remote,
         stamp: stampOf(values, name, () => clock.wallMs()),
         limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
+        defaultQueueType: values.defaultQueueType,
         channelsMax: values.nodeChannelsMax,
         random: pooledRandom(randomBytes),
         wake: brokerClock.wake,

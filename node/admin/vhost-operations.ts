@@ -2,20 +2,26 @@
  * Adds, changes and deletes virtual hosts. As in rabbitmqctl, adding an existing virtual host succeeds.
  */
 
+import type { Command } from '../../cluster/metadata/commands.ts';
 import type { VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import type { VhostDefaults } from './defaults/vhost-defaults.ts';
 import { namedVhostLimits, parseVhostLimits, vhostLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal, type NewVhost, noVhost, type VhostOperations } from './operations.ts';
 import { checkVhostMax } from './vhost-max.ts';
+
+const ATTEMPTS_MAX = 10;
 
 export type VhostChanges = Partial<Omit<VhostDefinition, 'name'>>;
 
 export class MetadataVhostOperations implements VhostOperations {
   private readonly metadata: MetadataClient;
   private readonly vhostsMax: number;
+  private readonly defaults: VhostDefaults | null;
 
-  constructor(metadata: MetadataClient, vhostsMax = Infinity) {
+  constructor(metadata: MetadataClient, vhostsMax = Infinity, defaults: VhostDefaults | null = null) {
+    this.defaults = defaults;
     this.vhostsMax = vhostsMax;
     this.metadata = metadata;
   }
@@ -24,7 +30,7 @@ export class MetadataVhostOperations implements VhostOperations {
     if (vhost.name === '') throw new AdminRefusal('invalid', 'virtual host name cannot be empty');
     checkQueueType(vhost);
     checkVhostMax(this.metadata.view, [vhost.name], this.vhostsMax);
-    await propose(this.metadata, {
+    await this.create({
       type: 'put-vhost',
       vhost: { isTracing: false, maxConnections: -1, maxQueues: -1, ...vhost },
       mode: 'create',
@@ -57,6 +63,17 @@ export class MetadataVhostOperations implements VhostOperations {
   async delete(name: string): Promise<void> {
     const reply = await propose(this.metadata, { type: 'delete-vhost', name });
     if (reply.type === 'not-found') throw noVhost(name);
+  }
+
+  /** Creates the virtual host and its defaults atomically. Retries if another request creates one of them first. */
+  private async create(command: Command): Promise<void> {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const commands = this.defaults?.expander(this.metadata.view)(command) ?? [command];
+      const reply = await propose(this.metadata, commands.length === 1 ? commands[0]! : { type: 'batch', commands });
+      if (reply.type !== 'batch-refused') return;
+      if (reply.reply.type === 'refused') throw new AdminRefusal('invalid', reply.reply.reason);
+    }
+    throw new AdminRefusal('unavailable', 'the default users of the virtual host were changed meanwhile: try again');
   }
 }
 

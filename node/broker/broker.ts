@@ -68,6 +68,8 @@ export interface BrokerParts {
   readonly incarnation: number;
   /** Maximum number of channels on this node. Absent or 0: no limit. */
   readonly channelsMax?: number;
+  /** Applies in vhosts that have no default of their own. Absent: classic. */
+  readonly defaultQueueType?: string;
   readonly limits: QueueMemoryLimits;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
@@ -149,6 +151,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeId,
       incarnation,
       random,
+      defaultQueueType: parts.defaultQueueType ?? 'classic',
       channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,
       churn: this.churn,

@@ -27,6 +27,8 @@ export interface SessionContext extends PublisherContext {
   readonly placement: NewQueuePlacement | null;
   readonly replies: ReplyDirectory;
   readonly alarms: Pick<AlarmBoard, 'isMemoryCritical'>;
+  /** Applies in vhosts that have no default of their own. */
+  readonly defaultQueueType: string;
   readonly channelLimits: ChannelLimits;
   readonly ended: EndedConnections;
   readonly churn: Churn;

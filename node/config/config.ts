@@ -23,6 +23,7 @@ import { statisticsSettings } from './settings/statistics.ts';
 import { telemetrySettings } from './settings/telemetry.ts';
 import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
+import { vhostDefaultSettings } from './settings/vhost-defaults.ts';
 import { substitute } from './substitution.ts';
 import { usableEntries } from './unusable-values.ts';
 
@@ -33,6 +34,7 @@ export const settings = {
   ...mqttSettings,
   ...clusterSettings,
   ...userSettings,
+  ...vhostDefaultSettings,
   ...authSettings,
   ...limitSettings,
   ...managementSettings,

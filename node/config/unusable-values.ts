@@ -23,6 +23,7 @@ const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
   [/^(ssl_options|management|prometheus|web_mqtt)\.(.+\.)?(password$|ciphers\.)/, EMPTY],
   [/^(prometheus\.path|event_exchange\.vhost|mqtt\.(vhost|exchange)|web_mqtt\.ws_path)$/, EMPTY],
   [/^event_exchange\.protocol$/, /^amqp_1_0$/],
+  [/^default_queue_type$/, ANY],
   [/^log\.(dir|file|connection|channel|queue|mirroring|ra)(\.|$)/, ANY],
   [/^log\.(default\.rotation\.|console\.(formatter\.|stdio|use_colors))/, ANY],
 ];

@@ -47,7 +47,7 @@ export async function declareQueue(
     await waitForFormerOwner(context, identity, asked);
     return passiveQueue(context, identity, asked);
   }
-  if (asked === '') checkServerNamed(vhostOf(context, identity.vhost), request);
+  if (asked === '') checkServerNamed(context, vhostOf(context, identity.vhost), request);
   const name = asked === '' ? generatedName(context) : asked;
   // As in RabbitMQ, this also applies to an existing queue: a server-generated name cannot be declared again.
   if (asked !== '') checkNotReserved('queue', name);
@@ -57,7 +57,7 @@ export async function declareQueue(
     const vhost = vhostOf(context, identity.vhost);
     const existing = vhost.queues.get(name)?.queue;
     if (existing !== undefined && existing.id !== deletedId) {
-      const refusal = redeclareRefusal(existing, identity, vhost, request);
+      const refusal = redeclareRefusal(context, existing, identity, vhost, request);
       if (refusal === null) {
         context.churn.queuesDeclared++;
         existing.touch();
@@ -131,6 +131,7 @@ async function waitForFormerOwner(context: SessionContext, identity: Identity, n
 
 /** Returns the refusal if the existing queue is locked or differs from the request, otherwise null. */
 function redeclareRefusal(
+  context: SessionContext,
   { definition }: LiveQueue,
   identity: Identity,
   vhost: Vhost,
@@ -141,7 +142,9 @@ function redeclareRefusal(
     return resourceLocked(definition.name, definition.vhost);
   }
   try {
-    checkQueueEquivalent(definition, propertiesOf(request), argumentsOf(vhost, request));
+    // A classic queue may be older than the default type, and its clients must still be able to declare it.
+    const table = definition.type === 'classic' ? request.arguments : argumentsOf(context, vhost, request);
+    checkQueueEquivalent(definition, propertiesOf(request), table);
     return null;
   } catch (error) {
     if (error instanceof Refusal) return error;
@@ -159,18 +162,18 @@ function propertiesOf(request: DeclareQueue): Pick<QueueDefinition, 'isDurable' 
   return { isDurable: isDurable && !isExclusive, isExclusive, isAutoDelete };
 }
 
-/** Returns the arguments. Adds the vhost's default queue type if the request names none and its flags allow it. */
-function argumentsOf(vhost: Vhost, request: DeclareQueue): FieldTable {
-  const type = vhost.definition.defaultQueueType;
+/** Returns the arguments. Adds the default queue type if the request names none and its flags allow it. */
+function argumentsOf(context: SessionContext, vhost: Vhost, request: DeclareQueue): FieldTable {
+  const type = vhost.definition.defaultQueueType ?? context.defaultQueueType;
   const isPlain = request.isDurable && !request.isExclusive && !request.isAutoDelete;
-  if (type === null || type === 'classic' || !isPlain) return request.arguments;
+  if (type === 'classic' || !isPlain) return request.arguments;
   if (findField(request.arguments, 'x-queue-type') !== null) return request.arguments;
   return [...request.arguments, ['x-queue-type', { t: 'S', v: type }]];
 }
 
 /** Refuses a quorum queue with a server-generated name. @throws Refusal precondition-failed */
-function checkServerNamed(vhost: Vhost, request: DeclareQueue): void {
-  const asked = findField(argumentsOf(vhost, request), 'x-queue-type');
+function checkServerNamed(context: SessionContext, vhost: Vhost, request: DeclareQueue): void {
+  const asked = findField(argumentsOf(context, vhost, request), 'x-queue-type');
   if (asked === null || asked.t !== 'S' || asked.v !== 'quorum') return;
   throw preconditionFailed(`Cannot declare a server-named queue for type ${RABBIT_TYPE_NAMES.quorum}`);
 }
@@ -183,7 +186,7 @@ function newDefinition(
   request: DeclareQueue,
 ): QueueDefinition {
   const { nodeId, incarnation } = context;
-  const table = argumentsOf(vhost, request);
+  const table = argumentsOf(context, vhost, request);
   const type: QueueTypeName = queueTypeOf(name, vhost.name, table, 'classic');
   const { isDurable, isExclusive, isAutoDelete } = propertiesOf(request);
   const isKept = isDurable && !isExclusive;

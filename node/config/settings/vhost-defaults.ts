@@ -1,0 +1,22 @@
+/** Declares the defaults of virtual hosts. `node/admin/defaults/rules.ts` checks the keys of each rule together. */
+import { scalar } from '../setting.ts';
+import { textMap } from '../setting-collections.ts';
+import { oneOf } from '../values.ts';
+
+type QueueType = 'classic' | 'quorum';
+const queueType = oneOf('classic', 'quorum');
+
+export const vhostDefaultSettings = {
+  defaultQueueType: scalar<QueueType, QueueType>({
+    key: 'default_queue_type',
+    type: { ...queueType, parse: (text) => queueType.parse(text.replace(/^rabbit_(\w+)_queue$/, '$1')) },
+    default: 'classic',
+    doc: '[Type](vhost-defaults.md#queue-type) of a new durable queue if neither its declaration nor its vhost names one.',
+  }),
+  defaultUsers: textMap('default_users', '[Users](vhost-defaults.md#users) who get permissions in new vhosts.'),
+  defaultPolicies: textMap(
+    'default_policies.operator',
+    '[Operator policies](vhost-defaults.md#operator-policies) of new vhosts.',
+  ),
+  defaultLimits: textMap('default_limits.vhosts', '[Limits](vhost-defaults.md#limits) of new vhosts.'),
+};
