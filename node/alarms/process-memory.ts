@@ -10,6 +10,7 @@
 import { readFileSync } from 'node:fs';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { type GarbageCollector, garbageCollector } from '../host/garbage-collector.ts';
+import { HeapLimit } from './heap-limit.ts';
 
 export interface MemoryReading {
   readonly residentBytes: number;
@@ -25,11 +26,8 @@ export interface MemoryReaders {
   collect(): number;
 }
 
-/** V8's default on 64 bits. */
-const SEMI_SPACE_MEBIBYTES = 16;
-const YOUNG_BYTES_MAX = youngBytesMax();
-
 export class SystemMemoryReaders implements MemoryReaders {
+  private readonly heapLimit = new HeapLimit();
   private readonly nativeBytes: number;
   /** The last value that was read. */
   private residentBytes: number;
@@ -47,7 +45,7 @@ export class SystemMemoryReaders implements MemoryReaders {
     const { residentBytes } = this;
     const inUseBytes = Math.min(residentBytes, this.nativeBytes + heapUsed + arrayBuffers);
     const heapUsedBytes = heapUsed - youngBytes();
-    const heapLimitBytes = getHeapStatistics().heap_size_limit - YOUNG_BYTES_MAX;
+    const heapLimitBytes = this.heapLimit.bytes(heapUsedBytes);
     return { residentBytes, inUseBytes, heapUsedBytes, heapLimitBytes };
   }
 
@@ -68,13 +66,6 @@ export class SystemMemoryReaders implements MemoryReaders {
     this.collector.collectAll();
     return performance.now() - startedAtMs;
   }
-}
-
-/** Returns the part of V8's heap limit that is reserved for the young generation: three semi-spaces. */
-function youngBytesMax(): number {
-  const words = [...process.execArgv, ...(process.env['NODE_OPTIONS'] ?? '').split(/\s+/)].join(' ');
-  const [, mebibytes] = /--max[-_]semi[-_]space[-_]size[= ](\d+)/.exec(words) ?? [];
-  return 3 * Number(mebibytes ?? SEMI_SPACE_MEBIBYTES) * 1024 * 1024;
 }
 
 function youngBytes(): number {
