@@ -23,6 +23,8 @@ const MUCH_UNWRITTEN_BYTES = 256 * 1024;
 /** Size of a young generation that is large enough for the unwritten messages. */
 const ROOMY_BYTES = 16 * 1024 * 1024;
 const GROWTH_TO_ROOMY = 8;
+/** Size at which growth ends. It is V8's limit up to Node.js 22; Node.js 24 would use 128 MiB of resident memory. */
+const YOUNG_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A performance entry of type 'gc', with the field that Node's types omit. */
 export type CollectionEntry = PerformanceEntry & { readonly detail: { readonly kind: number } };
@@ -38,8 +40,9 @@ export class GrowthRule {
 
   /** Returns the growth factor for the current size and the unwritten messages. 1 means no growth. */
   factor(youngBytes: number, unwrittenBytes: number): number {
-    if (youngBytes < ROOMY_BYTES && unwrittenBytes >= MUCH_UNWRITTEN_BYTES) return GROWTH_TO_ROOMY;
-    return this.longestMs * 2 <= PAUSE_MS_MAX ? 2 : 1;
+    const factorMax = Math.max(1, Math.round(YOUNG_BYTES_MAX / youngBytes));
+    if (youngBytes < ROOMY_BYTES && unwrittenBytes >= MUCH_UNWRITTEN_BYTES) return Math.min(GROWTH_TO_ROOMY, factorMax);
+    return Math.min(this.longestMs * 2 <= PAUSE_MS_MAX ? 2 : 1, factorMax);
   }
 }
 

@@ -29,6 +29,11 @@ test('a small young generation grows eightfold while messages wait for the disk,
   assert.equal(rule.factor(4 * MIB, 1000), 1);
 });
 
+test('the young generation does not grow beyond 32 MiB', () => {
+  const factors = [8, 16, 32, 128].map((mebibytes) => new GrowthRule().factor(mebibytes * MIB, MIB));
+  assert.deepEqual(factors, [4, 2, 1, 1]);
+});
+
 test('V8 follows changes of the growth factor at run time', () => {
   const module = new URL('../../node/host/young-generation.js', import.meta.url).href;
   const script = `
