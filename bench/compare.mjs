@@ -1,7 +1,8 @@
-// Compares the rate and the processor time of this checkout with those of another built one. Both brokers run at the
-// same time and get the load in turns, so that a change of the machine's speed affects both. A result is the median
-// of the ratios of all rounds. Two processes of one build also differ, so the brokers are started several times.
-// The scenarios are those of bench/README.md.
+// Compares the rate and the processor time of this checkout with those of another built one, or of another Node.js.
+// Both brokers run at the same time and get the load in turns, so that a change of the machine's speed affects both. A
+// result is the median of the ratios of all rounds. Two processes of one build also differ, so the brokers are started
+// several times. The scenarios are those of bench/README.md.
+import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { root, WarrenNode } from './support/broker-node.mjs';
@@ -11,7 +12,8 @@ import { LoadGenerator } from './support/load.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/compare.mjs --against CHECKOUT [options]
-  --only A,C    these scenarios (A,C,P,K,M)
+node bench/compare.mjs --against-node EXECUTABLE [options]
+  --only A,C    these scenarios (A,C,P,K,M; with --against-node A,C,P,J10k)
   --starts N    of both brokers per scenario (3)
   --warmup S    seconds of load after a start (3)
   --rounds N    runs of each broker per start (6)
@@ -26,6 +28,15 @@ const scenarios = {
   A: { start: startNode, load: '--size 16', figures: perMessage },
   C: { start: startNode, load: durable, figures: perMessage },
   P: { start: startNode, load: '--ping --size 64', figures: { 'p50 us': (figures) => figures.latency_p50_us } },
+  J10k: {
+    start: startNode,
+    load: `${durable} --rate 10000`,
+    figures: {
+      'p50 us': (figures) => figures.latency_p50_us,
+      'p99 us': (figures) => figures.latency_p99_us,
+      'CPU us per message': perMessage['CPU us per message'],
+    },
+  },
   K: {
     start: startNode,
     load: '--churn 8',
@@ -37,27 +48,34 @@ const scenarios = {
 const { values } = parseArgs({
   options: {
     against: { type: 'string' },
-    only: { type: 'string', default: Object.keys(scenarios).join() },
+    'against-node': { type: 'string' },
+    only: { type: 'string' },
     starts: { type: 'string', default: '3' },
     warmup: { type: 'string', default: '3' },
     rounds: { type: 'string', default: '6' },
     seconds: { type: 'string', default: '1' },
   },
 });
-const keys = values.only.split(',');
+const otherNode = values['against-node'];
+const keys = (values.only ?? (otherNode === undefined ? 'A,C,P,K,M' : 'A,C,P,J10k')).split(',');
 const isValid =
   keys.every((key) => key in scenarios) &&
   ['starts', 'warmup', 'rounds', 'seconds'].every((name) => Number(values[name]) > 0);
-if (values.against === undefined || !isValid) {
+if ((values.against ?? otherNode) === undefined || !isValid) {
   console.error(usage);
   process.exit(64);
 }
 
+const sides = [
+  { checkout: resolve(values.against ?? root), executable: otherNode ?? process.execPath },
+  { checkout: root, executable: process.execPath },
+];
+const otherVersion = execFileSync(sides[0].executable, ['-p', 'process.versions.node'], { encoding: 'utf8' }).trim();
 const workshop = new Workshop();
 const generator = new LoadGenerator(workshop);
 const rows = [];
 for (const key of keys) rows.push(...(await compare(key, scenarios[key])));
-console.log(`${describeMachine()}; ${generator.name}\n`);
+console.log(`${describeMachine()} (other: ${otherVersion}); ${generator.name}\n`);
 console.log(markdownTable(['scenario', 'figure', 'other', 'this', 'change', 'middle half of the rounds'], rows));
 workshop.close();
 
@@ -89,8 +107,9 @@ async function measureRounds(start, load, results) {
     return generator.run(broker, options, { withinMs: seconds * 1000 + 60_000 });
   };
   const brokers = [];
-  for (const checkout of [resolve(values.against), root]) {
+  for (const { checkout, executable } of sides) {
     WarrenNode.checkout = checkout;
+    WarrenNode.executable = executable;
     brokers.push(await start());
   }
   await Promise.all(brokers.map((broker) => measure(broker, Number(values.warmup))));

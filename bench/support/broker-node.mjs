@@ -81,6 +81,8 @@ class BrokerNode {
 export class WarrenNode extends BrokerNode {
   /** The checkout that is measured. Change it to compare two versions. */
   static checkout = root;
+  /** The Node.js that runs it. */
+  static executable = process.execPath;
 
   constructor(workshop) {
     super(workshop, 'warren');
@@ -102,7 +104,7 @@ export class WarrenNode extends BrokerNode {
     ]);
     const place = ['--port', `127.0.0.1:${this.port}`, '--data-dir', join(this.folder, 'data')];
     return {
-      command: process.execPath,
+      command: WarrenNode.executable,
       args: [join(WarrenNode.checkout, 'bin/warren'), ...place, ...settings],
       environment: {},
     };

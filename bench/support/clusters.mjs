@@ -33,7 +33,7 @@ class WarrenCluster {
     const place = ['--data-dir', join(this.folder, 'data'), '--ready-file', this.readyFile];
     const words = ['--nodes', String(this.count), ...place, ...this.settings.flatMap((each) => ['--set', each])];
     const script = join(WarrenNode.checkout, 'deploy/cluster.mjs');
-    const child = this.workshop.start(process.execPath, [script, ...words], {
+    const child = this.workshop.start(WarrenNode.executable, [script, ...words], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
     this.#child = child;
