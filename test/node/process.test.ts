@@ -75,6 +75,13 @@ test('it says in one line that it serves, writes the ready file, and ends with 0
   assert.equal((await node.ended).code, 0);
 });
 
+test('two signals at the same time, as from a terminal and npm, cause a normal stop', async (context) => {
+  const node = serve(context, temporaryFolder('process'));
+  await node.firstLine;
+  for (const signal of ['SIGSTOP', 'SIGINT', 'SIGTERM', 'SIGCONT'] as const) node.child.kill(signal);
+  assert.equal((await node.ended).code, 0);
+});
+
 test('warrenctl finds the node by its data directory, changes it, and stops it', async (context) => {
   const folder = temporaryFolder('process');
   const node = serve(context, folder);
