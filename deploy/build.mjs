@@ -41,6 +41,7 @@ rmSync(dist, { recursive: true, force: true });
 compile();
 copyProto();
 noteLicences(packagesOf([...(await bundle()), ...(await bundleUi())]));
+cpSync(join(root, 'node/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
 await writeConfigurationDoc();
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.

@@ -48,14 +48,19 @@ export interface StartNodeOptions {
   onFatal?(error: Error): void;
 }
 
-export interface StartedNode {
+export interface StartedNode<AmqpPort extends number | null = number> {
   readonly name: string;
-  readonly ports: NodePorts;
+  readonly ports: NodePorts & { readonly amqp: AmqpPort };
   stop(): Promise<void>;
 }
 
+/** With `'listeners.tcp': 'none'`, the node has no port for AMQP without TLS. */
+export function startNode(
+  options: StartNodeOptions & { readonly config: { readonly 'listeners.tcp': string } },
+): Promise<StartedNode<number | null>>;
 /** @throws ConfigError for wrong settings, StartError for a port or directory that cannot be used. */
-export async function startNode(options: StartNodeOptions = {}): Promise<StartedNode> {
+export function startNode(options?: StartNodeOptions): Promise<StartedNode>;
+export async function startNode(options: StartNodeOptions = {}): Promise<StartedNode<number | null>> {
   const isAdminOn = options.admin ?? false;
   const config = resolveConfig(entriesOf(options));
   const clock = new SystemClock();

@@ -129,6 +129,20 @@ test('a message passes through a broker of the installed package', () => {
   assert.equal(run(place, process.execPath, ['--input-type=module', '-e', program]), 'hello\n');
 });
 
+test("the package loads in a sandbox like Jest's, which has neither ES modules nor the real timers", () => {
+  const program = `
+    const __filename = require.resolve('warren-mq');
+    const sandbox = { __filename, module: {}, require: (name) => process.getBuiltinModule(name) };
+    vm.runInNewContext(fs.readFileSync(__filename, 'utf8'), sandbox);
+    const { startNode } = sandbox.module.exports;
+    startNode({ mqtt: true }).then(async (broker) => {
+      await broker.stop();
+      console.log(typeof broker.ports.mqtt, String(startNode === (await import('warren-mq')).startNode));
+    });
+  `;
+  assert.equal(run(place, process.execPath, ['--input-type=commonjs', '-e', program]), 'number true\n');
+});
+
 test('TypeScript finds all declarations and checks code against them', () => {
   const types = join(repositoryRoot, 'node_modules/@types');
   symlinkSync(types, join(place, 'node_modules/@types'));
@@ -136,7 +150,9 @@ test('TypeScript finds all declarations and checks code against them', () => {
   const flags = ['--noEmit', '--strict', '--target', 'ES2023', '--module', 'NodeNext', '--types', 'node'];
   const good = `import { startNode, type StartedNode } from 'warren-mq';
     const node: StartedNode = await startNode({ dataDir: 'd', log: 'info' });
-    export const port: number | null = node.ports.amqp;\n`;
+    export const port: number = node.ports.amqp;
+    // @ts-expect-error
+    export const none: number = (await startNode({ config: { 'listeners.tcp': 'none' } })).ports.amqp;\n`;
   writeFileSync(join(place, 'good.ts'), good);
   run(place, process.execPath, [tsc, ...flags, 'good.ts']);
   writeFileSync(join(place, 'bad.ts'), "import { startNode } from 'warren-mq';\nawait startNode({ port: 'x' });\n");
