@@ -1,6 +1,9 @@
 // Prepares a checkout: installs the packages if package-lock.json is newer than node_modules, and builds if a source
-// file is newer than the last build. With `--install`, it does not build. Prints one line for each step that it runs.
-import { spawnSync } from 'node:child_process';
+// file is newer than the last build. With `--install`, it does not build. Announces each step that it runs.
+//
+// The `prepare` script in package.json runs this file for an installation from a git URL, which has no `prepack` step.
+// npm also calls `prepare` after `npm ci`, but without npm_package_resolved; the script then does nothing.
+import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,21 +19,33 @@ if (major < 20 || (major === 20 && minor < 19)) {
 }
 
 if (changedAt('package-lock.json') > changedAt('node_modules/.package-lock.json')) {
-  step('installing packages', npmCommand(), ['ci', '--no-audit', '--no-fund', '--loglevel=error']);
+  const quiet = ['--no-audit', '--no-fund', '--loglevel=error'];
+  // Overrides options that are inherited from the calling npm, as in `npm pack --dry-run`.
+  const complete = ['--include=dev', '--no-dry-run', '--no-global'];
+  await step('installing packages', npmCommand(), ['ci', ...quiet, ...complete]);
 }
 if (!process.argv.includes('--install') && newestSource() > changedAt('dist/stamp')) {
-  step('building', process.execPath, [join(root, 'deploy/build.mjs')]);
+  await step('building', process.execPath, [join(root, 'deploy/build.mjs')]);
 }
 
-function step(what, command, args) {
+async function step(what, command, args) {
+  console.error(`setup: ${what} ...`);
   const startedAt = Date.now();
-  const { status, stdout, stderr } = spawnSync(command, args, {
+  const child = spawn(command, args, {
     cwd: root,
-    encoding: 'utf8',
+    env: { ...process.env, npm_package_resolved: undefined },
+    stdio: ['ignore', 'pipe', 'pipe'],
     shell: command === 'npm.cmd',
   });
-  if (status !== 0) {
-    console.error(`setup: ${what} failed\n${stdout ?? ''}${stderr ?? ''}`);
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (part) => (output += part));
+  child.on('error', (error) => (output += error.message));
+  const stop = () => child.kill();
+  process.on('SIGTERM', stop);
+  const status = await new Promise((resolve) => child.on('close', resolve));
+  process.off('SIGTERM', stop);
+  if (status !== 0 || child.killed) {
+    console.error(child.killed ? 'setup: stopped by SIGTERM' : `setup: ${what} failed\n${output}`);
     process.exit(1);
   }
   console.error(`setup: ${what}: ${((Date.now() - startedAt) / 1000).toFixed(1)} s`);
