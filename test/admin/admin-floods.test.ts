@@ -26,6 +26,7 @@ import { MIB, ProcessMemory } from '../limits/support/process-memory.ts';
 
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 const CONNECTIONS = 12;
+const FRAME_HEADER_BYTES = 9;
 /**
  * Maximum for all connections of one flood. Typical values are 20 MiB and 0.5 s; without limits in the
  * service, more than a GiB and 8 s.
@@ -76,7 +77,7 @@ const floods: readonly (readonly [what: string, bytes: Buffer])[] = [
 
 /**
  * Resolves when the service has answered a final ping, so that everything was read, or when the connection
- * was closed.
+ * was closed. Node.js 24 may also end it with GOAWAY, and leave the socket open until the time to authenticate is over.
  */
 function sendToTheEnd(port: number, bytes: Buffer): Promise<void> {
   const socket = connect(port, '127.0.0.1');
@@ -85,9 +86,13 @@ function sendToTheEnd(port: number, bytes: Buffer): Promise<void> {
   socket.write(Buffer.concat([bytes, http2Frame(Http2.ping, 0, 0, lastWords)]));
   let tail = Buffer.alloc(0);
   socket.on('data', (answer: Buffer) => {
-    const both = Buffer.concat([tail, answer]);
-    if (both.includes(lastWords)) socket.destroy();
-    tail = both.subarray(-lastWords.length);
+    tail = Buffer.concat([tail, answer]);
+    while (tail.length >= FRAME_HEADER_BYTES) {
+      const end = FRAME_HEADER_BYTES + tail.readUIntBE(0, 3);
+      if (tail.length < end) return;
+      if (tail[3] === Http2.goAway || tail.subarray(FRAME_HEADER_BYTES, end).equals(lastWords)) socket.destroy();
+      tail = tail.subarray(end);
+    }
   });
   return new Promise((resolve) => socket.on('close', () => resolve()));
 }

@@ -6,7 +6,7 @@
 import { connect } from 'node:net';
 import { CONTROL_PATH } from '../../../../cluster/drivers/peer/link-codec.ts';
 
-export const Http2 = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, continuation: 9 } as const;
+export const Http2 = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, continuation: 9 } as const;
 export const END_HEADERS = 4;
 export const END_STREAM = 1;
 const NO_BYTES = Buffer.alloc(0);
