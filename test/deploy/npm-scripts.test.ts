@@ -64,7 +64,18 @@ test('an installation from a git URL builds once', () => {
   const clone = freshClone();
   run(clone, 'git', 'init');
   run(clone, 'git', 'add', '.');
-  run(clone, 'git', '-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '--no-gpg-sign', '-m', 'all');
+  run(
+    clone,
+    'git',
+    '-c',
+    'user.name=test',
+    '-c',
+    'user.email=test@example.com',
+    'commit',
+    '--no-gpg-sign',
+    '-m',
+    'all',
+  );
   const project = mkdtempSync(join(folder, 'project-'));
   writeFileSync(join(project, 'package.json'), '{}');
   run(project, 'npm', 'install', '--no-audit', `git+${pathToFileURL(clone)}`);
