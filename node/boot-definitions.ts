@@ -1,52 +1,99 @@
 /**
- * Loads the definitions file at each start (`load_definitions`). The file is read before the metadata log starts,
- * because a new node creates no default user if the file defines users.
+ * Imports the configured definitions at each start. They are read before the metadata log starts, because a new node
+ * creates no default user if they define users.
+ *
+ * If the import fails, a new node refuses to start. A node with data raises a warning and serves what it has.
  */
-import { readFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { MetadataClient } from '../cluster/metadata-client.ts';
 import type { QueuePlacement } from '../cluster/replicas/queue-placement.ts';
 import { newPasswordHash } from './access/password-hash.ts';
 import { MetadataDefinitionOperations } from './admin/definitions/definition-operations.ts';
-import { usersIn } from './admin/definitions/reader.ts';
-import type { NodeConfig } from './config/config.ts';
-import { StartError } from './node-options.ts';
+import { type DefinitionsFile, usersIn } from './admin/definitions/reader.ts';
+import { type DefinitionsSource, sourceOf } from './admin/definitions/sources.ts';
+import type { Warnings } from './alarms/warnings.ts';
+import { type NodeOptions, StartError } from './node-options.ts';
+import type { NodeStores } from './stores.ts';
 
-export interface BootDefinitions {
-  readonly file: string;
-  readonly text: string;
-  /** Names of the users in it. */
-  readonly users: readonly string[];
-}
+/**
+ * A file in the data directory that exists until the first import has succeeded. A refused start leaves metadata
+ * behind. Without this file, a supervisor's next attempt would find data and start without the definitions.
+ */
+const PENDING_FILE = 'definitions-pending';
 
-/** Reads the configured file. Returns null if none is configured. @throws StartError */
-export async function readBootDefinitions(config: NodeConfig): Promise<BootDefinitions | null> {
-  const file = config.definitionsFile;
-  if (file === null) return null;
-  try {
-    const text = await readFile(file, 'utf8');
-    return { file, text, users: usersIn(text) };
-  } catch (error) {
-    throw notImported(file, error);
+export class BootDefinitions {
+  /** Names of the users in the definitions. Set by `read`. */
+  users: readonly string[] = [];
+  private files: readonly DefinitionsFile[] = [];
+  private readonly options: NodeOptions;
+  private readonly nodeId: string;
+  private readonly warnings: Warnings;
+  private readonly source: DefinitionsSource | null;
+  private readonly pendingFile: string | null;
+  private readonly isNewNode: boolean;
+
+  constructor(options: NodeOptions, { nodeId, dataDir, incarnation, cluster }: NodeStores, warnings: Warnings) {
+    this.options = options;
+    this.nodeId = nodeId;
+    this.warnings = warnings;
+    this.source = sourceOf(options.config.values);
+    this.pendingFile = dataDir === null ? null : join(dataDir, PENDING_FILE);
+    // A ram node does not count its starts, but knows its cluster.
+    const isFirstStart = incarnation === 1 && cluster.clusterId === null;
+    this.isNewNode = isFirstStart || (this.pendingFile !== null && existsSync(this.pendingFile));
   }
-}
 
-/** Imports the definitions atomically. @throws StartError */
-export async function importBootDefinitions(
-  { file, text }: BootDefinitions,
-  config: NodeConfig,
-  metadata: MetadataClient,
-  nodeId: string,
-  placement: QueuePlacement | null,
-): Promise<void> {
-  const hashPassword = (password: string) => newPasswordHash(password, config.passwordHashing);
-  try {
-    await new MetadataDefinitionOperations(metadata, nodeId, placement, hashPassword).import(text);
-  } catch (error) {
-    throw notImported(file, error);
+  /** @throws StartError */
+  async read(): Promise<void> {
+    if (this.source === null) return;
+    try {
+      if (this.isNewNode && this.pendingFile !== null) await writeFile(this.pendingFile, '');
+      const files = await this.source.read();
+      this.users = usersIn(files);
+      this.files = files;
+    } catch (error) {
+      this.fail(this.source, error);
+    }
   }
-}
 
-function notImported(file: string, error: unknown): StartError {
-  const reason = error instanceof Error ? error.message : String(error);
-  return new StartError(`definitions file ${file} was not imported: ${reason}`, error);
+  /** Imports all files atomically. @throws StartError */
+  async import(metadata: MetadataClient, placement: QueuePlacement | null): Promise<void> {
+    const { source, files } = this;
+    this.files = [];
+    if (source !== null && files.length > 0) {
+      const { values } = this.options.config;
+      const hashPassword = (password: string) => newPasswordHash(password, values.passwordHashing);
+      const operations = new MetadataDefinitionOperations(metadata, this.nodeId, placement, hashPassword);
+      try {
+        const skipped = await operations.import(files, {
+          skipsUnsupported: values.skipsUnsupportedDefinitions,
+          skipsUnchanged: values.skipsUnchangedDefinitions,
+          hashAlgorithm: values.definitionsHashAlgorithm === 'sha' ? 'sha1' : values.definitionsHashAlgorithm,
+        });
+        this.report(source, skipped);
+      } catch (error) {
+        this.fail(source, error);
+      }
+    }
+    if (this.isNewNode && this.pendingFile !== null) await rm(this.pendingFile, { force: true });
+  }
+
+  private report({ name }: DefinitionsSource, skipped: readonly string[] | null): void {
+    const { log } = this.options;
+    for (const item of skipped ?? []) log.warn(`definitions from ${name}: left out: ${item}`);
+    log.info(`definitions from ${name} ${skipped === null ? 'are unchanged since the last import' : 'were imported'}`);
+  }
+
+  /** @param error a refusal of the definitions, or a fault of the disk, the server or the cluster */
+  private fail({ name }: DefinitionsSource, error: unknown): void {
+    const text = `definitions from ${name}: ${error instanceof Error ? error.message : String(error)}`;
+    if (this.isNewNode) throw new StartError(text, error);
+    this.options.log.error(text);
+    this.warnings.raise(
+      'boot-definitions',
+      `the node started without the definitions from ${name}; its log has the errors`,
+    );
+  }
 }

@@ -28,7 +28,7 @@ import { MetadataWarnings } from './alarms/metadata-warnings.ts';
 import { NodeAlarms } from './alarms/node-alarms.ts';
 import { UserWarnings } from './alarms/user-warnings.ts';
 import { Warnings } from './alarms/warnings.ts';
-import { importBootDefinitions, readBootDefinitions } from './boot-definitions.ts';
+import { BootDefinitions } from './boot-definitions.ts';
 import { Broker } from './broker/broker.ts';
 import { createQueue } from './broker/queue/registry.ts';
 import { RemotePeers } from './broker/remote/remote-peers.ts';
@@ -98,8 +98,6 @@ export class WarrenNode implements RunningNode {
       const tls = new NodeTls({ warnings, log, timers: new SystemTimers(), wallMs: () => clock.wallMs() });
       stopParts.push(() => tls.stop());
 
-      const definitions = await readBootDefinitions(values);
-
       const { adminEndpoint } = options;
       adminEndpoint?.prepare(tls);
       const stores = await openStores(options, turn);
@@ -107,6 +105,8 @@ export class WarrenNode implements RunningNode {
       const { name, warning } = nameOf(options, stores);
       if (warning !== null) log.warn(warning);
       if (adminEndpoint !== null) adminEndpoint.nodeName = name;
+      const definitions = new BootDefinitions(options, stores, warnings);
+      await definitions.read();
 
       const time = new RunningTime(clock, stores.timeNotes);
       const stopTime = referencedTimers.every(TIME_TICK_MS, () => time.tick());
@@ -115,7 +115,7 @@ export class WarrenNode implements RunningNode {
         time.stop();
       });
       for (const text of readRules(values).warnings) log.warn(text);
-      const founding = foundingOf(values, name, randomBytes, definitions !== null && definitions.users.length > 0);
+      const founding = foundingOf(values, name, randomBytes, definitions.users.length > 0);
       const agreement = await openAgreement(options, stores, turn, time, name, founding, warnings);
       const { metadata, network, policies, placement } = agreement;
       stopParts.push(() => agreement.stop());
@@ -173,14 +173,6 @@ export class WarrenNode implements RunningNode {
       const alarms = await NodeAlarms.start(options, stores, broker.alarms);
       stopParts.push(() => alarms.stop());
 
-      if (definitions !== null) {
-        await importBootDefinitions(definitions, values, metadata, stores.nodeId, placement);
-      }
-      const defaultLogin = { user: values.defaultUser, password: values.defaultPass };
-      const userWarnings = new UserWarnings(metadata.view, warnings, defaultLogin, definitions?.users ?? []);
-      metadata.subscribe(userWarnings);
-      userWarnings.check();
-
       const access = await openAccess(options, metadata, permissions, broker);
       stopParts.push(() => access.stop());
       const announcements = await Announcements.start({
@@ -192,6 +184,14 @@ export class WarrenNode implements RunningNode {
         alarms,
       });
       stopParts.push(() => announcements.stop());
+
+      // The definitions may bind queues to the event and log exchanges, which exist from here on.
+      await definitions.import(metadata, placement);
+      const defaultLogin = { user: values.defaultUser, password: values.defaultPass };
+      const userWarnings = new UserWarnings(metadata.view, warnings, defaultLogin, definitions.users);
+      metadata.subscribe(userWarnings);
+      userWarnings.check();
+
       const retained = new OnDemandRetained({
         options,
         broker,

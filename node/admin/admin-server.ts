@@ -219,7 +219,7 @@ function handlerOf(name: string, method: AdminMethod, context: Context): Untyped
       };
     case 'import':
       return (call: ServerReadableStream<Fields, Fields>, callback: sendUnaryData<Fields>) => {
-        const run = async (): Promise<Fields> => method.handle(context.operations, await collect(call));
+        const run = async (): Promise<Fields> => method.handle(context.operations, ...(await collect(call)));
         answer(callback, context.log, () => audited(context.audit, call, name, run));
       };
   }
@@ -303,10 +303,12 @@ function* partsOf(pieces: Iterable<string>): Generator<Fields> {
   }
 }
 
-async function collect(call: AsyncIterable<Fields>): Promise<string> {
+async function collect(call: AsyncIterable<Fields>): Promise<[json: string, firstPart: Fields]> {
+  let firstPart: Fields | null = null;
   const parts: Buffer[] = [];
   let length = 0;
   for await (const fields of call) {
+    firstPart ??= fields;
     const part = bytesOf(fields, 'json');
     length += part.length;
     if (length > definitionsBytesMax) {
@@ -314,5 +316,5 @@ async function collect(call: AsyncIterable<Fields>): Promise<string> {
     }
     parts.push(part);
   }
-  return Buffer.concat(parts).toString('utf8');
+  return [Buffer.concat(parts).toString('utf8'), firstPart ?? {}];
 }

@@ -1,6 +1,7 @@
-/** The methods of the admin service for parameters, features, password hashes, vhost metadata and dry runs of imports. */
+/** The methods of the admin service for parameters, features, password hashes, vhost metadata and imports. */
 import { type Fields, flagOf, textOf, textsOf } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
+import type { ImportOptions } from './definitions/definition-operations.ts';
 import type { DefinitionChange } from './definitions/preview.ts';
 import { type AdminOperations, AdminRefusal, type Table } from './operations.ts';
 import type { GlobalParameter, ParameterKey } from './parameters/stored-parameters.ts';
@@ -48,10 +49,17 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
     },
   },
 
+  ImportDefinitions: {
+    kind: 'import',
+    handle: async ({ definitions }, json, firstPart) => {
+      const skipped = await definitions.import(json, importOptionsOf(firstPart));
+      return { notes: skipped ?? [], isUnchanged: skipped === null };
+    },
+  },
   PreviewDefinitions: {
     kind: 'import',
-    handle: async ({ definitions }, json) => {
-      const { changes, skipped, policies } = await definitions.preview(json);
+    handle: async ({ definitions }, json, firstPart) => {
+      const { changes, skipped, policies } = await definitions.preview(json, importOptionsOf(firstPart));
       return {
         changes: changes.slice(0, PREVIEW_LINES_MAX).map(lineOf),
         notes: skipped.slice(0, PREVIEW_LINES_MAX),
@@ -92,4 +100,8 @@ function tableOf(columns: readonly string[], rows: readonly Readonly<Record<stri
 function lineOf({ action, kind, name, vhost, fields }: DefinitionChange): string {
   const place = vhost === null ? '' : ` in vhost ${JSON.stringify(vhost)}`;
   return `${action} ${kind} ${JSON.stringify(name)}${place}${fields.length === 0 ? '' : `: ${fields.join(', ')}`}`;
+}
+
+function importOptionsOf(part: Fields): ImportOptions {
+  return { skipsUnsupported: flagOf(part, 'skipUnsupported'), skipsUnchanged: flagOf(part, 'skipIfUnchanged') };
 }

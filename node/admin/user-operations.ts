@@ -43,7 +43,7 @@ export class MetadataUserOperations implements UserOperations {
   }
 
   async add(name: string, password: NewPassword): Promise<void> {
-    if (name.trim() === '') throw new AdminRefusal('invalid', 'user cannot be empty');
+    checkUserName(name);
     const secret = this.secretOf(password);
     const user = { name, ...secret, tags: [], maxConnections: -1, maxChannels: -1 };
     const reply = await propose(this.metadata, { type: 'put-user', user, mode: 'create' });
@@ -51,7 +51,7 @@ export class MetadataUserOperations implements UserOperations {
   }
 
   async put(name: string, settings: UserSettings): Promise<boolean> {
-    if (name.trim() === '') throw new AdminRefusal('invalid', 'user cannot be empty');
+    checkUserName(name);
     const changes = { ...this.hashOf(settings), tags: settings.tags };
     const user = { name, ...changes, maxConnections: -1, maxChannels: -1 };
     const reply = await propose(this.metadata, { type: 'put-user', user, mode: 'create' });
@@ -155,7 +155,7 @@ export class MetadataUserOperations implements UserOperations {
   private checkPatterns(...patterns: readonly string[]): void {
     for (const pattern of patterns) {
       const mistake = this.rules.patternMistake(pattern);
-      if (mistake !== null) throw new AdminRefusal('invalid', `{:invalid_regexp, '${pattern}', ${mistake}}`);
+      if (mistake !== null) throw new AdminRefusal('invalid', invalidPatternText(pattern, mistake));
     }
   }
 
@@ -175,6 +175,15 @@ export function listedUser(view: MetadataView, name: string): UserDefinition {
   const user = view.get('users', name);
   if (user === null) throw new AdminRefusal('no-user', `{:no_such_user, "${name}"}`);
   return user;
+}
+
+/** @throws AdminRefusal invalid */
+export function checkUserName(name: string): void {
+  if (name.trim() === '') throw new AdminRefusal('invalid', 'user cannot be empty');
+}
+
+export function invalidPatternText(pattern: string, mistake: string): string {
+  return `{:invalid_regexp, '${pattern}', ${mistake}}`;
 }
 
 function noUser(name: string): AdminRefusal {

@@ -26,6 +26,7 @@ const NOUNS: Readonly<Record<CheckedTable, string>> = {
   operatorPolicies: 'operator policy',
   users: 'user',
   permissions: 'permission of user',
+  topicPermissions: 'topic permission of user',
 };
 const CHECKED_TABLES = Object.keys(NOUNS) as CheckedTable[]; // the record's own keys
 
@@ -77,7 +78,8 @@ export class MetadataWarnings implements MetadataListener {
   private check<T extends CheckedTable>(table: T, key: string, row: MetadataTables[T] | null): boolean {
     const problem = row === null ? null : definitionChecks[table](row);
     if (problem === null || row === null) return this.problems.delete(`${table} ${key}`);
-    const name = 'user' in row && table === 'permissions' ? row.user : (row as { readonly name: string }).name; // all others have one
+    const named: MetadataTables[CheckedTable] = row;
+    const name = 'name' in named ? named.name : named.user;
     const place = 'vhost' in row ? ` in vhost '${row.vhost}'` : '';
     this.problems.set(`${table} ${key}`, `${NOUNS[table]} '${name}'${place}: ${problem}`);
     return true;

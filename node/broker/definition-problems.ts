@@ -23,9 +23,14 @@ import { Refusal } from './refusal.ts';
 
 /** Tables whose rows can have a problem, with the check of a row. */
 export const definitionChecks: {
-  readonly [T in 'exchanges' | 'queues' | 'policies' | 'operatorPolicies' | 'users' | 'permissions']: (
-    row: MetadataTables[T],
-  ) => string | null;
+  readonly [T in
+    | 'exchanges'
+    | 'queues'
+    | 'policies'
+    | 'operatorPolicies'
+    | 'users'
+    | 'permissions'
+    | 'topicPermissions']: (row: MetadataTables[T]) => string | null;
 } = {
   exchanges: exchangeProblem,
   queues: queueProblem,
@@ -33,6 +38,7 @@ export const definitionChecks: {
   operatorPolicies: (policy) => policyProblem(policy, true),
   users: userProblem,
   permissions: permissionProblem,
+  topicPermissions: (permission) => permissionProblem({ ...permission, configure: '' }),
 };
 
 export function exchangeProblem({ type, arguments: table }: ExchangeDefinition): string | null {
@@ -71,8 +77,9 @@ const FOREIGN_POLICY_KEYS: ReadonlySet<string> = new Set([
 export function policyProblem(policy: PolicyDefinition, isOperator: boolean): string | null {
   const entries = Object.entries(policy.definition);
   const own = entries.filter(([key]) => !FOREIGN_POLICY_KEYS.has(key));
-  if (own.length === 0 && entries.length > 0) return null;
-  const wrong = whatIsWrongWithPolicy({ ...policy, definition: Object.fromEntries(own) }, isOperator);
+  // With foreign keys only, a valid key takes their place, so that the pattern and apply-to are still checked.
+  const definition = own.length === 0 && entries.length > 0 ? { 'max-length': 1 } : Object.fromEntries(own);
+  const wrong = whatIsWrongWithPolicy({ ...policy, definition }, isOperator);
   return wrong === null ? null : `Validation failed: ${wrong}`;
 }
 
@@ -80,7 +87,7 @@ export function userProblem({ passwordHash, hashingAlgorithm }: UserDefinition):
   return hashMistake(passwordHash, hashingAlgorithm);
 }
 
-export function permissionProblem(permission: PermissionDefinition): string | null {
+function permissionProblem(permission: PermissionDefinition): string | null {
   for (const kind of ['configure', 'write', 'read'] as const) {
     const compiled = compilePattern(permission[kind]);
     if (compiled.type === 'error')

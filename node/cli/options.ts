@@ -70,6 +70,7 @@ const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--queue-pattern <pattern>', 'queuePattern'],
   ['--errors-only', 'errorsOnly'],
   ['--skip-if-unchanged', 'skipIfUnchanged'],
+  ['--skip-unsupported', 'skipUnsupported'],
   ['--dry-run', 'dryRun'],
   ['--used', 'used'],
   ['--idempotent', 'idempotent'],

@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { isatty } from 'node:tty';
+import { fileText } from '../../proto/base/file-text.ts';
 import { isProcessRunning, registeredNodes } from '../admin/reach/node-records.ts';
 import { hideSecretsInTitle } from '../process-title.ts';
 import { isReaderGone, writeText } from '../standard-output.ts';
@@ -32,7 +33,7 @@ export const world: CliWorld = {
   writeOut: (text) => writeText(process.stdout, text, onOutput),
   writeErr: (text) => writeText(process.stderr, text),
   isOutputClosed: () => isOutputClosed,
-  readFile: (path) => readFileSync(path, 'utf8'),
+  readFile: (path) => fileText(readFileSync(path)),
   writeFile: (path, content) => writeFileSync(path, content),
   canConnect: (host, port, patienceMs) =>
     new Promise((resolve) => {
@@ -46,7 +47,7 @@ export const world: CliWorld = {
   readStdin: async () => {
     const parts: Buffer[] = [];
     for await (const part of process.stdin) parts.push(part);
-    return Buffer.concat(parts).toString('utf8');
+    return fileText(Buffer.concat(parts));
   },
   openLink: async (options) => {
     const { GrpcLink } = await import('./grpc-link.ts');

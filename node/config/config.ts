@@ -11,6 +11,7 @@ import { knownKeys, reasonForIgnoring } from './known-keys.ts';
 import { type Entry, type Environment, Layer, type Problem, type Setting } from './setting.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
+import { definitionSettings } from './settings/definitions.ts';
 import { eventSettings } from './settings/events.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
@@ -36,6 +37,7 @@ export const settings = {
   ...userSettings,
   ...vhostDefaultSettings,
   ...authSettings,
+  ...definitionSettings,
   ...limitSettings,
   ...managementSettings,
   ...prometheusSettings,

@@ -6,6 +6,7 @@ import { type SettingName, settingNames, settings } from './config.ts';
 import { ignoredKeysByReason } from './reference/ignored-keys.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings } from './settings/cluster.ts';
+import { definitionSettings } from './settings/definitions.ts';
 import { limitSettings } from './settings/limits.ts';
 import { mqttSettings } from './settings/mqtt.ts';
 import { networkSettings } from './settings/network.ts';
@@ -21,6 +22,7 @@ const sections: readonly { readonly title: string; readonly settings: object }[]
   { title: 'Cluster', settings: clusterSettings },
   { title: 'Users', settings: userSettings },
   { title: 'Authentication', settings: authSettings },
+  { title: 'Definitions', settings: definitionSettings },
   { title: 'Limits and alarms', settings: limitSettings },
   { title: 'Node, data and log', settings: nodeSettings },
   { title: 'Statistics', settings: statisticsSettings },

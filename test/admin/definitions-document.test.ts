@@ -9,7 +9,7 @@ const parse = (text: string) => runAtOnce(parseDocument(text));
 /** An item that fills a chunk. */
 const LONG = 'x'.repeat(17_000);
 
-test('with any character removed or added, the result is that of JSON.parse', () => {
+test('with any character removed or added, the result is that of JSON.parse without trailing commas', () => {
   const template = String.raw`{"a":["L",{"b":[1,"],\\\""]},"L",2],"c":{"a":[3]},"d":[]}`;
   for (let at = 0; at <= template.length; at++) {
     const [head, tail] = [template.slice(0, at), template.slice(at)];
@@ -17,7 +17,7 @@ test('with any character removed or added, the result is that of JSON.parse', ()
       const text = changed.replaceAll('L', LONG);
       let expected: Record<string, unknown>;
       try {
-        expected = JSON.parse(text);
+        expected = JSON.parse(text.replace(/("(?:\\.|[^"\\])*")|,(?=[\]}])/g, '$1'));
       } catch {
         assert.throws(() => parse(text), UnreadableDocument, changed);
         continue;
@@ -33,12 +33,24 @@ test('with any character removed or added, the result is that of JSON.parse', ()
 });
 
 test('a syntax error names its position in the file and does not quote passwords', () => {
-  for (const text of [`{"a":["${LONG}",1 !]}`, `{/* a comment */"a":[1,2,3],"b":[] !}`]) {
-    assert.throws(() => parse(text), new RegExp(`at position ${text.indexOf('!')}$`));
-  }
-  assert.throws(() => parse('{"users":[{"password":secret}]}'), {
-    message: "not JSON: Unexpected token 's' after position 9",
-  });
+  const cases = [
+    [`{"a":["${LONG}",\n1 !]}`, /^line 2, column 3: not JSON: /],
+    ['{/* a\ncomment */"a":[1,2,3,],\n"b":[] !}', /^line 3, column 8: not JSON: /],
+    ['{"users":[\n{"password":secret}]}', /^line 2, column 13: not JSON: Unexpected token 's'$/],
+    ['{"a":[\n{"b":"c},\n{}]}', /^line 2, column 10: not JSON: a quotation mark is missing/],
+    ['{"a":[{\n]}', /^line 2, column 1: not JSON: unexpected \]/],
+    ['{\n"a":[', /^line 2, column 5: not JSON: \[ is not closed/],
+  ] as const;
+  for (const [text, message] of cases) assert.throws(() => parse(text), { message });
+});
+
+test('items have their line and column, also after comments and in later chunks', () => {
+  const { positions } = parse(`{/*\n*/"a":[ "\\",${LONG}",\r\n  {"b":[1,2]}, // c, d\n\n3,]}`);
+  const found = positions('a');
+  assert.deepEqual(
+    Array.from({ length: 4 }, () => found.next().value),
+    ['line 2, column 9', 'line 3, column 3', 'line 5, column 1', undefined],
+  );
 });
 
 test('the values of one item and the number of mistakes are limited', () => {

@@ -71,22 +71,25 @@ test('every mistake is named with its item', () => {
     readDefinitions(
       JSON.stringify({
         users: [{ password_hash: 5 }],
-        queues: [{ name: 'q', vhost: '/', durable: 'yes' }, { name: 's', vhost: '/', type: 'stream' }, 7],
+        queues: [{ name: 'q', vhost: '/', durable: 'yes' }, { name: 's', vhost: '/', type: 5 }, 7],
         bindings: [{ source: 'e', vhost: '/', destination: 'q', destination_type: 'topic' }],
         exchanges: {},
       }),
       NODE,
     ),
   );
-  assert.deepEqual(mistakes, [
-    "users[0] '': name: expected a text, found nothing",
-    "users[0] '': password_hash: expected a text, found 5",
-    'exchanges: expected a list, found object',
-    "queues[0] 'q' in vhost '/': durable: expected true or false, found \"yes\"",
-    "queues[1] 's' in vhost '/': type \"stream\": expected classic or quorum",
-    'queues[2]: expected an object',
-    "bindings[0] 'e' in vhost '/': destination_type 'topic': expected queue or exchange",
-  ]);
+  assert.deepEqual(
+    mistakes.map((line) => line.replace(/^line 1, column \d+: /, '')),
+    [
+      "users[0] '': name: expected a text, found nothing",
+      "users[0] '': password_hash: expected a text, found 5",
+      'exchanges: expected a list, found object',
+      "queues[0] 'q' in vhost '/': durable: expected true or false, found \"yes\"",
+      "queues[1] 's' in vhost '/': unsupported queue type 5: expected classic or quorum",
+      'queues[2]: expected an object',
+      "bindings[0] 'e' in vhost '/': destination_type 'topic': expected queue or exchange",
+    ],
+  );
 });
 
 test('a password in the file is hashed, unless there is a hash', () => {
@@ -99,7 +102,7 @@ test('a password in the file is hashed, unless there is a hash', () => {
   const hashes = items.map(({ command }) => (command.type === 'put-user' ? command.user.passwordHash : null));
   assert.deepEqual(hashes, ['hash of winter', 'aGFzaA==', '']);
   assert.deepEqual(usersIn(JSON.stringify({ users })), ['a', 'b', 'c']);
-  for (const text of ['', '{', 'null', '{"users":5}', '{"users":[5,{}]}']) assert.deepEqual(usersIn(text), []);
+  for (const text of ['{"users":5}', '{"users":[5,{}]}']) assert.deepEqual(usersIn(text), []);
 });
 
 test('a byte order mark and comments are passed over', () => {

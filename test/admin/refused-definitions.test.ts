@@ -3,7 +3,7 @@
  * imported, with the item and the reason; nothing of the file takes effect.
  */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { startNode } from '../../node/index.ts';
 import type { Operable } from '../../node/node-options.ts';
 
@@ -16,17 +16,17 @@ const cases: readonly (readonly [section: string, item: object, mistake: string]
   [
     'exchanges',
     { name: 'later', vhost: '/', type: 'x-delayed-message' },
-    "exchanges[0] 'later' in vhost '/': type 'x-delayed-message': expected direct, fanout, topic, headers, x-random",
+    "exchanges[0] 'later' in vhost '/': unknown exchange type 'x-delayed-message': expected direct, fanout, topic, headers, x-random",
   ],
   [
     'exchanges',
     { name: 't', vhost: '/', type: 'Topic' },
-    "exchanges[0] 't' in vhost '/': type 'Topic': expected direct, fanout, topic, headers, x-random",
+    "exchanges[0] 't' in vhost '/': unknown exchange type 'Topic': expected direct, fanout, topic, headers, x-random",
   ],
   [
     'queues',
     { ...QUEUE, arguments: { 'x-message-ttl': '200' } },
-    `queues[0] 'q' in vhost '/': invalid arg 'x-message-ttl': "expected integer, got longstr"`,
+    `queues[0] 'q' in vhost '/': invalid arg 'x-message-ttl' for queue 'q' in vhost '/': "expected integer, got longstr"`,
   ],
   [
     'policies',
@@ -41,7 +41,7 @@ const cases: readonly (readonly [section: string, item: object, mistake: string]
   [
     'permissions',
     { ...PERMISSION, write: '*' },
-    "permissions[0] 'guest' in vhost '/': write: '*' is not a regular expression: nothing to repeat",
+    "permissions[0] 'guest' in vhost '/': write is not a regular expression: {:invalid_regexp, '*', nothing to repeat}",
   ],
   [
     'users',
@@ -60,16 +60,23 @@ const cases: readonly (readonly [section: string, item: object, mistake: string]
   ],
 ];
 
-test('definitions that could not be used are refused with item and reason', async (t) => {
+async function startDefinitions(t: TestContext) {
   const operables: Operable[] = [];
   const node = await startNode({ testing: { onOperable: (operable) => operables.push(operable) } });
   t.after(() => node.stop());
-  const { definitions } = operables[0]!.admin;
+  return operables[0]!.admin.definitions;
+}
+
+test('definitions that could not be used are refused with item and reason', async (t) => {
+  const definitions = await startDefinitions(t);
   const before = [...definitions.export()].join('');
   for (const [section, item, mistake] of cases) {
-    const text = JSON.stringify({ vhosts: [{ name: '/' }, { name: 'new' }], [section]: [item] });
+    const text = JSON.stringify({ vhosts: [{ name: '/' }, { name: 'new' }], [section]: [item] }, null, 2);
     await assert.rejects(definitions.import(text), (error: Error) => {
-      assert.equal(error.message, `nothing was imported:\n  ${mistake}`);
+      assert.equal(
+        error.message.replace(/\nTo import .*/, ''),
+        `nothing was imported:\n  line 11, column 5: ${mistake}`,
+      );
       return true;
     });
   }
@@ -87,4 +94,73 @@ test("policies of RabbitMQ's streams and plugins are imported, without effect", 
   ];
   await admin.definitions.import(JSON.stringify({ policies }));
   assert.deepEqual(admin.node.status().warnings, []);
+});
+
+test('all errors of a file are reported at once, and one error causes no others', async (t) => {
+  const definitions = await startDefinitions(t);
+  const file = {
+    vhost: '/',
+    vhosts: [{ name: '' }, { name: 'odd', tracing: 1 }],
+    users: [{ name: ' ' }],
+    permissions: [{ ...PERMISSION, user: 'nosuch', vhost: 'odd' }],
+    topic_permissions: [{ ...PERMISSION, exchange: 'amq.topic', read: '(' }],
+    global_parameters: [{ name: 'cluster_name', value: '' }],
+    policies: [{ ...POLICY, pattern: '*', definition: { 'max-age': '7D' } }],
+    exchanges: [{ name: 'amq.own', type: 'direct', arguments: { 'alternate-exchange': 1 } }],
+    queues: [
+      { name: 'q', arguments: { 'x-message-ttl': '200', 'x-max-length': '1' } },
+      { name: 'q', durable: false },
+      { name: 'amq.own', vhost: 'nosuch' },
+      { name: 'amq.gen-1', type: 'classic', auto_delete: true, arguments: { 'x-queue-type': 'quorum' } },
+    ],
+    bindings: [
+      { source: 'amq.match', destination: 'q', routing_key: 'k'.repeat(256), arguments: { 'x-match': 'one' } },
+    ],
+  };
+  const expected = [
+    'tracing: expected true or false',
+    'virtual host name cannot be empty',
+    'user cannot be empty',
+    "user 'nosuch' does not exist",
+    'read is not a regular expression',
+    'cluster name: expected a string',
+    'pattern should be regular expression',
+    "exchange name 'amq.own' contains reserved prefix",
+    "for arg 'alternate-exchange'",
+    "invalid arg 'x-message-ttl'",
+    "invalid arg 'x-max-length'",
+    "inequivalent arg 'durable'",
+    "vhost 'nosuch' does not exist",
+    "queue name 'amq.own' contains reserved prefix",
+    "invalid property 'auto-delete'",
+    'routing_key: expected at most 255 bytes',
+    'x-match',
+  ];
+  await assert.rejects(definitions.import(JSON.stringify(file)), ({ message }: Error) => {
+    const lines = message.split('\n').slice(1);
+    assert.deepEqual(
+      lines.map((line) => expected.find((part) => line.includes(part)) ?? line),
+      expected,
+    );
+    return true;
+  });
+});
+
+test('a new durable queue without a type gets the default type of its virtual host, and is checked as such', async (t) => {
+  const definitions = await startDefinitions(t);
+  const fileOf = (type: string, ...queues: readonly object[]) =>
+    JSON.stringify({ vhost: 'v', vhosts: [{ name: 'v', default_queue_type: type }], queues });
+  await definitions.import(fileOf('classic', { name: 'old' }));
+  const file = fileOf('quorum', { name: 'old' }, { name: 'new' }, { name: 'typed', type: 'classic' });
+  await definitions.import(file);
+  await definitions.import(file);
+  const { queues } = JSON.parse([...definitions.export()].join(''));
+  assert.deepEqual(
+    queues.map(({ type }: { type: string }) => type),
+    ['classic', 'quorum', 'classic'],
+  );
+  await assert.rejects(
+    definitions.import(fileOf('quorum', { name: 'p', arguments: { 'x-max-priority': 3 } })),
+    /rabbit_quorum_queue/,
+  );
 });

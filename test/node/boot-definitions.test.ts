@@ -1,13 +1,18 @@
 /**
- * Definitions that are loaded at the start: the resulting users, and the warnings about the default user.
+ * Definitions that are loaded at the start: their sources, their errors, and the default user.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { once } from 'node:events';
+import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type StartedNode, startNode } from '../../node/index.ts';
+import { silentLog } from '../../node/log.ts';
 import type { Operable } from '../../node/node-options.ts';
+import { TestAuthority } from '../support/certificates.ts';
 
 const PERMISSIONS = [{ user: 'lena', vhost: '/', configure: '.*', write: '.*', read: '.*' }];
 const OWN_ADMIN = { vhosts: [{ name: '/' }], users: [{ name: 'lena', password: 'winter', tags: 'administrator' }] };
@@ -20,19 +25,25 @@ interface Booted extends Operable {
 
 class Place {
   readonly folder: string;
+  readonly logged: string[] = [];
 
   constructor(folder: string) {
     this.folder = folder;
   }
 
   /** @param definitions null: none are configured */
-  async boot(definitions: object | null): Promise<Booted> {
+  async boot(
+    definitions: object | string | null,
+    settings: Readonly<Record<string, string | boolean>> = {},
+  ): Promise<Booted> {
     const file = join(this.folder, 'definitions.json');
-    if (definitions !== null) await writeFile(file, JSON.stringify(definitions));
+    if (definitions !== null)
+      await writeFile(file, typeof definitions === 'string' ? definitions : JSON.stringify(definitions));
     const operables: Operable[] = [];
     const node = await startNode({
       dataDir: join(this.folder, 'data'),
-      config: definitions === null ? {} : { load_definitions: file },
+      config: definitions === null ? settings : { load_definitions: file, ...settings },
+      log: { ...silentLog, warn: (text) => this.logged.push(text), error: (text) => this.logged.push(text) },
       testing: { onOperable: (operable) => operables.push(operable) },
     });
     const operable = operables[0]!;
@@ -97,8 +108,9 @@ test('a new node does not start with definitions that could not be used, and sta
   const exchanges = [{ name: 'later', vhost: '/', type: 'x-delayed-message' }];
   await assert.rejects(
     place.boot({ ...OWN_ADMIN, exchanges }),
-    /exchanges\[0\] 'later' in vhost '\/': type 'x-delayed-message'/,
+    /exchanges\[0\] 'later' in vhost '\/': unknown exchange type 'x-delayed-message'/,
   );
+  await assert.rejects(place.boot({ ...OWN_ADMIN, exchanges }), /skip_unsupported/, 'also at the second attempt');
   const without = await place.boot(null);
   assert.match(String(without.admin.node.status().warnings), /^there is no user, so no client can log in; add one: /);
   await without.node.stop();
@@ -117,4 +129,98 @@ test('a user that an earlier release imported without its password can log in af
   const booted = await place.boot(OWN_ADMIN);
   assert.equal(await booted.mayLogIn('lena', 'winter'), true);
   await booted.node.stop();
+});
+
+async function usersAfter(booting: Promise<Booted>): Promise<readonly unknown[]> {
+  const booted = await booting;
+  return users(booted).finally(() => booted.node.stop());
+}
+
+test('a syntax error at the first start leaves no default user behind', async (t) => {
+  const place = await placeOf(t);
+  await assert.rejects(place.boot('{"users": ['), /line 1, column 11/);
+  assert.deepEqual(await usersAfter(place.boot(OWN_ADMIN)), ['lena']);
+});
+
+test('a node with data logs the errors and starts without the import', async (t) => {
+  const place = await placeOf(t);
+  await (await place.boot(OWN_ADMIN)).node.stop();
+  const cases = [
+    [{ users: [{ name: 'new' }], queues: [{ name: 'q', vhost: 'v' }] }, {}, /vhost 'v' does not exist/],
+    ['{', {}, /not JSON/],
+    [null, { load_definitions: join(place.folder, 'missing.json') }, /ENOENT/],
+  ] as const;
+  for (const [definitions, settings, error] of cases) {
+    const booting = place.boot(definitions, settings);
+    const { warnings } = (await booting).admin.node.status();
+    assert.deepEqual(await usersAfter(booting), ['lena']);
+    assert.match(String(warnings), /started without the definitions/);
+    assert.match(place.logged.splice(0).join('\n'), error);
+  }
+});
+
+test('settings skip unsupported types and unchanged definitions', async (t) => {
+  const place = await placeOf(t);
+  const settings = {
+    'definitions.skip_unsupported': true,
+    'definitions.skip_if_unchanged': true,
+    'definitions.hashing.algorithm': 'sha',
+  };
+  const file = { ...OWN_ADMIN, queues: [{ name: 'events', vhost: '/', type: 'stream' }] };
+  const { admin, node } = await place.boot(file, settings);
+  const hash = admin.parameters.listGlobal().find(({ name }) => name === 'imported_definition_hash');
+  await admin.users.delete('lena');
+  await node.stop();
+  assert.match(String(hash?.value), /^[0-9a-f]{40}$/);
+  assert.match(String(place.logged), /left out: .*'events'.*unsupported queue type 'stream'/);
+  assert.deepEqual(await usersAfter(place.boot(file, settings)), []);
+  assert.deepEqual(await usersAfter(place.boot(OWN_ADMIN, settings)), ['lena']);
+});
+
+test('the files of a folder are imported together, and errors name their file', async (t) => {
+  const place = await placeOf(t);
+  const folder = join(place.folder, 'definitions.d');
+  await mkdir(join(folder, 'data'), { recursive: true });
+  await writeFile(join(folder, '.swap'), 'not JSON');
+  await writeFile(join(folder, 'a.json'), JSON.stringify({ permissions: PERMISSIONS, users: [{ name: 'ann' }] }));
+  await writeFile(join(folder, 'data/b.json'), JSON.stringify(OWN_ADMIN));
+  const settings = { 'definitions.import_backend': 'local_filesystem', 'definitions.local.path': folder };
+  await assert.rejects(place.boot(null, settings), /a\.json, line 1, column 17: .*user 'lena' does not exist/);
+  await symlink('data/b.json', join(folder, 'b.json'));
+  assert.deepEqual(await usersAfter(place.boot(null, settings)), ['ann', 'lena']);
+});
+
+test('definitions are downloaded from a verified server, and errors hide the secrets of the URL', async (t) => {
+  const place = await placeOf(t);
+  const authority = TestAuthority.create();
+  const { cert, key } = authority.issue('server', { subject: '/CN=server', alternativeNames: 'IP:127.0.0.1' });
+  const server = createServer({ cert, key }, ({ headers }, response) => {
+    response
+      .writeHead(headers.authorization === `Basic ${btoa('ann:secret')}` ? 200 : 401)
+      .end(JSON.stringify(OWN_ADMIN));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  const { port } = server.address() as AddressInfo; // a TCP listener
+  const from = (user: string) => ({
+    'definitions.import_backend': 'https',
+    'definitions.https.url': `https://${user}:secret@127.0.0.1:${port}/d.json?key=secret`,
+  });
+  const trust = { 'definitions.tls.cacertfile': authority.certFile };
+  await assert.rejects(place.boot(null, { 'definitions.import_backend': 'https' }), /https\.url: expected a URL/);
+  await assert.rejects(place.boot(null, from('ann')), /^(?!.*secret).*certificate/);
+  await assert.rejects(place.boot(null, { ...from('bob'), ...trust }), /^(?!.*secret).*status 401/);
+  assert.deepEqual(await usersAfter(place.boot(null, { ...from('ann'), ...trust })), ['lena']);
+});
+
+test('the first start imports bindings of the log exchange', async (t) => {
+  const file = {
+    vhost: '/',
+    queues: [{ name: 'log' }],
+    bindings: [{ source: 'amq.rabbitmq.log', destination: 'log' }],
+  };
+  const { admin, node } = await (await placeOf(t)).boot(file, { 'log.exchange': true });
+  const exported = [...admin.definitions.export()].join('');
+  await node.stop();
+  assert.match(exported, /"source":"amq.rabbitmq.log"/);
 });

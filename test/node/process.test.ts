@@ -104,7 +104,10 @@ test('warrenctl finds the node by its data directory, changes it, and stops it',
   writeFileSync(join(folder, 'd.json'), JSON.stringify({ vhost: 'v1', queues: [{ name: 'new' }, { name: 'q' }] }));
   const conflict = await ctl('import_definitions', 'd.json');
   assert.equal(conflict.code, 65);
-  assert.match(conflict.err, /nothing was imported:\n {2}queues\[1\] 'q' in vhost 'v1': exists with other properties/);
+  assert.match(
+    conflict.err,
+    /nothing was imported:\n {2}line 1, column 40: queues\[1\] 'q' in vhost 'v1': exists with other properties/,
+  );
   assert.equal((await ctl('-s', '-p', 'v1', 'list_queues', 'name')).out, 'q\n');
   assert.equal((await ctl('-q', '-p', 'v1', 'set_policy', 'short', '^q$', '{"max-length":3}')).code, 0);
   const policies = ['name', 'policy', 'operator_policy', 'effective_policy_definition'];

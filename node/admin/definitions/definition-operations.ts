@@ -13,14 +13,26 @@ import { Slices } from '../objects/slices.ts';
 import { AdminRefusal } from '../operations.ts';
 import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhost-max.ts';
+import { contentHash, isStoredHash, putHash } from './content-hash.ts';
 import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionChange, previewChanges } from './preview.ts';
-import { type DefinitionItem, readDefinitions } from './reader.ts';
+import { type DefinitionItem, type DefinitionsInput, filesOf, mistakeAt, readDefinitions } from './reader.ts';
 import { runInSlices, type Steps } from './steps.ts';
 import { type ExportOptions, writeDefinitions } from './writer.ts';
 
 /** Size of one part of a batch. Every node parses and checks a part without a pause. */
 const PART_CHARS_MAX = 64 * 1024;
+
+export interface ImportOptions {
+  /** Imports only queues, exchanges, bindings, policies and parameters, all into this virtual host. */
+  readonly vhost?: string | undefined;
+  /** Skips exchanges and queues of unsupported types, instead of refusing the import. */
+  readonly skipsUnsupported?: boolean;
+  /** Imports nothing if the last import with this option had the same content. */
+  readonly skipsUnchanged?: boolean;
+  /** Hash function for `skipsUnchanged`. Default sha256. */
+  readonly hashAlgorithm?: string;
+}
 
 export interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
@@ -35,14 +47,15 @@ export interface DefinitionOperations {
   /**
    * Imports everything or nothing. Bindings with a missing end and parameters with hidden credentials are skipped.
    *
-   * @param vhost imports only queues, exchanges, bindings, policies and parameters, all into this virtual host
-   * @returns one line for each skipped item
+   * @returns one line for each skipped item, or null if the whole import was skipped as unchanged
    * @throws AdminRefusal bad-definitions with one line for each mistake, unavailable
    */
-  import(json: string, vhost?: string): Promise<readonly string[]>;
+  import(input: DefinitionsInput, options?: ImportOptions): Promise<readonly string[] | null>;
   /** Returns what `import` would change, or throws what it would throw. */
-  preview(json: string, vhost?: string): Promise<ImportPreview>;
+  preview(input: DefinitionsInput, options?: ImportOptions): Promise<ImportPreview>;
 }
+
+type HashedPlan = ImportPlan & { readonly hash: string | null };
 
 export class MetadataDefinitionOperations implements DefinitionOperations {
   private readonly metadata: MetadataClient;
@@ -76,14 +89,15 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     return writeDefinitions(this.metadata.view, options);
   }
 
-  async import(json: string, vhost?: string): Promise<readonly string[]> {
-    const { items, skipped } = await runInSlices(this.plan(json, vhost ?? null));
-    if (items.length > 0) await this.apply(items);
-    return skipped;
+  async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
+    const plan = await runInSlices(this.plan(input, options));
+    if (plan === null) return null;
+    if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan);
+    return plan.skipped;
   }
 
-  async preview(json: string, vhost?: string): Promise<ImportPreview> {
-    const { items, skipped } = await runInSlices(this.plan(json, vhost ?? null));
+  async preview(input: DefinitionsInput, options: ImportOptions = {}): Promise<ImportPreview> {
+    const { items, skipped } = (await runInSlices(this.plan(input, options))) ?? { items: [], skipped: [] };
     const before = this.metadata.view;
     const { changes, after } = await runInSlices(previewChanges(before, items));
     const changed = changes.filter(({ kind }) => kind === 'policy' || kind === 'operator_policy');
@@ -101,17 +115,22 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     return policies.object_count === 0 ? { changes, skipped } : { changes, skipped, policies };
   }
 
-  private *plan(json: string, vhost: string | null): Steps<ImportPlan> {
+  /** Returns null if the import is skipped as unchanged. */
+  private *plan(input: DefinitionsInput, options: ImportOptions): Steps<HashedPlan | null> {
+    const { vhost = null, skipsUnsupported = false, skipsUnchanged = false, hashAlgorithm = 'sha256' } = options;
     const { view } = this.metadata;
+    const texts = filesOf(input).map(({ text }) => text);
+    const hash = skipsUnchanged ? yield* contentHash(texts, hashAlgorithm, skipsUnsupported) : null;
+    if (hash !== null && isStoredHash(view, hash)) return null;
     const node = {
       nodeId: this.nodeId,
       incarnation: view.get('nodes', this.nodeId)?.incarnation ?? 0,
       hashPassword: (user: string, password: string) => this.hashOf(user, password),
     };
-    const plan = yield* planImport(view, yield* readDefinitions(json, node, vhost));
+    const plan = yield* planImport(view, yield* readDefinitions(input, node, vhost), skipsUnsupported);
     const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
     checkVhostMax(view, vhosts, this.vhostsMax);
-    return plan;
+    return { ...plan, hash };
   }
 
   /** Keeps the stored hash if it matches the password, so that importing a file again changes nothing. */
@@ -122,8 +141,10 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     return { passwordHash: present.passwordHash, hashingAlgorithm: present.hashingAlgorithm };
   }
 
-  private async apply(items: readonly DefinitionItem[]): Promise<void> {
-    const parts = await runInSlices(this.partsOf(items));
+  private async apply({ items, hash }: HashedPlan): Promise<void> {
+    const commands = items.map(({ command }) => command);
+    if (hash !== null) commands.push(putHash(hash));
+    const parts = await runInSlices(this.partsOf(commands));
     if (parts.length === 1) {
       this.check(await this.propose({ type: 'batch', commands: parts[0]! }), items);
       return;
@@ -140,11 +161,11 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     this.check(await this.propose({ type: 'batch-commit', batchId, parts: parts.length }), items);
   }
 
-  private *partsOf(items: readonly DefinitionItem[]): Steps<readonly (readonly Command[])[]> {
+  private *partsOf(commands: readonly Command[]): Steps<readonly (readonly Command[])[]> {
     const parts: Command[][] = [];
     let chars = 0;
-    for (const item of items) {
-      const command = this.placed(item.command);
+    for (const unplaced of commands) {
+      const command = this.placed(unplaced);
       const { length } = JSON.stringify(command);
       if (parts.length === 0 || chars + length > PART_CHARS_MAX) {
         parts.push([]);
@@ -174,7 +195,8 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
 
   private check(reply: CommandReply, items: readonly DefinitionItem[]): void {
     if (reply.type === 'refused') refuseIfAny([reply.reason]);
-    if (reply.type === 'batch-refused')
-      refuseIfAny([`${items[reply.at]?.place ?? 'an item'}: ${reasonOf(reply.reply)}`]);
+    if (reply.type !== 'batch-refused') return;
+    const item = items[reply.at];
+    refuseIfAny([item === undefined ? reasonOf(reply) : mistakeAt(item, reasonOf(reply))]);
   }
 }

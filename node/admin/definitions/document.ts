@@ -1,5 +1,5 @@
 /**
- * Parses the JSON of a definitions file in steps. Like RabbitMQ, it accepts a byte order mark and comments.
+ * Parses the JSON of a definitions file in steps. It accepts a byte order mark, comments and trailing commas.
  *
  * One call of JSON.parse for a large file would block the event loop and create all its objects at once. A scan
  * therefore cuts the lists of the root object into chunks of whole items, which are parsed one at a time. The rest of
@@ -8,6 +8,7 @@
  *     {"vhost":"v","queues":[{...},{...},{...}]}   ->   {"vhost":"v","queues":[0]}  and  {...},{...}  and  {...}
  */
 import type { Steps } from './steps.ts';
+import { Lines, type Mark } from './text-position.ts';
 
 /** The code that reads values is recursive. This is also the limit for the tables of AMQP clients. */
 const NESTING_MAX = 64;
@@ -18,6 +19,7 @@ export const VALUES_MAX = 200_000;
 
 /** Matches a string, which may contain `//`, or a comment. One that is not closed reaches to the end of the text. */
 const STRING_OR_COMMENT = /"[^"\\]*(?:\\[\s\S][^"\\]*)*(?:"|\\?$)|\/\/[^\n]*|\/\*(?:[\s\S]*?\*\/|[\s\S]*)/g;
+const STRING_OR_TRAILING_COMMA = /"[^"\\]*(?:\\[\s\S][^"\\]*)*(?:"|\\?$)|,(?=\s*[\]}])/g;
 
 export type Json = { readonly [name: string]: unknown };
 
@@ -29,6 +31,8 @@ export interface DefinitionsDocument {
   readonly root: Json;
   /** Returns the items of a list in the root object; none if the member is not a list. */
   items(name: string): Iterable<unknown>;
+  /** Returns the line and column of each of these items. */
+  positions(name: string): Iterator<string, void>;
 }
 
 /** Positions of the opening bracket of a list, of the commas between its chunks, and of its closing bracket. */
@@ -37,14 +41,11 @@ type Cuts = number[];
 /** @throws UnreadableDocument */
 export function* parseDocument(source: string): Steps<DefinitionsDocument> {
   let scan = yield* scanned(source.startsWith('\uFEFF') ? source.slice(1) : source);
-  if (scan.hasSlash) {
-    scan = yield* scanned(
-      scan.text.replace(STRING_OR_COMMENT, (found) => (found.startsWith('"') ? found : ' '.repeat(found.length))),
-    );
-  }
-  if (scan.hasSlash) throw new UnreadableDocument(`not JSON: unexpected / at position ${scan.position}`);
-  if (scan.depth !== 0) throw new UnreadableDocument('not JSON: a bracket or quotation mark is missing');
-  const { text, lists } = scan;
+  if (scan.isExtended) scan = yield* scanned(blanked(blanked(scan.text, STRING_OR_COMMENT), STRING_OR_TRAILING_COMMA));
+  const { text, lists, listStarts } = scan;
+  if (scan.isExtended) throw notJson(text, scan.position - 1, `unexpected ${text[scan.position - 1]}`);
+  const unclosed = scan.openBrackets.at(-1);
+  if (unclosed !== undefined) throw notJson(text, unclosed, `${text[unclosed]} is not closed`);
   const root = parseOutline(text, lists);
   if (!isObject(root)) throw new UnreadableDocument('expected a JSON object with users, vhosts, queues, ...');
   // Checks the syntax of all lists, so that `items` cannot fail.
@@ -55,6 +56,10 @@ export function* parseDocument(source: string): Steps<DefinitionsDocument> {
       const member = root[name];
       if (Array.isArray(member)) for (const chunk of chunksOf(text, lists[member[0]] ?? [])) yield* chunk;
     },
+    *positions(name) {
+      const member = root[name];
+      if (Array.isArray(member)) yield* itemPositions(text, listStarts[member[0]]!);
+    },
   };
 }
 
@@ -62,10 +67,30 @@ export function isObject(value: unknown): value is Json {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Stops early at a slash outside a string, which may begin a comment. */
+/** Replaces the matches that are not strings with spaces, so that all lines and columns stay the same. */
+function blanked(text: string, pattern: RegExp): string {
+  return text.replace(pattern, (found) => (found.startsWith('"') ? found : found.replace(/[^\n]/g, ' ')));
+}
+
+/** @param list the opening bracket of a list whose syntax is valid */
+function* itemPositions(text: string, list: Mark): Generator<string, void> {
+  const lines = new Lines(text, list);
+  let isBeforeItem = true;
+  for (let at = list.offset + 1, depth = 1; depth > 0; at++) {
+    const char = text[at]!;
+    if (char <= ' ') continue;
+    if (isBeforeItem && char !== ']') yield lines.positionOf(at);
+    isBeforeItem = char === ',' && depth === 1;
+    if (char === '[' || char === '{') depth++;
+    else if (char === ']' || char === '}') depth--;
+    else if (char === '"') for (at++; text[at] !== '"'; ) at += text[at] === '\\' ? 2 : 1;
+  }
+}
+
+/** Stops early at a comment or a trailing comma. */
 function* scanned(text: string): Steps<Scan> {
   const scan = new Scan(text);
-  while (scan.position < text.length && !scan.hasSlash) {
+  while (scan.position < text.length && !scan.isExtended) {
     scan.step();
     yield;
   }
@@ -76,9 +101,15 @@ function* scanned(text: string): Steps<Scan> {
 class Scan {
   readonly text: string;
   readonly lists: Cuts[] = [];
+  readonly listStarts: Mark[] = [];
+  /** Positions of the brackets that are not closed yet. */
+  readonly openBrackets: number[] = [];
   position = 0;
-  depth = 0;
-  hasSlash = false;
+  /** True if the scan has found a trailing comma, or a slash that may begin a comment. */
+  isExtended = false;
+  private isAfterComma = false;
+  private line = 1;
+  private lineStart = 0;
   private isInString = false;
   /** The list that is being scanned. Null in the outline. */
   private cuts: Cuts | null = null;
@@ -91,30 +122,47 @@ class Scan {
 
   step(): void {
     const end = Math.min(this.position + CHUNK_CHARS, this.text.length);
-    for (; this.position < end && !this.hasSlash; this.position++) {
-      const char = this.text[this.position];
+    for (; this.position < end && !this.isExtended; this.position++) {
+      const char = this.text[this.position]!;
       if (char === '"') this.isInString = !this.isInString;
+      else if (char === '\n') this.endLine();
       else if (this.isInString) this.position += char === '\\' ? 1 : 0;
       else if (char === '[' || char === '{') this.open(char);
-      else if (char === ']' || char === '}') this.close();
+      else if (char === ']' || char === '}') this.close(char);
       else if (char === ',') this.separate();
-      else if (char === '/') this.hasSlash = true;
+      else if (char === '/') this.isExtended = true;
+      if (char > ' ') this.isAfterComma = char === ',';
     }
+  }
+
+  private get depth(): number {
+    return this.openBrackets.length;
+  }
+
+  private endLine(): void {
+    if (this.isInString) throw notJson(this.text, this.position, 'a quotation mark is missing in this line');
+    this.line++;
+    this.lineStart = this.position + 1;
   }
 
   private open(bracket: string): void {
     this.countValue();
-    if (++this.depth > NESTING_MAX) {
+    this.openBrackets.push(this.position);
+    if (this.depth > NESTING_MAX) {
       throw new UnreadableDocument(`expected at most ${NESTING_MAX} lists and objects within each other`);
     }
     if (this.depth !== 2 || bracket !== '[') return;
     this.cuts = [];
     this.lists.push(this.cuts);
+    this.listStarts.push({ offset: this.position, line: this.line, lineStart: this.lineStart });
     this.cut();
   }
 
-  private close(): void {
-    if (--this.depth !== 1) return;
+  private close(bracket: string): void {
+    const opening = this.text[this.openBrackets.pop() ?? -1];
+    if (opening !== (bracket === ']' ? '[' : '{')) throw notJson(this.text, this.position, `unexpected ${bracket}`);
+    if (this.isAfterComma) this.isExtended = true;
+    if (this.depth !== 1) return;
     this.cut();
     this.cuts = null;
   }
@@ -146,6 +194,7 @@ function parseOutline(text: string, lists: readonly Cuts[]): unknown {
     shifts.push({ at: outline.length, shift: from - outline.length });
   }
   return parse(
+    text,
     outline + text.slice(from),
     (position) => position + (shifts.findLast(({ at }) => at <= position)?.shift ?? 0),
   );
@@ -155,23 +204,50 @@ function* chunksOf(text: string, cuts: Cuts): Generator<readonly unknown[]> {
   for (let i = 1; i < cuts.length; i++) {
     const from = cuts[i - 1]!;
     // Safe: JSON that begins with a bracket is a list.
-    const items = parse(`[${text.slice(from + 1, cuts[i])}]`, (position) => from + position) as readonly unknown[];
-    if (items.length === 0 && cuts.length > 2)
-      throw new UnreadableDocument(`not JSON: expected an item after position ${from}`);
+    const items = parse(
+      text,
+      `[${text.slice(from + 1, cuts[i])}]`,
+      (position) => from + position,
+    ) as readonly unknown[];
+    if (items.length === 0 && cuts.length > 2) throw notJson(text, from + 1, 'expected an item');
     yield items;
   }
 }
 
-function parse(json: string, positionInText: (position: number) => number): unknown {
+/** @param json the outline or a chunk of `text` */
+function parse(text: string, json: string, positionInText: (position: number) => number): unknown {
   try {
     return JSON.parse(json);
   } catch (error) {
     // A refusal. The message of V8 ends with a position or with a quotation from the text.
     const message = error instanceof Error ? error.message : '';
-    const [, problem, position] = /^([^"]*) at position (\d+)/.exec(message) ?? [];
-    if (problem !== undefined)
-      throw new UnreadableDocument(`not JSON: ${problem} at position ${positionInText(Number(position))}`);
+    const [, problem, position] = /^([^"]*?)(?: in JSON)? at position (\d+)/.exec(message) ?? [];
+    if (problem !== undefined) throw notJson(text, positionInText(Number(position)), problem);
     const token = /^Unexpected (token '.'|end)/.exec(message)?.[0] ?? 'Unexpected value';
-    throw new UnreadableDocument(`not JSON: ${token} after position ${positionInText(0)}`);
+    throw notJson(text, positionInText(unexpectedTokenAt(json)), token);
   }
+}
+
+/** V8 reports no position for an unexpected token. A binary search finds the longest prefix without that error. */
+function unexpectedTokenAt(json: string): number {
+  let [good, bad] = [0, json.length + 1];
+  while (bad - good > 1) {
+    const middle = (good + bad) >>> 1;
+    if (hasUnexpectedToken(json.slice(0, middle))) bad = middle;
+    else good = middle;
+  }
+  return good;
+}
+
+function hasUnexpectedToken(json: string): boolean {
+  try {
+    JSON.parse(json);
+    return false;
+  } catch (error) {
+    return error instanceof SyntaxError && error.message.startsWith('Unexpected token');
+  }
+}
+
+function notJson(text: string, position: number, problem: string): UnreadableDocument {
+  return new UnreadableDocument(`${new Lines(text).positionOf(position)}: not JSON: ${problem}`);
 }

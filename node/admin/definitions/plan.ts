@@ -4,33 +4,38 @@
  * An existing queue or exchange is kept if it is equivalent, and is an error if it is not. Users, virtual hosts,
  * permissions, policies and parameters are replaced, as in RabbitMQ.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { PREDECLARED_EXCHANGES } from '../../../cluster/metadata/apply-vhost.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import {
   type BindingDefinition,
   type ExchangeDefinition,
   type QueueDefinition,
   rowKey,
+  type VhostDefinition,
 } from '../../../cluster/metadata/definitions.ts';
-import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
+import { bindingKey } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import {
-  exchangeProblem,
-  permissionProblem,
-  policyProblem,
-  queueProblem,
-  userProblem,
-} from '../../broker/definition-problems.ts';
-import { missingFeature } from '../../broker/exchange/registry.ts';
+import { exchangeTypes } from '../../broker/exchange/registry.ts';
 import { AdminRefusal } from '../operations.ts';
 import { hasHiddenCredentials, withStoredCredentials } from '../parameters/stored-parameters.ts';
-import { fieldTable, plainTable } from '../plain-table.ts';
-import type { DefinitionItem, ReadDefinitions } from './reader.ts';
+import {
+  bindingProblems,
+  exchangeDifference,
+  exchangeProblems,
+  type Problems,
+  queueDifference,
+  queueProblems,
+  settingProblems,
+} from './checks.ts';
+import { type DefinitionItem, mistakeAt, type ReadDefinitions } from './reader.ts';
 import type { Steps } from './steps.ts';
 
-const MISTAKES_SHOWN_MAX = 20;
-/** AMQP 0-9-1 cannot transmit longer names. */
-const NAME_BYTES_MAX = 255;
+/** Size of a refusal, enough for about 200 mistakes. gRPC sends it percent-encoded in headers of at most 64 KiB. */
+const REFUSAL_BYTES_MAX = 48_000;
+const LINE_CHARS_MAX = 1500;
+const SKIP_ADVICE =
+  'To import everything except unsupported types, use import_definitions --skip-unsupported, ' +
+  '?skip_unsupported=true in the HTTP API, or the setting definitions.skip_unsupported = true.';
 
 export interface ImportPlan {
   readonly items: readonly DefinitionItem[];
@@ -39,120 +44,147 @@ export interface ImportPlan {
 }
 
 /** @throws AdminRefusal bad-definitions */
-export function* planImport(view: MetadataView, read: ReadDefinitions): Steps<ImportPlan> {
-  const mistakes = [...read.mistakes];
-  const items: DefinitionItem[] = [];
-  const skipped: string[] = [];
-  const declared: Declared = { queue: new Set(), exchange: new Set() };
+export function* planImport(view: MetadataView, read: ReadDefinitions, skipsUnsupported: boolean): Steps<ImportPlan> {
+  const planner = new Planner(view, read);
   for (const item of read.items) {
+    planner.add(item);
     yield;
-    const { command, place } = item;
-    if (command.type === 'declare-queue') declared.queue.add(keyOf(command.queue));
-    if (command.type === 'declare-exchange') declared.exchange.add(keyOf(command.exchange));
-    const existing = compareWithExisting(view, command);
-    if (existing === 'different') mistakes.push(`${place}: exists with other properties`);
-    if (existing !== 'none') continue;
-    const reason = reasonToSkip(view, command, declared);
-    const problem = problemOf(command, view);
-    if (reason !== null) skipped.push(`${place}: ${reason}`);
-    else if (problem !== null) mistakes.push(`${place}: ${problem}`);
-    else items.push(item);
   }
+  const { items, mistakes, unsupported, skipped } = planner;
+  if (!skipsUnsupported && unsupported.length > 0) refuseIfAny([...mistakes, ...unsupported], SKIP_ADVICE);
   refuseIfAny(mistakes);
-  return { items, skipped };
+  return { items, skipped: [...unsupported, ...skipped] };
 }
 
-/** Keys of the queues and exchanges in the file. The reader returns them before the bindings. */
-type Declared = Readonly<Record<'queue' | 'exchange', Set<string>>>;
+class Planner {
+  readonly items: DefinitionItem[] = [];
+  readonly skipped: string[] = [];
+  readonly mistakes: string[];
+  readonly unsupported: string[];
+  private readonly view: MetadataView;
+  private readonly names: ReadDefinitions['names'];
+  /** The objects of earlier items. The reader returns each object before those that refer to it. */
+  private readonly vhosts = new Map<string, VhostDefinition>();
+  private readonly exchanges = new Map<string, ExchangeDefinition>();
+  private readonly queues = new Map<string, QueueDefinition>();
 
-function keyOf({ vhost, name }: QueueDefinition | ExchangeDefinition): string {
-  return rowKey(vhost, name);
-}
-
-/** Returns `none` also for an object that the import may replace. */
-function compareWithExisting(view: MetadataView, command: Command): 'none' | 'equivalent' | 'different' {
-  if (command.type === 'declare-queue') {
-    const found = view.get('queues', keyOf(command.queue));
-    if (found !== null) return isSameQueue(found, command.queue) ? 'equivalent' : 'different';
-  } else if (command.type === 'declare-exchange') {
-    const found = view.get('exchanges', keyOf(command.exchange));
-    if (found !== null) return isSameExchange(found, command.exchange) ? 'equivalent' : 'different';
-  } else if (command.type === 'put-parameter') {
-    if (withStoredCredentials(view, command.parameter) !== command.parameter) return 'equivalent';
+  constructor(view: MetadataView, { mistakes, unsupported, names }: ReadDefinitions) {
+    this.view = view;
+    this.mistakes = [...mistakes];
+    this.unsupported = [...unsupported];
+    this.names = names;
   }
-  return 'none';
+
+  add(item: DefinitionItem): void {
+    const { command } = item;
+    if (command.type === 'put-vhost') this.vhosts.set(command.vhost.name, command.vhost);
+    if (command.type === 'declare-exchange') this.addExchange(item, command.exchange);
+    else if (command.type === 'declare-queue') this.addQueue(item, command);
+    else if (command.type === 'declare-binding') this.addBinding(item, command.binding);
+    else if (command.type === 'put-parameter') this.addParameter(item, command);
+    else this.accept(item, settingProblems(command, this.view));
+  }
+
+  private addExchange(item: DefinitionItem, exchange: ExchangeDefinition): void {
+    const key = rowKey(exchange.vhost, exchange.name);
+    const found = this.exchanges.get(key) ?? this.view.get('exchanges', key);
+    const difference = found === null ? null : exchangeDifference(found, exchange);
+    if (found !== null && difference === null) return;
+    if (exchangeTypes.has(exchange.type)) {
+      if (found === null) this.exchanges.set(key, exchange);
+      this.accept(item, [difference, ...exchangeProblems(exchange, this.view)]);
+    } else {
+      const expected = [...exchangeTypes.keys()].join(', ');
+      this.unsupported.push(mistakeAt(item, `unknown exchange type '${exchange.type}': expected ${expected}`));
+    }
+  }
+
+  private addQueue(item: DefinitionItem, command: Extract<Command, { type: 'declare-queue' }>): void {
+    const key = rowKey(command.queue.vhost, command.queue.name);
+    const found = this.queues.get(key) ?? this.view.get('queues', key);
+    // An existing classic queue may be older than the default type.
+    const queue = item.hasType || found?.type === 'classic' ? command.queue : this.withDefaultType(command.queue);
+    const difference = found === null ? null : queueDifference(found, queue);
+    if (found !== null && difference === null) return;
+    if (found === null) this.queues.set(key, queue);
+    this.accept({ ...item, command: { ...command, queue } }, [difference, ...queueProblems(queue)]);
+  }
+
+  private withDefaultType(queue: QueueDefinition): QueueDefinition {
+    const type = (this.vhosts.get(queue.vhost) ?? this.view.get('vhosts', queue.vhost))?.defaultQueueType;
+    if (type !== 'quorum' || !queue.isDurable || queue.isAutoDelete) return queue;
+    return { ...queue, type, arguments: [...queue.arguments, ['x-queue-type', { t: 'S', v: type }]] };
+  }
+
+  /** RabbitMQ exports the bindings of internal exchanges without the exchanges, so a missing end is no error. */
+  private addBinding(item: DefinitionItem, binding: BindingDefinition): void {
+    if (this.view.get('bindings', bindingKey(binding)) !== null) return;
+    const { vhost, source, destination, destinationKind } = binding;
+    const sourceType = this.exchangeType(vhost, source);
+    const key = rowKey(vhost, destination);
+    const hasDestination =
+      destinationKind === 'queue'
+        ? this.queues.has(key) || this.view.get('queues', key) !== null
+        : this.exchangeType(vhost, destination) !== null;
+    if (sourceType === null) this.skip(item, `exchange '${source}' does not exist`);
+    else if (!hasDestination) this.skip(item, `${destinationKind} '${destination}' does not exist`);
+    else this.accept(item, bindingProblems(binding, sourceType));
+  }
+
+  /** Returns null if the exchange will not exist after the import. */
+  private exchangeType(vhost: string, name: string): string | null {
+    const key = rowKey(vhost, name);
+    const declared = this.exchanges.get(key) ?? this.view.get('exchanges', key);
+    return (declared ?? PREDECLARED_EXCHANGES.find((known) => known.name === name))?.type ?? null;
+  }
+
+  private addParameter(item: DefinitionItem, { parameter }: Extract<Command, { type: 'put-parameter' }>): void {
+    if (withStoredCredentials(this.view, parameter) !== parameter) return;
+    if (hasHiddenCredentials(parameter)) this.skip(item, 'a URI has *** instead of its credentials');
+    else this.accept(item, []);
+  }
+
+  /** Adds the item to the plan, and its problems to the mistakes. A plan with mistakes is never applied. */
+  private accept(item: DefinitionItem, problems: Problems): void {
+    const { command } = item;
+    const user = 'permission' in command ? command.permission.user : null;
+    for (const problem of [this.missing('vhost', vhostOf(command)), this.missing('user', user), ...problems]) {
+      if (problem !== null) this.mistakes.push(mistakeAt(item, problem));
+    }
+    this.items.push(item);
+  }
+
+  private missing(kind: 'vhost' | 'user', name: string | null): string | null {
+    if (name === null || this.names[`${kind}s`].has(name) || this.view.get(`${kind}s`, name) !== null) return null;
+    return `${kind} '${name}' does not exist`;
+  }
+
+  private skip({ place }: DefinitionItem, reason: string): void {
+    this.skipped.push(`${place}: ${reason}`);
+  }
 }
 
-function reasonToSkip(view: MetadataView, command: Command, declared: Declared): string | null {
-  if (command.type === 'declare-binding') return missingEnd(view, command.binding, declared);
-  const isHidden = command.type === 'put-parameter' && hasHiddenCredentials(command.parameter);
-  return isHidden ? 'a URI has *** instead of its credentials' : null;
-}
-
-/** RabbitMQ exports the bindings of internal exchanges without the exchanges, and skips such bindings on import. */
-function missingEnd(view: MetadataView, binding: BindingDefinition, declared: Declared): string | null {
-  const missing = (kind: 'queue' | 'exchange', name: string): string | null => {
-    const key = rowKey(binding.vhost, name);
-    const isPredeclared = kind === 'exchange' && name.startsWith('amq.');
-    const exists = isPredeclared || declared[kind].has(key) || view.get(`${kind}s`, key) !== null;
-    return exists ? null : `${kind} '${name}' does not exist`;
-  };
-  return missing('exchange', binding.source) ?? missing(binding.destinationKind, binding.destination);
-}
-
-/** Returns why the object would not work. An identical stored object is accepted: an earlier release has allowed it. */
-function problemOf(command: Command, view: MetadataView): string | null {
+/** Returns the virtual host that a command needs, or null for an object of the whole cluster. */
+function vhostOf(command: Command): string | null {
   switch (command.type) {
     case 'declare-exchange':
-      return (
-        nameProblem(command.exchange) ??
-        exchangeProblem(command.exchange) ??
-        missingFeature(view, command.exchange.type)
-      );
+      return command.exchange.vhost;
     case 'declare-queue':
-      return nameProblem(command.queue) ?? queueProblem(command.queue);
-    case 'put-policy': {
-      const { policy, isOperator } = command;
-      const present = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(policy.vhost, policy.name));
-      return isSameRow(present, policy) ? null : policyProblem(policy, isOperator);
-    }
-    case 'put-user':
-      return isSameRow(view.get('users', command.user.name), command.user) ? null : userProblem(command.user);
-    case 'put-permission': {
-      const { permission } = command;
-      const present = view.get('permissions', rowKey(permission.user, permission.vhost));
-      return isSameRow(present, permission) ? null : permissionProblem(permission);
-    }
+      return command.queue.vhost;
+    case 'declare-binding':
+      return command.binding.vhost;
+    case 'put-policy':
+      return command.policy.vhost;
+    case 'put-permission':
+    case 'put-topic-permission':
+      return command.permission.vhost;
+    case 'put-parameter':
+      return command.parameter.vhost || null;
+    case 'change-vhost':
+      return command.name;
     default:
       return null;
   }
-}
-
-function nameProblem({ name }: QueueDefinition | ExchangeDefinition): string | null {
-  return Buffer.byteLength(name) > NAME_BYTES_MAX ? `name: expected at most ${NAME_BYTES_MAX} bytes` : null;
-}
-
-function isSameRow(present: object | null, wanted: object): boolean {
-  return present !== null && isDeepStrictEqual(present, wanted);
-}
-
-function isSameExchange(found: ExchangeDefinition, wanted: ExchangeDefinition): boolean {
-  return hasSameTypeAndFlags(found, wanted) && found.isInternal === wanted.isInternal;
-}
-
-function isSameQueue(found: QueueDefinition, wanted: QueueDefinition): boolean {
-  return hasSameTypeAndFlags(found, wanted) && comparableArguments(found) === comparableArguments(wanted);
-}
-
-function hasSameTypeAndFlags(found: QueueDefinition | ExchangeDefinition, wanted: typeof found): boolean {
-  return (
-    found.type === wanted.type && found.isDurable === wanted.isDurable && found.isAutoDelete === wanted.isAutoDelete
-  );
-}
-
-/** JSON has fewer types than AMQP, so arguments are compared as they would be after an export and an import. */
-function comparableArguments(queue: QueueDefinition): string {
-  return canonicalArguments(fieldTable(plainTable(queue.arguments)));
 }
 
 /** Returns why the metadata refused a command. */
@@ -174,10 +206,17 @@ export function reasonOf(reply: CommandReply): string {
 }
 
 /** @throws AdminRefusal bad-definitions, with one line for each mistake */
-export function refuseIfAny(mistakes: readonly string[]): void {
+export function refuseIfAny(mistakes: readonly string[], advice: string | null = null): void {
   if (mistakes.length === 0) return;
-  const shown = mistakes.slice(0, MISTAKES_SHOWN_MAX);
-  const more = mistakes.length - shown.length;
-  const lines = more > 0 ? [...shown, `and ${more} more`] : shown;
-  throw new AdminRefusal('bad-definitions', `nothing was imported:\n${lines.map((line) => `  ${line}`).join('\n')}`);
+  const lines: string[] = [];
+  let bytes = 0;
+  for (const mistake of mistakes) {
+    const line = `  ${mistake.slice(0, LINE_CHARS_MAX).replace(/\p{Surrogate}/gu, '\uFFFD')}`;
+    bytes += encodeURI(line).length;
+    if (bytes > REFUSAL_BYTES_MAX) break;
+    lines.push(line);
+  }
+  if (lines.length < mistakes.length) lines.push(`  and ${mistakes.length - lines.length} more`);
+  if (advice !== null) lines.push(advice);
+  throw new AdminRefusal('bad-definitions', `nothing was imported:\n${lines.join('\n')}`);
 }

@@ -9,7 +9,7 @@ import { keyOfRow, TABLE_NAMES } from '../../../cluster/metadata/keys.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { reasonOf, refuseIfAny } from './plan.ts';
-import type { DefinitionItem } from './reader.ts';
+import { type DefinitionItem, mistakeAt } from './reader.ts';
 import type { Steps } from './steps.ts';
 
 /** Contains no values of fields, because they may be secret. */
@@ -66,9 +66,9 @@ export function* previewChanges(
     }
   }
   const found: DefinitionChange[] = [];
-  for (const [index, { command, place }] of items.entries()) {
-    const { reply, changes } = apply(state, { type: 'batch', commands: [command] }, index + 1);
-    if (reply.type !== 'ok') refuseIfAny([`${place}: ${reasonOf(reply)}`]);
+  for (const [index, item] of items.entries()) {
+    const { reply, changes } = apply(state, { type: 'batch', commands: [item.command] }, index + 1);
+    if (reply.type !== 'ok') refuseIfAny([mistakeAt(item, reasonOf(reply))]);
     // The first change is the object itself. A new virtual host is followed by its predeclared exchanges.
     const [change] = changes;
     if (change !== undefined && !isDeepStrictEqual(change.before, change.after)) found.push(describe(change));

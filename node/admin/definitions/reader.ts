@@ -4,26 +4,48 @@
  *
  * Checks the types of all fields. Does not know the metadata.
  */
+import { PREDECLARED_EXCHANGES } from '../../../cluster/metadata/apply-vhost.ts';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
-import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
+import { findField } from '../../../proto/amqp091/field-table.ts';
 import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../../access/password-hash.ts';
 import { CLUSTER_NAME, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
-import { fieldTable } from '../plain-table.ts';
+import { HASH_PARAMETER } from './content-hash.ts';
 import { type DefinitionsDocument, isObject, type Json, parseDocument, UnreadableDocument } from './document.ts';
+import { FieldReader, found, namedValues, placeText, shortened } from './fields.ts';
 import { runAtOnce, type Steps } from './steps.ts';
+
+export interface DefinitionsFile {
+  /** The name within a folder. Null for a single file. */
+  readonly name: string | null;
+  readonly text: string;
+}
+
+/** The text of one file, or several files that are imported together. */
+export type DefinitionsInput = string | readonly DefinitionsFile[];
 
 export interface DefinitionItem {
   readonly command: Command;
   /** `queues[3] 'orders' in vhost '/'`. */
   readonly place: string;
+  /** `line 3, column 14`, after the name of the file if it has one. */
+  readonly position: string;
+  /** False for a queue that gets the default type of its virtual host. */
+  readonly hasType: boolean;
 }
 
 export interface ReadDefinitions {
   readonly items: readonly DefinitionItem[];
   readonly mistakes: readonly string[];
+  /** One line for each queue type that Warren does not have. These queues are not in `items`. */
+  readonly unsupported: readonly string[];
+  /** All names in the file, including those of invalid items. */
+  readonly names: Readonly<Record<'vhosts' | 'users', ReadonlySet<unknown>>>;
 }
+
+/** A document with the text that precedes the messages about it. */
+type NamedDocument = DefinitionsDocument & { readonly prefix: string };
 
 /** Reading stops after this number of mistakes. */
 export const MISTAKES_MAX = 1000;
@@ -38,45 +60,65 @@ export interface ImportingNode {
 
 /** @param target the virtual host that gets all objects; users, permissions and other global sections are then ignored */
 export function* readDefinitions(
-  text: string,
+  input: DefinitionsInput,
   node: ImportingNode,
   target: string | null = null,
 ): Steps<ReadDefinitions> {
-  try {
-    const reader = new DefinitionsReader(yield* parseDocument(text), node, target);
-    yield* reader.readAll();
-    return reader;
-  } catch (error) {
-    if (error instanceof UnreadableDocument) return { items: [], mistakes: [error.message] };
-    throw error;
-  }
+  const { documents, mistakes } = yield* parseAll(input);
+  const reader = new DefinitionsReader(documents, node, target);
+  if (mistakes.length > 0) reader.mistakes.push(...mistakes);
+  else yield* reader.readAll();
+  return reader;
 }
 
-/** Returns the names of the users in a file. Returns none for an unreadable file, which the import reports. */
-export function usersIn(text: string): readonly string[] {
-  try {
-    const users = [...runAtOnce(parseDocument(text)).items('users')].filter(isObject);
-    return users.flatMap(({ name }) => (typeof name === 'string' ? [name] : []));
-  } catch (error) {
-    if (error instanceof UnreadableDocument) return [];
-    throw error;
+/** Returns the names of the users. @throws UnreadableDocument */
+export function usersIn(input: DefinitionsInput): readonly string[] {
+  const { documents, mistakes } = runAtOnce(parseAll(input));
+  if (mistakes.length > 0) throw new UnreadableDocument(mistakes.join('\n'));
+  const users = documents.flatMap((document) => [...document.items('users')]).filter(isObject);
+  return users.flatMap(({ name }) => (typeof name === 'string' ? [name] : []));
+}
+
+export function filesOf(input: DefinitionsInput): readonly DefinitionsFile[] {
+  return typeof input === 'string' ? [{ name: null, text: input }] : input;
+}
+
+export function mistakeAt({ position, place }: Pick<DefinitionItem, 'position' | 'place'>, text: string): string {
+  return `${position}: ${place}: ${text}`;
+}
+
+function* parseAll(input: DefinitionsInput): Steps<{ documents: NamedDocument[]; mistakes: string[] }> {
+  const documents: NamedDocument[] = [];
+  const mistakes: string[] = [];
+  for (const { name, text } of filesOf(input)) {
+    const prefix = name === null ? '' : `${name}, `;
+    try {
+      documents.push({ ...(yield* parseDocument(text)), prefix });
+    } catch (error) {
+      if (!(error instanceof UnreadableDocument)) throw error;
+      mistakes.push(prefix + error.message);
+    }
   }
+  return { documents, mistakes };
 }
 
 class DefinitionsReader implements ReadDefinitions {
   readonly items: DefinitionItem[] = [];
   readonly mistakes: string[] = [];
-  private readonly document: DefinitionsDocument;
+  readonly unsupported: string[] = [];
+  readonly names = { vhosts: new Set<unknown>(), users: new Set<unknown>() };
+  private readonly documents: readonly NamedDocument[];
   private readonly node: ImportingNode;
   private readonly target: string | null;
-  private readonly vhostsInFile = new Set<unknown>();
+  private readonly fields = new FieldReader((text) => this.mistake(text));
   /** Values of the `vhost-limits` parameters. Some exports have the limits of a virtual host only there. */
   private readonly limitsByVhost = new Map<unknown, unknown>();
-  private place = '';
-  private hasMistake = false;
+  /** The root of the document, and the item, that are being read. */
+  private root: Json = {};
+  private current = { place: '', position: '', hasType: true };
 
-  constructor(document: DefinitionsDocument, node: ImportingNode, target: string | null) {
-    this.document = document;
+  constructor(documents: readonly NamedDocument[], node: ImportingNode, target: string | null) {
+    this.documents = documents;
     this.node = node;
     this.target = target;
   }
@@ -98,49 +140,59 @@ class DefinitionsReader implements ReadDefinitions {
   }
 
   private *collectLimits(): Steps<void> {
-    for (const json of this.document.items('parameters')) {
-      if (isObject(json) && json['component'] === VHOST_LIMITS)
-        this.limitsByVhost.set(this.givenVhost(json), json['value']);
-      yield;
+    for (const document of this.documents) {
+      this.root = document.root;
+      for (const json of document.items('parameters')) {
+        if (isObject(json) && json['component'] === VHOST_LIMITS)
+          this.limitsByVhost.set(this.givenVhost(json), json['value']);
+        yield;
+      }
     }
   }
 
   private *each(section: string, label: string, read: (json: Json) => Command | null): Steps<void> {
-    const list = this.document.root[section] ?? [];
-    if (!Array.isArray(list)) this.mistakes.push(`${section}: expected a list, found ${typeof list}`);
-    let index = 0;
-    for (const json of this.document.items(section)) {
-      if (this.mistakes.length >= MISTAKES_MAX) return;
-      yield;
-      this.place = `${section}[${index++}]`;
-      this.hasMistake = false;
-      if (!isObject(json)) {
-        this.mistake('expected an object');
-        continue;
+    for (const document of this.documents) {
+      const { root, prefix } = document;
+      this.root = root;
+      const list = root[section] ?? [];
+      if (!Array.isArray(list)) this.mistakes.push(`${prefix}${section}: expected a list, found ${typeof list}`);
+      const positions = document.positions(section);
+      let index = 0;
+      for (const json of document.items(section)) {
+        if (this.mistakes.length >= MISTAKES_MAX) return;
+        yield;
+        this.current = { place: `${section}[${index++}]`, position: prefix + positions.next().value, hasType: true };
+        if (isObject(json)) this.readItem(json, label, read);
+        else this.mistake('expected an object');
       }
-      this.place += placeText(json[label], this.givenVhost(json));
-      const command = read(json);
-      if (command !== null && !this.hasMistake) this.items.push({ command, place: this.place });
     }
   }
 
+  private readItem(json: Json, label: string, read: (json: Json) => Command | null): void {
+    this.current.place += placeText(json[label], this.givenVhost(json));
+    const mistakeCount = this.mistakes.length;
+    const command = read(json);
+    if (command !== null && this.mistakes.length === mistakeCount) this.items.push({ command, ...this.current });
+  }
+
+  private mistake(text: string): void {
+    this.mistakes.push(mistakeAt(this.current, text));
+  }
+
   private vhost(json: Json): Command {
-    this.vhostsInFile.add(json['name']);
+    this.names.vhosts.add(json['name']);
     const metadata = isObject(json['metadata']) ? json['metadata'] : {};
     const type = json['default_queue_type'] ?? metadata['default_queue_type'];
-    const isKnownType = type === 'classic' || type === 'quorum';
-    if (!isKnownType && type !== undefined && type !== null && type !== 'undefined') {
-      this.mistake(`default_queue_type ${found(type)}: expected classic or quorum`);
-    }
+    const hasType = type !== undefined && type !== null && type !== 'undefined';
     return {
       type: 'put-vhost',
       mode: 'put',
       vhost: {
-        name: this.text(json, 'name'),
-        description: this.text({ ...metadata, ...json }, 'description', ''),
-        tags: this.tags(json['tags'] ?? metadata['tags']),
-        defaultQueueType: isKnownType ? type : null,
-        isTracing: this.flag(json, 'tracing', false),
+        name: this.fields.text(json, 'name'),
+        description: this.fields.text({ ...metadata, ...json }, 'description', ''),
+        tags: this.fields.tags(json['tags'] ?? metadata['tags']),
+        defaultQueueType: hasType ? this.queueType(type, 'default queue type') : null,
+        isTracing: this.fields.flag(json, 'tracing', false),
         ...this.vhostLimits(json['limits'], this.limitsByVhost.get(json['name'])),
       },
     };
@@ -149,33 +201,34 @@ class DefinitionsReader implements ReadDefinitions {
   private vhostLimits(...sources: readonly unknown[]): { readonly maxConnections: number; readonly maxQueues: number } {
     const byName = Object.fromEntries(sources.flatMap((source) => Object.entries(namedValues(source))));
     return {
-      maxConnections: this.limit(byName, 'max-connections'),
-      maxQueues: this.limit(byName, 'max-queues'),
+      maxConnections: this.fields.limit(byName, 'max-connections'),
+      maxQueues: this.fields.limit(byName, 'max-queues'),
     };
   }
 
   private user(json: Json): Command {
     const limits = isObject(json['limits']) ? json['limits'] : {};
-    const name = this.text(json, 'name');
+    const name = this.fields.text(json, 'name');
+    this.names.users.add(name);
     return {
       type: 'put-user',
       mode: 'put',
       user: {
         name,
         ...this.passwordHash(json, name),
-        tags: this.tags(json['tags']),
-        maxConnections: this.limit(limits, 'max-connections'),
-        maxChannels: this.limit(limits, 'max-channels'),
+        tags: this.fields.tags(json['tags']),
+        maxConnections: this.fields.limit(limits, 'max-connections'),
+        maxChannels: this.fields.limit(limits, 'max-channels'),
       },
     };
   }
 
   /** A hash, as in exports, or the password itself; a user without either cannot log in with a password. */
   private passwordHash(json: Json, user: string): PasswordHash {
-    const passwordHash = this.text(json, 'password_hash', '');
-    const password = this.text(json, 'password', '');
+    const passwordHash = this.fields.text(json, 'password_hash', '');
+    const password = this.fields.text(json, 'password', '');
     if (passwordHash === '' && password !== '') return this.node.hashPassword(user, password);
-    const hashingAlgorithm = this.text(json, 'hashing_algorithm', DEFAULT_HASHING_ALGORITHM);
+    const hashingAlgorithm = this.fields.text(json, 'hashing_algorithm', DEFAULT_HASHING_ALGORITHM);
     return { passwordHash, hashingAlgorithm };
   }
 
@@ -183,11 +236,11 @@ class DefinitionsReader implements ReadDefinitions {
     return {
       type: 'put-permission',
       permission: {
-        user: this.text(json, 'user'),
+        user: this.fields.text(json, 'user'),
         vhost: this.vhostOf(json),
-        configure: this.text(json, 'configure'),
-        write: this.text(json, 'write'),
-        read: this.text(json, 'read'),
+        configure: this.fields.text(json, 'configure'),
+        write: this.fields.text(json, 'write'),
+        read: this.fields.text(json, 'read'),
       },
     };
   }
@@ -196,33 +249,34 @@ class DefinitionsReader implements ReadDefinitions {
     return {
       type: 'put-topic-permission',
       permission: {
-        user: this.text(json, 'user'),
+        user: this.fields.text(json, 'user'),
         vhost: this.vhostOf(json),
-        exchange: this.text(json, 'exchange'),
-        write: this.text(json, 'write'),
-        read: this.text(json, 'read'),
+        exchange: this.fields.text(json, 'exchange'),
+        write: this.fields.text(json, 'write'),
+        read: this.fields.text(json, 'read'),
       },
     };
   }
 
   private parameter(json: Json, vhost: string): Command | null {
-    const component = this.text(json, 'component');
+    const component = this.fields.text(json, 'component');
     const value = json['value'] ?? null;
     if (component === VHOST_LIMITS) return this.limitParameter(vhost, value);
     if (component === OPERATOR_POLICY) return this.operatorPolicy(json, vhost, namedValues(value));
-    return { type: 'put-parameter', parameter: { component, vhost, name: this.text(json, 'name'), value } };
+    return { type: 'put-parameter', parameter: { component, vhost, name: this.fields.text(json, 'name'), value } };
   }
 
-  private globalParameter(json: Json): Command {
-    const name = this.text(json, 'name');
+  private globalParameter(json: Json): Command | null {
+    const name = this.fields.text(json, 'name');
     const value = json['value'] ?? null;
+    if (name === HASH_PARAMETER) return null; // describes an import into the exporting cluster
     if (name === CLUSTER_NAME && typeof value === 'string') return { type: 'set-cluster-name', name: value };
     return { type: 'put-parameter', parameter: { component: '', vhost: '', name, value } };
   }
 
   /** The command for a virtual host in the same file already contains its limits. */
   private limitParameter(name: string, value: unknown): Command | null {
-    return this.vhostsInFile.has(name) ? null : { type: 'change-vhost', name, changes: this.vhostLimits(value) };
+    return this.names.vhosts.has(name) ? null : { type: 'change-vhost', name, changes: this.vhostLimits(value) };
   }
 
   private operatorPolicy(json: Json, vhost: string, value: Json): Command {
@@ -237,45 +291,51 @@ class DefinitionsReader implements ReadDefinitions {
       isOperator,
       policy: {
         vhost: this.vhostOf(json),
-        name: this.text(json, 'name'),
-        pattern: this.text(json, 'pattern'),
-        applyTo: this.text(json, 'apply-to', 'all'),
+        name: this.fields.text(json, 'name'),
+        pattern: this.fields.text(json, 'pattern'),
+        applyTo: this.fields.text(json, 'apply-to', 'all'),
         definition: namedValues(definition),
-        priority: this.number(json, 'priority', 0),
+        priority: this.fields.number(json, 'priority', 0),
       },
     };
   }
 
   private exchange(json: Json): Command | null {
-    const name = this.text(json, 'name');
-    if (name === '' || name.startsWith('amq.')) return null; // predeclared in every vhost
+    const name = this.fields.text(json, 'name');
+    // The broker declares these exchanges itself.
+    if (name.startsWith('amq.rabbitmq.') || PREDECLARED_EXCHANGES.some((known) => known.name === name)) return null;
     return {
       type: 'declare-exchange',
       exchange: {
         vhost: this.vhostOf(json),
         name,
-        type: this.text(json, 'type'),
-        isDurable: this.flag(json, 'durable', true),
-        isAutoDelete: this.flag(json, 'auto_delete', false),
-        isInternal: this.flag(json, 'internal', false),
-        arguments: this.arguments(json),
+        type: this.fields.text(json, 'type'),
+        isDurable: this.fields.flag(json, 'durable', true),
+        isAutoDelete: this.fields.flag(json, 'auto_delete', false),
+        isInternal: this.fields.flag(json, 'internal', false),
+        arguments: this.fields.arguments(json),
         user: 'rmq-internal',
       },
     };
   }
 
-  private queue(json: Json): Command {
-    const args = this.arguments(json);
-    const isDurable = this.flag(json, 'durable', true);
+  private queue(json: Json): Command | null {
+    const args = this.fields.arguments(json);
+    const argument = findField(args, 'x-queue-type');
+    const givenType = argument?.t === 'S' ? argument.v : (json['type'] ?? null);
+    this.current.hasType = argument !== null || givenType !== null;
+    const type = this.queueType(givenType ?? 'classic', 'queue type');
+    if (type === null) return null;
+    const isDurable = this.fields.flag(json, 'durable', true);
     const { nodeId, incarnation } = this.node;
     const queue: QueueDefinition = {
       id: 0,
       vhost: this.vhostOf(json),
-      name: this.text(json, 'name'),
-      type: this.queueType(json, args),
+      name: this.fields.text(json, 'name'),
+      type,
       isDurable,
       isExclusive: false,
-      isAutoDelete: this.flag(json, 'auto_delete', false),
+      isAutoDelete: this.fields.flag(json, 'auto_delete', false),
       arguments: args,
       user: 'rmq-internal',
       owner: isDurable ? null : { nodeId, incarnation, connectionId: null },
@@ -288,16 +348,17 @@ class DefinitionsReader implements ReadDefinitions {
     return { type: 'declare-queue', queue, nodeId };
   }
 
-  private queueType(json: Json, args: FieldTable): 'classic' | 'quorum' {
-    const argument = args.find(([name]) => name === 'x-queue-type')?.[1];
-    const type = json['type'] ?? (argument?.t === 'S' ? argument.v : 'classic');
+  private queueType(type: unknown, what: string): QueueDefinition['type'] | null {
     if (type === 'classic' || type === 'quorum') return type;
-    this.mistake(`type ${found(type)}: expected classic or quorum`);
-    return 'classic';
+    const isName = typeof type === 'string';
+    const text = `unsupported ${what} ${isName ? `'${shortened(type)}'` : found(type)}: expected classic or quorum`;
+    (isName ? this.unsupported : this.mistakes).push(mistakeAt(this.current, text));
+    return null;
   }
 
-  private binding(json: Json): Command {
-    const kind = this.text(json, 'destination_type', 'queue');
+  private binding(json: Json): Command | null {
+    if (json['source'] === '') return null; // the default exchange reaches every queue without a binding
+    const kind = this.fields.text(json, 'destination_type', 'queue');
     if (kind !== 'queue' && kind !== 'exchange') {
       this.mistake(`destination_type '${kind}': expected queue or exchange`);
     }
@@ -305,109 +366,22 @@ class DefinitionsReader implements ReadDefinitions {
       type: 'declare-binding',
       binding: {
         vhost: this.vhostOf(json),
-        source: this.text(json, 'source'),
+        source: this.fields.text(json, 'source'),
         destinationKind: kind === 'exchange' ? 'exchange' : 'queue',
-        destination: this.text(json, 'destination'),
-        routingKey: this.text(json, 'routing_key', ''),
-        arguments: this.arguments(json),
+        destination: this.fields.text(json, 'destination'),
+        routingKey: this.fields.text(json, 'routing_key', ''),
+        arguments: this.fields.arguments(json),
         user: 'rmq-internal',
       },
     };
   }
 
   private vhostOf(json: Json): string {
-    return this.text({ vhost: this.givenVhost(json) }, 'vhost');
+    return this.fields.text({ vhost: this.givenVhost(json) }, 'vhost');
   }
 
   /** A file may name the virtual host once, instead of in each item. */
   private givenVhost(json: Json): unknown {
-    return this.target ?? json['vhost'] ?? this.document.root['vhost'];
+    return this.target ?? json['vhost'] ?? this.root['vhost'];
   }
-
-  private text(json: Json, name: string, fallback: string | null = null): string {
-    const value = json[name];
-    if (typeof value === 'string') {
-      if (/\p{Surrogate}/u.test(value)) this.mistake(`${name}: expected valid Unicode, found a lone surrogate`);
-      return value;
-    }
-    if ((value === undefined || value === null) && fallback !== null) return fallback;
-    this.mistake(`${name}: expected a text, found ${found(value)}`);
-    return '';
-  }
-
-  private flag(json: Json, name: string, fallback: boolean): boolean {
-    const value = json[name];
-    if (value === undefined || value === null) return fallback;
-    if (typeof value !== 'boolean') this.mistake(`${name}: expected true or false, found ${found(value)}`);
-    return value === true;
-  }
-
-  private number(json: Json, name: string, fallback: number): number {
-    const value = json[name];
-    if (value === undefined || value === null) return fallback;
-    if (typeof value === 'number' && Number.isSafeInteger(value)) return value;
-    this.mistake(`${name}: expected an integer, found ${found(value)}`);
-    return fallback;
-  }
-
-  private limit(limits: Json, name: string): number {
-    const value = this.number(limits, name, -1);
-    if (value < -1) this.mistake(`limit ${name}: expected -1 (none) or more, found ${value}`);
-    return value;
-  }
-
-  /** A comma-separated text in old exports, a list in new ones. */
-  private tags(value: unknown): readonly string[] {
-    if (value === undefined || value === null || value === '') return [];
-    if (typeof value === 'string') return value.split(/[, ]+/).filter((tag) => tag !== '');
-    if (Array.isArray(value) && value.every((tag) => typeof tag === 'string')) return value;
-    this.mistake('tags: expected a list of texts');
-    return [];
-  }
-
-  private arguments(json: Json): FieldTable {
-    const value = json['arguments'];
-    if (value === undefined || value === null || (Array.isArray(value) && value.length === 0)) return [];
-    if (isObject(value)) return fieldTable(value);
-    this.mistake('arguments: expected an object');
-    return [];
-  }
-
-  private mistake(text: string): void {
-    this.hasMistake = true;
-    this.mistakes.push(`${this.place}: ${text}`);
-  }
-}
-
-/** Reads an object. RabbitMQ sometimes writes one as a list of {name, value} or of [name, value]. */
-function namedValues(value: unknown): Json {
-  if (!Array.isArray(value)) return isObject(value) ? value : {};
-  return Object.fromEntries(
-    value.flatMap((item: unknown) => {
-      const [name, field]: readonly unknown[] = isObject(item) ? [item['name'], item['value']] : asPair(item);
-      return typeof name === 'string' ? [[name, field] as const] : [];
-    }),
-  );
-}
-
-function asPair(item: unknown): readonly unknown[] {
-  return Array.isArray(item) && item.length === 2 ? item : [];
-}
-
-/** Identifies an item in a message: ` 'orders' in vhost '/'`. */
-function placeText(label: unknown, vhost: unknown): string {
-  const name = typeof label === 'string' ? label : '';
-  return ` '${shortened(name)}'${typeof vhost === 'string' ? ` in vhost '${shortened(vhost)}'` : ''}`;
-}
-
-/** Describes a value for a message, without the contents of lists and objects. */
-function found(value: unknown): string {
-  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'an object';
-  return shortened(JSON.stringify(value) ?? 'nothing');
-}
-
-const SHOWN_CHARS_MAX = 300;
-
-function shortened(text: string): string {
-  return text.length > SHOWN_CHARS_MAX ? `${text.slice(0, SHOWN_CHARS_MAX)}...` : text;
 }

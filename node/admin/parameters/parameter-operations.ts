@@ -133,7 +133,8 @@ function isDeeperThan(levels: number, value: unknown): boolean {
   return levels === 0 || Object.values(value).some((member) => isDeeperThan(levels - 1, member));
 }
 
-function clusterNameOf(value: unknown): string {
+/** @throws AdminRefusal invalid */
+export function clusterNameOf(value: unknown): string {
   if (typeof value === 'string' && value !== '' && Buffer.byteLength(value) <= CLUSTER_NAME_BYTES_MAX) return value;
   throw new AdminRefusal('invalid', `cluster name: expected a string of 1 to ${CLUSTER_NAME_BYTES_MAX} bytes`);
 }

@@ -137,12 +137,17 @@ function withType(value: FieldValue | null): string {
 
 /** Checks the type of the `alternate-exchange` argument and the permissions (behaviours 52, 143). @throws Refusal */
 function checkAlternate(identity: Identity, name: string, table: FieldTable): void {
-  const alternate = findField(table, ALTERNATE);
+  const alternate = alternateOf(name, identity.vhost, table);
   if (alternate === null) return;
-  if (alternate.t !== 'S') {
-    const where = resourceText('exchange', name, identity.vhost);
-    throw preconditionFailed(`invalid type '${fieldTypeName(alternate)}' for arg '${ALTERNATE}' in ${where}`);
-  }
   checkPermission(identity, 'read', 'exchange', name);
-  checkPermission(identity, 'write', 'exchange', alternate.v);
+  checkPermission(identity, 'write', 'exchange', alternate);
+}
+
+/** Returns the `alternate-exchange` argument, or null. @throws Refusal if it is not a string */
+export function alternateOf(name: string, vhost: string, table: FieldTable): string | null {
+  const alternate = findField(table, ALTERNATE);
+  if (alternate === null) return null;
+  if (alternate.t === 'S') return alternate.v;
+  const where = resourceText('exchange', name, vhost);
+  throw preconditionFailed(`invalid type '${fieldTypeName(alternate)}' for arg '${ALTERNATE}' in ${where}`);
 }

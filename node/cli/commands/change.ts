@@ -2,13 +2,12 @@
  * warrenctl's commands that change something: users, vhosts, policies,
  * queues, connections, definitions. Texts are rabbitmqctl's.
  */
-import { bytesOf, flagOf, numberOf, textsOf } from '../../admin/admin-codec.ts';
+import { flagOf, numberOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { previewableCommand } from '../dry-run.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import type { CliOptions } from '../options.ts';
-
-const definitionsPartBytes = 256 * 1024;
+import { definitionCommands } from './definitions.ts';
 
 const userCommands: readonly CliCommand[] = [
   command({
@@ -221,50 +220,6 @@ const connectionCommands: readonly CliCommand[] = [
   }),
 ];
 
-const definitionCommands: readonly CliCommand[] = [
-  command({
-    name: 'export_definitions',
-    group: 'Definitions',
-    usage: '<file_path | "-"> [--format <json>] [--timeout <timeout>]',
-    summary: 'Exports definitions in JSON.',
-    args: 1,
-    ownOptions: ['format'],
-    check: (_args, options) => checkFormat(options),
-    banner: ([path]) => (path === '-' ? null : `Exporting definitions in JSON to a file at "${path}" ...`),
-    run: async ({ link, args, world, print }) => {
-      const parts: Buffer[] = [];
-      for await (const part of link.stream('ExportDefinitions', {})) parts.push(bytesOf(part, 'json'));
-      const json = Buffer.concat(parts).toString('utf8');
-      if (args[0] === '-') print(json);
-      else world.writeFile(args[0]!, json);
-    },
-  }),
-  command({
-    name: 'import_definitions',
-    group: 'Definitions',
-    usage: '<file_path | "-"> [--format <json>] [--dry-run] [--skip-if-unchanged] [--timeout <timeout>]',
-    summary: 'Imports definitions in JSON, all of them or none.',
-    args: 1,
-    ownOptions: ['format', 'dryRun', 'skipIfUnchanged'],
-    check: ([path], options, world) => {
-      checkFormat(options);
-      if (path !== '-') readDefinitionsFile(path!, world.readFile);
-    },
-    banner: ([path]) =>
-      path === '-'
-        ? 'Importing definitions in JSON from standard input ...'
-        : `Importing definitions in JSON from a file at "${path}" ...`,
-    run: async (context) => {
-      const { link, args, options, world, say } = context;
-      const json = args[0] === '-' ? await world.readStdin() : readDefinitionsFile(args[0]!, world.readFile);
-      if (options.own['dryRun'] === true) return printPreview(context, json);
-      const reply = await link.send('ImportDefinitions', partsOf(Buffer.from(json)));
-      for (const note of textsOf(reply, 'notes')) say(`left out: ${note}`);
-      say('Definitions were imported.');
-    },
-  }),
-];
-
 export const changeCommands: readonly CliCommand[] = [
   ...userCommands,
   ...vhostCommands,
@@ -295,39 +250,4 @@ export async function passwordOf(context: CommandContext, index = 1): Promise<st
 function textOption(options: CliOptions, name: string): string {
   const value = options.own[name];
   return typeof value === 'string' ? value : '';
-}
-
-async function printPreview({ link, print, say }: CommandContext, json: string): Promise<void> {
-  const reply = await link.send('PreviewDefinitions', partsOf(Buffer.from(json)));
-  const changes = textsOf(reply, 'changes');
-  const more = numberOf(reply, 'changeCount') - changes.length;
-  for (const change of changes) print(`${change}\n`);
-  if (more > 0) print(`and ${more} more\n`);
-  for (const effect of textsOf(reply, 'effects')) print(`${effect}\n`);
-  for (const note of textsOf(reply, 'notes')) say(`left out: ${note}`);
-  say('This was a dry run. Nothing was changed.');
-}
-
-function checkFormat(options: CliOptions): void {
-  const format = textOption(options, 'format');
-  if (format !== '' && format !== 'json') {
-    throw new CommandFailure(ExitCode.usage, `format ${format}: expected json`);
-  }
-}
-
-function readDefinitionsFile(path: string, read: (path: string) => string): string {
-  try {
-    return read(path);
-  } catch (error) {
-    // An unreadable file is an input error, not a bug.
-    const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
-    const reason = isMissing ? `File ${path} does not exist` : `File ${path} cannot be read: ${String(error)}`;
-    throw new CommandFailure(ExitCode.data, `Bad argument: ${reason}`);
-  }
-}
-
-function* partsOf(bytes: Buffer): Generator<{ readonly json: Buffer }> {
-  for (let at = 0; at < bytes.length; at += definitionsPartBytes) {
-    yield { json: bytes.subarray(at, at + definitionsPartBytes) };
-  }
 }

@@ -1,5 +1,5 @@
 /**
- * Declares the settings of the node itself: name, data, definitions. Keys that begin with `warren.` are
+ * Declares the settings of the node itself: name, data, cookie. Keys that begin with `warren.` are
  * our own, the others are RabbitMQ's.
  */
 import { scalar } from '../setting.ts';
@@ -77,12 +77,5 @@ export const nodeSettings = {
     default: null,
     environment: 'RABBITMQ_ERLANG_COOKIE',
     doc: 'The shared secret itself. Not used if `warren.cookie_file` is set.',
-  }),
-  definitionsFile: scalar({
-    key: 'load_definitions',
-    aliases: ['definitions.local.path', 'management.load_definitions'],
-    type: filledText,
-    default: null,
-    doc: 'JSON file with definitions, such as users, vhosts and queues, which is imported at each start. If any of it is invalid, nothing is imported and the node does not start. If the file has users, the default user is not created.',
   }),
 };

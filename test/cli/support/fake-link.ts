@@ -20,8 +20,9 @@ export function createFakeLink(operations: AdminOperations): AdminLink {
         const entry = adminMethods[method];
         if (entry?.kind !== 'import') throw new Error(`${method} takes no stream`);
         // the messages that the CLI creates
-        const parts = [...requests].map((part) => Buffer.from(part['json'] as Uint8Array));
-        return entry.handle(operations, Buffer.concat(parts).toString());
+        const messages = [...requests];
+        const parts = messages.map((part) => Buffer.from(part['json'] as Uint8Array));
+        return entry.handle(operations, Buffer.concat(parts).toString(), messages[0] ?? {});
       }),
     close: () => {},
   };

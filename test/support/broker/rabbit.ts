@@ -33,6 +33,7 @@ export class RabbitNode {
   readonly address: BrokerAddress;
   readonly control: RabbitControl;
   readonly folder: string;
+  private environment: Readonly<Record<string, string>> = {};
   private server: ChildProcess | null = null;
 
   private constructor(folder: string, address: BrokerAddress) {
@@ -41,11 +42,19 @@ export class RabbitNode {
     this.control = new RabbitControl(folder);
   }
 
-  /** @param settings as in rabbitmq.conf */
-  static async start(settings: Readonly<Record<string, string>> = {}): Promise<RabbitNode> {
+  /**
+   * @param settings as in rabbitmq.conf
+   * @param environment more variables for the server. With RABBITMQ_CONFIG_FILE, that file replaces the settings
+   */
+  static async start(
+    settings: Readonly<Record<string, string>> = {},
+    environment: Readonly<Record<string, string>> = {},
+  ): Promise<RabbitNode> {
     if (!isRabbitInstalled()) throw new Error(`no RabbitMQ in ${RABBIT_BIN}: install the package rabbitmq-server`);
     for (let starts = 1; ; starts++) {
       const node = await RabbitNode.make(settings);
+      const listener = { RABBITMQ_NODE_IP_ADDRESS: node.address.host, RABBITMQ_NODE_PORT: String(node.address.port) };
+      node.environment = 'RABBITMQ_CONFIG_FILE' in environment ? { ...listener, ...environment } : environment;
       try {
         await node.launch();
         return node;
@@ -76,7 +85,7 @@ export class RabbitNode {
   /** Starts the process with the data in the folder. Resolves when it accepts connections. */
   async launch(): Promise<void> {
     const server = spawn(join(RABBIT_BIN, 'rabbitmq-server'), [], {
-      env: environmentOf(this.folder),
+      env: { ...environmentOf(this.folder), ...this.environment },
       stdio: 'ignore',
       detached: true, // a process group of its own: the start script has children
     });

@@ -37,7 +37,10 @@ function routesAt(path: string, scope: string, sections: readonly string[]): rea
       ...common,
       method: 'POST',
       summary: `Imports definitions into ${scope}, from JSON or from the field "file" of a multipart form.`,
-      query: { dry_run: 'true returns the changes without applying them.' },
+      query: {
+        dry_run: 'true returns the changes without applying them.',
+        skip_unsupported: 'true skips exchanges and queues of unsupported types.',
+      },
       body: Object.fromEntries(sections.map((name) => [name, { type: 'array', text: 'Objects as in an export.' }])),
       takesAnyBody: true,
       handle: importDefinitions,
@@ -60,14 +63,20 @@ function exportDefinitions(
 async function importDefinitions(request: ApiRequest, { definitions, records }: BrokerOperations): Promise<Answer> {
   const { vhost } = request.params;
   if (vhost !== undefined) checkVhostExists(records, vhost);
-  // A mistyped value must not lead to a real import.
-  const dryRun = request.query.get('dry_run') ?? 'false';
-  if (dryRun !== 'true' && dryRun !== 'false') throw badRequest('dry_run: expected true or false');
+  const isDryRun = queryFlag(request, 'dry_run');
+  const options = { vhost, skipsUnsupported: queryFlag(request, 'skip_unsupported') };
   const { uploadedText } = await import('./upload.ts');
   const text = await uploadedText(request);
-  if (dryRun === 'true') return jsonText(previewPieces(await definitions.preview(text, vhost)));
-  const { length } = await definitions.import(text, vhost);
+  if (isDryRun) return jsonText(previewPieces(await definitions.preview(text, options)));
+  const { length } = (await definitions.import(text, options)) ?? [];
   return length === 0 ? NO_CONTENT : { ...NO_CONTENT, headers: { 'x-skipped-items': String(length) } };
+}
+
+/** Refuses a mistyped value, which could otherwise turn a dry run into a real import. */
+function queryFlag({ query }: ApiRequest, name: string): boolean {
+  const value = query.get(name) ?? 'false';
+  if (value !== 'true' && value !== 'false') throw badRequest(`${name}: expected true or false`);
+  return value === 'true';
 }
 
 function jsonText(pieces: AsyncIterable<string>): Answer {

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Busboy } from '@fastify/busboy';
+import { encodingOf, fileText } from '../../../../proto/base/file-text.ts';
 import { type ApiRequest, badRequest } from '../../route.ts';
 
 /** Most parts in a form. Clients send the file and at most a few other fields. */
@@ -14,8 +15,8 @@ export async function uploadedText({ headers, rawBody }: ApiRequest): Promise<st
   const contentType = String(headers['content-type'] ?? '');
   const isForm = /^multipart\/form-data/i.test(contentType);
   const file = isForm ? await fileOfForm(contentType, rawBody).catch(refuseForm) : rawBody;
-  if (!isUtf8(file)) throw badRequest('not_json: expected UTF-8');
-  return file.toString();
+  if (encodingOf(file) === 'utf8' && !isUtf8(file)) throw badRequest('not_json: expected UTF-8 or UTF-16');
+  return fileText(file);
 }
 
 /** The parser reports every defect of a form as a plain Error. */

@@ -1,0 +1,139 @@
+/**
+ * Validates one imported object with the checks of declarations and of warrenctl's commands, and returns their
+ * messages. Checks that involve several objects are in `plan.ts`.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Command } from '../../../cluster/metadata/commands.ts';
+import {
+  type BindingDefinition,
+  type ExchangeDefinition,
+  type QueueDefinition,
+  rowKey,
+} from '../../../cluster/metadata/definitions.ts';
+import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { compilePattern } from '../../../proto/base/pattern.ts';
+import { alternateOf, checkExchangeEquivalent } from '../../broker/declare/declare-exchange.ts';
+import { checkNotDefaultExchange, checkNotReserved } from '../../broker/declare/names.ts';
+import { policyProblem, userProblem } from '../../broker/definition-problems.ts';
+import { exchangeTypes, missingFeature } from '../../broker/exchange/registry.ts';
+import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { AdminRefusal } from '../operations.ts';
+import { clusterNameOf } from '../parameters/parameter-operations.ts';
+import { fieldTable, plainTable } from '../plain-table.ts';
+import { checkUserName, invalidPatternText } from '../user-operations.ts';
+
+/** AMQP 0-9-1 cannot transmit longer names and routing keys. */
+const NAME_BYTES_MAX = 255;
+const DIFFERENT = 'exists with other properties';
+
+/** One entry for each check: its message, or null if it has passed. */
+export type Problems = readonly (string | null)[];
+
+export function exchangeProblems(exchange: ExchangeDefinition, view: MetadataView): Problems {
+  const { name, vhost, type } = exchange;
+  return [
+    lengthProblem('name', name),
+    refusalOf(() => checkNotReserved('exchange', name)),
+    refusalOf(() => alternateOf(name, vhost, exchange.arguments)),
+    missingFeature(view, type),
+  ];
+}
+
+export function queueProblems(queue: QueueDefinition): Problems {
+  const { name } = queue;
+  // Exports contain durable queues that the server has named.
+  const reserved = name.startsWith('amq.gen-') ? null : refusalOf(() => checkNotReserved('queue', name));
+  return [lengthProblem('name', name), reserved, ...argumentProblems(queue)];
+}
+
+/** A declaration reports only the first invalid argument. To find the others, each one is also checked alone. */
+function argumentProblems(queue: QueueDefinition): Problems {
+  const check = (table: QueueDefinition['arguments']) =>
+    refusalOf(() => checkQueueArguments(queue.name, queue.vhost, queue.type, queue, table));
+  const first = check(queue.arguments);
+  if (first === null) return [];
+  // x-dead-letter-routing-key is valid only together with this argument.
+  const needed = queue.arguments.filter(([name]) => name === 'x-dead-letter-exchange');
+  return [...new Set([first, ...queue.arguments.map((argument) => check([argument, ...needed]))])];
+}
+
+export function bindingProblems(binding: BindingDefinition, sourceType: string): Problems {
+  return [
+    lengthProblem('routing_key', binding.routingKey),
+    binding.destinationKind === 'exchange' ? refusalOf(() => checkNotDefaultExchange(binding.destination)) : null,
+    refusalOf(() => exchangeTypes.get(sourceType)?.checkBinding(binding.arguments)),
+  ];
+}
+
+/** Checks an object that an import replaces. An identical stored object is accepted: an earlier release has allowed it. */
+export function settingProblems(command: Command, view: MetadataView): Problems {
+  switch (command.type) {
+    case 'put-vhost':
+      return command.vhost.name === '' ? ['virtual host name cannot be empty'] : [];
+    case 'set-cluster-name':
+      return [refusalOf(() => clusterNameOf(command.name))];
+    case 'put-policy': {
+      const { policy, isOperator } = command;
+      const stored = view.get(isOperator ? 'operatorPolicies' : 'policies', rowKey(policy.vhost, policy.name));
+      return isDeepStrictEqual(stored, policy) ? [] : [policyProblem(policy, isOperator)];
+    }
+    case 'put-user': {
+      const { user } = command;
+      const stored = view.get('users', user.name);
+      return isDeepStrictEqual(stored, user) ? [] : [refusalOf(() => checkUserName(user.name)), userProblem(user)];
+    }
+    case 'put-permission': {
+      const { user, vhost, ...patterns } = command.permission;
+      const stored = view.get('permissions', rowKey(user, vhost));
+      return isDeepStrictEqual(stored, command.permission) ? [] : patternProblems(patterns);
+    }
+    case 'put-topic-permission': {
+      const { user, vhost, exchange, ...patterns } = command.permission;
+      const stored = view.get('topicPermissions', rowKey(user, vhost, exchange));
+      return isDeepStrictEqual(stored, command.permission) ? [] : patternProblems(patterns);
+    }
+    default:
+      return [];
+  }
+}
+
+/** Returns null if the exchanges are equivalent. */
+export function exchangeDifference(found: ExchangeDefinition, wanted: ExchangeDefinition): string | null {
+  const refusal = refusalOf(() => checkExchangeEquivalent(found, { ...wanted, isPassive: false }));
+  return refusal === null ? null : `${DIFFERENT}: ${refusal}`;
+}
+
+/** Returns null if the queues are equivalent. */
+export function queueDifference(found: QueueDefinition, wanted: QueueDefinition): string | null {
+  if (found.type !== wanted.type) return `${DIFFERENT}: its type is ${found.type}, not ${wanted.type}`;
+  // JSON has fewer types than AMQP, so stored arguments are compared as they would be after an export and an import.
+  const exported = fieldTable(plainTable(found.arguments));
+  const table =
+    canonicalArguments(exported) === canonicalArguments(wanted.arguments) ? found.arguments : wanted.arguments;
+  const refusal = refusalOf(() => checkQueueEquivalent(found, wanted, table));
+  return refusal === null ? null : `${DIFFERENT}: ${refusal}`;
+}
+
+function patternProblems(patterns: Readonly<Record<string, string>>): Problems {
+  return Object.entries(patterns).map(([field, pattern]) => {
+    const compiled = compilePattern(pattern);
+    if (compiled.type !== 'error') return null;
+    return `${field} is not a regular expression: ${invalidPatternText(pattern, compiled.message)}`;
+  });
+}
+
+function lengthProblem(field: string, text: string): string | null {
+  return Buffer.byteLength(text) > NAME_BYTES_MAX ? `${field}: expected at most ${NAME_BYTES_MAX} bytes` : null;
+}
+
+function refusalOf(check: () => unknown): string | null {
+  try {
+    check();
+    return null;
+  } catch (error) {
+    if (error instanceof Refusal || error instanceof AdminRefusal) return error.message;
+    throw error;
+  }
+}

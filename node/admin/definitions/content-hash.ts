@@ -1,0 +1,35 @@
+/**
+ * Detects definitions that the cluster has already imported. As in RabbitMQ, their hash is a global parameter.
+ * It is written in the same batch as the definitions.
+ */
+import { createHash } from 'node:crypto';
+import type { Command } from '../../../cluster/metadata/commands.ts';
+import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { exchangeTypes } from '../../broker/exchange/registry.ts';
+import { queueTypes } from '../../broker/queue/registry.ts';
+import type { Steps } from './steps.ts';
+
+export const HASH_PARAMETER = 'imported_definition_hash';
+const CHARS_PER_STEP = 64 * 1024;
+
+export function* contentHash(texts: readonly string[], algorithm: string, skipsUnsupported: boolean): Steps<string> {
+  const hash = createHash(algorithm);
+  // A release that supports more types must import the skipped items.
+  if (skipsUnsupported) hash.update([...exchangeTypes.keys(), ...Object.keys(queueTypes)].join());
+  for (const text of texts) {
+    for (let at = 0; at < text.length; at += CHARS_PER_STEP) {
+      hash.update(text.slice(at, at + CHARS_PER_STEP), 'utf16le'); // a slice may end within a surrogate pair
+      yield;
+    }
+  }
+  return hash.digest('hex');
+}
+
+export function isStoredHash(view: MetadataView, hash: string): boolean {
+  return view.get('parameters', rowKey('', '', HASH_PARAMETER))?.value === hash;
+}
+
+export function putHash(hash: string): Command {
+  return { type: 'put-parameter', parameter: { component: '', vhost: '', name: HASH_PARAMETER, value: hash } };
+}

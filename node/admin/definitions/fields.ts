@@ -1,0 +1,94 @@
+/** Reads typed fields from the items of a definitions file. A wrong type is reported, and a placeholder is returned. */
+import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
+import { fieldTable } from '../plain-table.ts';
+import { isObject, type Json } from './document.ts';
+
+const SHOWN_CHARS_MAX = 300;
+
+export class FieldReader {
+  private readonly mistake: (text: string) => void;
+
+  constructor(mistake: (text: string) => void) {
+    this.mistake = mistake;
+  }
+
+  text(json: Json, name: string, fallback: string | null = null): string {
+    const value = json[name];
+    if (typeof value === 'string') {
+      if (/\p{Surrogate}/u.test(value)) this.mistake(`${name}: expected valid Unicode, found a lone surrogate`);
+      return value;
+    }
+    if ((value === undefined || value === null) && fallback !== null) return fallback;
+    this.mistake(`${name}: expected a text, found ${found(value)}`);
+    return '';
+  }
+
+  flag(json: Json, name: string, fallback: boolean): boolean {
+    const value = json[name];
+    if (value === undefined || value === null) return fallback;
+    if (typeof value !== 'boolean') this.mistake(`${name}: expected true or false, found ${found(value)}`);
+    return value === true;
+  }
+
+  number(json: Json, name: string, fallback: number): number {
+    const value = json[name];
+    if (value === undefined || value === null) return fallback;
+    if (typeof value === 'number' && Number.isSafeInteger(value)) return value;
+    this.mistake(`${name}: expected an integer, found ${found(value)}`);
+    return fallback;
+  }
+
+  limit(limits: Json, name: string): number {
+    const value = this.number(limits, name, -1);
+    if (value < -1) this.mistake(`limit ${name}: expected -1 (none) or more, found ${value}`);
+    return value;
+  }
+
+  /** A comma-separated text in old exports, a list in new ones. */
+  tags(value: unknown): readonly string[] {
+    if (value === undefined || value === null || value === '') return [];
+    if (typeof value === 'string') return value.split(/[, ]+/).filter((tag) => tag !== '');
+    if (Array.isArray(value) && value.every((tag) => typeof tag === 'string')) return value;
+    this.mistake('tags: expected a list of texts');
+    return [];
+  }
+
+  arguments(json: Json): FieldTable {
+    const value = json['arguments'];
+    if (value === undefined || value === null || (Array.isArray(value) && value.length === 0)) return [];
+    if (isObject(value)) return fieldTable(value);
+    this.mistake('arguments: expected an object');
+    return [];
+  }
+}
+
+/** Reads an object. RabbitMQ sometimes writes one as a list of {name, value} or of [name, value]. */
+export function namedValues(value: unknown): Json {
+  if (!Array.isArray(value)) return isObject(value) ? value : {};
+  return Object.fromEntries(
+    value.flatMap((item: unknown) => {
+      const [name, field]: readonly unknown[] = isObject(item) ? [item['name'], item['value']] : asPair(item);
+      return typeof name === 'string' ? [[name, field] as const] : [];
+    }),
+  );
+}
+
+function asPair(item: unknown): readonly unknown[] {
+  return Array.isArray(item) && item.length === 2 ? item : [];
+}
+
+/** Identifies an item in a message: ` 'orders' in vhost '/'`. */
+export function placeText(label: unknown, vhost: unknown): string {
+  const name = typeof label === 'string' ? label : '';
+  return ` '${shortened(name)}'${typeof vhost === 'string' ? ` in vhost '${shortened(vhost)}'` : ''}`;
+}
+
+/** Describes a value for a message, without the contents of lists and objects. */
+export function found(value: unknown): string {
+  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'an object';
+  return shortened(JSON.stringify(value) ?? 'nothing');
+}
+
+export function shortened(text: string): string {
+  return text.length > SHOWN_CHARS_MAX ? `${text.slice(0, SHOWN_CHARS_MAX)}...` : text;
+}

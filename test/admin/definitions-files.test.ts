@@ -1,0 +1,83 @@
+/** Definitions files as people write and save them, imported by warrenctl, over HTTP and at the start. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { startApiNode } from '../management/support/api.ts';
+import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+
+const edited = (queue: string): string => `{\r
+  // the only queue\r
+  "queues": [{"name": "${queue}", "vhost": "/", "arguments": {},}, /* more\r later */ ],\r
+  "bindings": [{"source": "", "vhost": "/", "destination": "${queue}", "routing_key": "${queue}"}],\r
+}`;
+const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
+
+const WITH_PLUGINS = {
+  vhost: '/',
+  exchanges: [{ name: 'spread', type: 'x-consistent-hash' }],
+  queues: [{ name: 'parcels' }, { name: 'events', arguments: { 'x-queue-type': 'stream' } }],
+  bindings: [
+    { source: 'spread', destination: 'parcels' },
+    { source: 'amq.topic', destination: 'events' },
+  ],
+};
+
+test('files with comments and trailing commas are imported in every encoding', async (t) => {
+  const file = join(temporaryFolder('definitions'), 'definitions.json');
+  writeFileSync(file, utf16(`\uFEFF${edited('boot')}`));
+  const { api } = await startApiNode(t, { config: { load_definitions: file } });
+  const expected = ['boot'];
+  for (const mark of ['', '\uFEFF']) {
+    for (const encode of [(text: string) => Buffer.from(text), utf16, (text: string) => utf16(text).swap16()]) {
+      const name = `größe,] ${expected.length}`;
+      const response = await fetch(`http://127.0.0.1:${api.port}/api/definitions`, {
+        method: 'POST',
+        headers: { authorization: `Basic ${btoa('guest:guest')}`, 'content-type': 'application/json' },
+        body: encode(mark + edited(name)),
+      });
+      assert.equal(response.status, 204, await response.text());
+      expected.push(name);
+    }
+  }
+  const { queues, bindings } = await api.ok('GET', '/api/definitions');
+  assert.deepEqual([queues.map(({ name }: { name: string }) => name), bindings], [expected, []]);
+});
+
+test('the HTTP API skips unsupported types only on request', async (t) => {
+  const { api } = await startApiNode(t);
+  assert.match((await api.request('POST', '/api/definitions', WITH_PLUGINS)).text, /\?skip_unsupported=true/);
+  const response = await api.request('POST', '/api/definitions?skip_unsupported=true', WITH_PLUGINS);
+  assert.equal(response.headers.get('x-skipped-items'), '4');
+  await api.ok('GET', '/api/queues/%2F/parcels');
+});
+
+test('warrenctl lists skipped items, skips unchanged files, and prints hundreds of errors', async (t) => {
+  const folder = temporaryFolder('definitions');
+  const [dataDir, file] = [join(folder, 'data'), join(folder, 'definitions.json')];
+  const node = await WarrenProcess.start({ dataDir });
+  t.after(() => node.stop());
+  const importFile = async (definitions: object, ...options: readonly string[]): Promise<string> => {
+    writeFileSync(file, utf16(`\uFEFF${JSON.stringify(definitions, null, 2)}`));
+    const words = [
+      join(repositoryRoot, 'bin/warrenctl'),
+      '--data-dir',
+      dataDir,
+      'import_definitions',
+      file,
+      ...options,
+    ];
+    return (await promisify(execFile)(process.execPath, words)).stdout;
+  };
+  await assert.rejects(importFile(WITH_PLUGINS), /'spread'.*'x-consistent-hash'.*\n.*--skip-unsupported/);
+  const options = ['--skip-unsupported', '--skip-if-unchanged'];
+  const output = await importFile(WITH_PLUGINS, ...options);
+  assert.deepEqual(output.match(/\w+\[\d\]/g), ['queues[1]', 'exchanges[0]', 'bindings[0]', 'bindings[1]']);
+  assert.match(await importFile(WITH_PLUGINS, ...options), /unchanged since the last import/);
+  const queues = Array.from({ length: 2000 }, (_, index) => ({ name: `ü${index}`, vhost: 'nosuch' }));
+  await assert.rejects(importFile({ queues }), /line 803, column 5: queues\[200\].*and \d+ more/s);
+});
