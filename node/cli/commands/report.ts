@@ -58,7 +58,7 @@ export function reportCommands(find: CommandFinder): readonly CliCommand[] {
       banner: (_args, _options, nodeName) => `Last log lines on node ${nodeName} ...`,
       run: async ({ link, options, print, isJson }) => {
         const lines = textsOf(await link.call('TailLog', { count: Number(options.own['number'] ?? 50) }), 'lines');
-        print(isJson ? JSON.stringify(lines) : lines.join('\n'));
+        print(`${isJson ? JSON.stringify(lines) : lines.join('\n')}\n`);
       },
     }),
     command({
