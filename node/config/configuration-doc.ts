@@ -8,12 +8,14 @@ import { authSettings } from './settings/auth.ts';
 import { clusterSettings } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
 import { limitSettings } from './settings/limits.ts';
+import { logSettings } from './settings/log.ts';
 import { mqttSettings } from './settings/mqtt.ts';
 import { networkSettings } from './settings/network.ts';
 import { nodeSettings } from './settings/node.ts';
 import { statisticsSettings } from './settings/statistics.ts';
 import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
+import { vhostDefaultSettings } from './settings/vhost-defaults.ts';
 
 const sections: readonly { readonly title: string; readonly settings: object }[] = [
   { title: 'Listeners and client connections', settings: networkSettings },
@@ -21,10 +23,12 @@ const sections: readonly { readonly title: string; readonly settings: object }[]
   { title: 'MQTT', settings: mqttSettings },
   { title: 'Cluster', settings: clusterSettings },
   { title: 'Users', settings: userSettings },
+  { title: 'Defaults for virtual hosts', settings: vhostDefaultSettings },
   { title: 'Authentication', settings: authSettings },
   { title: 'Definitions', settings: definitionSettings },
   { title: 'Limits and alarms', settings: limitSettings },
-  { title: 'Node, data and log', settings: nodeSettings },
+  { title: 'Node and data', settings: nodeSettings },
+  { title: 'Log', settings: logSettings },
   { title: 'Statistics', settings: statisticsSettings },
 ];
 
