@@ -45,5 +45,5 @@ export async function fileOutputs(
 
 function defaultName(config: NodeConfig): string | null {
   if (config.logDir === null) return null;
-  return `${resolveNodeName(wantedName(config, hostname()), null, hostname()).name}.log`;
+  return `${resolveNodeName(wantedName(config, hostname()), null, hostname(), null, config.hasLongName).name}.log`;
 }
