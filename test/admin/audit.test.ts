@@ -15,7 +15,12 @@ import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
 
 const clock = { monotonicMs: () => 0, wallMs: () => 0 };
 const entries: LogFields[] = [];
-const log = { ...silentLog, info: (_text: string, fields: LogFields = {}) => void entries.push(fields) };
+const warnings: string[] = [];
+const log = {
+  ...silentLog,
+  warn: (text: string) => void warnings.push(text),
+  info: (_text: string, fields: LogFields = {}) => void entries.push(fields),
+};
 const operations = createFakeOperations();
 
 async function serve(tls: { cert: Buffer; key: Buffer } | null): Promise<AdminServer> {
@@ -69,6 +74,20 @@ test('an administrator is recorded by name, which the caller cannot set', async 
   assert.deepEqual(taken(), [
     { category: 'audit', user: 'admin', via: 'grpc', action: 'DeleteVhost name=v', result: 'ok' },
   ]);
+});
+
+test('a refused administrator is logged with name and address, and without the password', async () => {
+  const server = await serve(certificates.node);
+  const client = new Client(`127.0.0.1:${server.port}`, credentials.createSsl(certificates.node.ca));
+  after(() => client.close());
+  const { path, requestSerialize, responseDeserialize } = loadAdminMethods().get('Ping')!;
+  const metadata = new Metadata();
+  metadata.set('authorization', `Basic ${btoa('admin:s3cret')}`);
+  await new Promise((resolve) =>
+    client.makeUnaryRequest(path, requestSerialize, responseDeserialize, {}, metadata, {}, resolve),
+  );
+  assert.match(warnings.join(), /^127\.0\.0\.1:\d+: admin login refused for user 'admin': \w/);
+  assert.doesNotMatch(warnings.join(), /s3cret/);
 });
 
 test('long descriptions are cut', () => {
