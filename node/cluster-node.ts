@@ -211,6 +211,7 @@ export class ClusterNode {
       placement: this.replication.placement,
       forget: (name, done) => membership.forget(name, done),
       handOver: () => this.handOver(),
+      shedLeaders: () => new Promise((resolve) => this.replication.driver.shedLeaders(resolve)),
       listener: () => ({
         interface: this.parts.settings.listen?.host ?? '[::]',
         port: this.links.port,

@@ -137,6 +137,11 @@ export class FrontEnds {
     return [...this.adminListeners(), ...amqp, ...others, ...this.httpListeners()];
   }
 
+  /** Closes or reopens all ports for clients. Connections stay open. @throws ListenFault */
+  async setListening(isOn: boolean): Promise<void> {
+    for (const ports of [...this.listeners, ...this.protocolPorts]) await ports.setListening(isOn);
+  }
+
   descriptors(): DescriptorStatus {
     return this.watch.status(this.room);
   }

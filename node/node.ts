@@ -232,6 +232,7 @@ export class WarrenNode implements RunningNode {
         alarms,
         warnings,
         frontEnds,
+        announcements,
         policies,
         placement,
         peers,

@@ -7,6 +7,7 @@ import { HIDDEN, hideUrlSecrets, isSecretName } from './config/secret.ts';
 /** Commands of warrenctl whose arguments may contain a password. */
 const SECRET_COMMANDS: ReadonlySet<string> = new Set([
   'add_user',
+  'authenticate_user',
   'change_password',
   'set_parameter',
   'set_global_parameter',

@@ -147,6 +147,15 @@ export function drainNode(
   return { type: 'ok' };
 }
 
+export function reviveNode(state: MetadataState, nodeId: string, incarnation: number): CommandReply {
+  const node = state.get('nodes', nodeId);
+  if (node === null) return unknownNode(nodeId);
+  if (node.incarnation !== incarnation) return otherLife(node, incarnation);
+  const { drain, ...row } = node;
+  if (drain !== undefined) state.put('nodes', row);
+  return { type: 'ok' };
+}
+
 /** Removes a node from the cluster. The last disc node cannot be removed, because nothing would keep the data. */
 export function removeNode(state: MetadataState, nodeId: string): CommandReply {
   const node = state.get('nodes', nodeId);

@@ -165,6 +165,7 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
   ['node-down', { nodeId: 'text', incarnation: 'int' }],
   ['node-up', { nodeId: 'text', incarnation: 'int' }],
   ['end-life', { nodeId: 'text', incarnation: 'int' }],
+  ['revive-node', { nodeId: 'text', incarnation: 'int' }],
   ['drain-node', { nodeId: 'text', incarnation: 'int', isLeaving: 'flag' }],
   ['remove-node', { nodeId: 'text' }],
   ['put-vhost', { vhost: VHOST, mode: PUT_MODE }],

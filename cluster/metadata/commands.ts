@@ -128,6 +128,8 @@ export type Command =
   | { readonly type: 'node-up'; readonly nodeId: string; readonly incarnation: number }
   /** Sent by the controller when the process is gone for good: deletes its exclusive and transient queues. */
   | { readonly type: 'end-life'; readonly nodeId: string; readonly incarnation: number }
+  /** Sent by a node whose maintenance mode ends: undoes `drain-node`. Needs the feature `revived_nodes`. */
+  | { readonly type: 'revive-node'; readonly nodeId: string; readonly incarnation: number }
   /** Sent by a node before it stops or leaves the cluster: it leads no new queues, see `NodeDrain`. */
   | {
       readonly type: 'drain-node';

@@ -67,6 +67,11 @@ export class PolicyMatcher {
     this.operatorPolicies = compiled(operatorPolicies);
   }
 
+  /** Returns all policies that match, in the order in which they are tried. Ignores operator policies. */
+  matchingPolicies(subject: PolicySubject): readonly PolicyDefinition[] {
+    return this.policies.flatMap((policy) => firstMatch([policy], subject, []) ?? []);
+  }
+
   effectivePolicy(subject: PolicySubject): EffectivePolicy {
     const tooComplex: string[] = [];
     const policy = firstMatch(this.policies, subject, tooComplex);

@@ -45,6 +45,11 @@ export class LeaderMoves implements FrameHandler {
    */
   handOverAll(done: (leftCount: number) => void): void {
     this.isStopping = true;
+    this.shed(done);
+  }
+
+  /** Hands over all leaderships. Unless this node is stopping, it leads a queue again if no other member takes it. */
+  shed(done: (leftCount: number) => void): void {
     const all = [...this.copies.values()].map((copy): Going => ({ copy, to: null }));
     this.begin(all, done);
   }

@@ -48,11 +48,12 @@ export function diskLimit(
 }
 
 export class DiskMonitor {
-  private readonly limitBytes: number;
+  private limitBytes: number;
   private readonly reader: DiskReader;
   private readonly repeater: Repeater;
   private readonly alarms: AlarmSetter;
   private readonly log: Log;
+  private isActive = true;
   private isRaised = false;
   private isReading = false;
   private isUnreadable = false;
@@ -78,8 +79,25 @@ export class DiskMonitor {
     this.stopTimer = null;
   }
 
+  setLimit(limitBytes: number): Promise<void> {
+    this.limitBytes = limitBytes;
+    return this.checkAfterChange();
+  }
+
+  /** An inactive monitor clears its alarm and raises none. */
+  setActive(isActive: boolean): Promise<void> {
+    this.isActive = isActive;
+    return this.checkAfterChange();
+  }
+
   status(): { readonly freeBytes: number | null; readonly limitBytes: number; readonly isRaised: boolean } {
     return { freeBytes: this.lastFreeBytes, limitBytes: this.limitBytes, isRaised: this.isRaised };
+  }
+
+  /** Judges the last reading too, because `check` does nothing while another check is running. */
+  private async checkAfterChange(): Promise<void> {
+    await this.check();
+    if (this.lastFreeBytes !== null) this.judge(this.lastFreeBytes);
   }
 
   /** Never rejects. Only one check runs at a time, so that requests to a hanging disk do not pile up. */
@@ -102,7 +120,7 @@ export class DiskMonitor {
 
   private judge(freeBytes: number): void {
     if (this.stopTimer === null) return;
-    const isLow = freeBytes < (this.isRaised ? clearFactor : 1) * this.limitBytes;
+    const isLow = this.isActive && freeBytes < (this.isRaised ? clearFactor : 1) * this.limitBytes;
     if (isLow === this.isRaised) return;
     this.isRaised = isLow;
     const fields = { freeBytes, limitBytes: this.limitBytes };

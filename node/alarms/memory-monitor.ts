@@ -47,7 +47,7 @@ export function memoryLimits(watermark: Watermark, totalBytes: number): MemoryLi
 type Level = 'normal' | 'high' | 'critical';
 
 export class MemoryMonitor {
-  private readonly limits: MemoryLimits;
+  private limits: MemoryLimits;
   private readonly readers: MemoryReaders;
   private readonly repeater: Repeater;
   private readonly alarms: AlarmSetter;
@@ -73,6 +73,12 @@ export class MemoryMonitor {
   stop(): void {
     this.stopTimer?.();
     this.stopTimer = null;
+  }
+
+  setLimits(limits: MemoryLimits): void {
+    this.limits = limits;
+    const reading = this.readers.read();
+    this.change(this.levelOf(reading), reading);
   }
 
   status(): MemoryStatus {

@@ -7,7 +7,7 @@ import type { NodeAlarms } from '../alarms/node-alarms.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { createBrokerExchange } from './broker-exchanges.ts';
-import { EVENT_EXCHANGE, EventExchange } from './event-exchange.ts';
+import { EVENT_EXCHANGE, EventExchange, type EventObserver } from './event-exchange.ts';
 import { LOG_EXCHANGE, LogExchange } from './log-exchange.ts';
 
 const EVENT_PLUGIN = 'rabbitmq_event_exchange';
@@ -61,13 +61,17 @@ export class Announcements {
     this.isEventsOn = false;
   }
 
+  observe(observer: EventObserver | null): void {
+    this.events.observe(observer);
+  }
+
   private async open(): Promise<void> {
     const { options, metadata, broker, nodeName } = this.parts;
     const { log, clock, plugins } = options;
     const { defaultVhost } = options.config.values;
     metadata.subscribe({
       onChanges: (changes) => {
-        if (this.isEventsOn) this.events.onChanges(changes);
+        this.events.onChanges(changes);
         for (const { table, key, before } of changes) {
           if (table !== 'vhosts' || before !== null || (key !== defaultVhost && key !== this.eventVhost)) continue;
           // Deferred, so that nothing is proposed while the metadata applies a command.

@@ -3,7 +3,7 @@
  *
  * Every node sees all changes of the metadata, and one of them publishes each: the first that is up, in the order of
  * their ids. All nodes agree on it, because the state of nodes is part of the metadata. What clients do is published by
- * their own node. While nothing is bound to the exchange, no event is made.
+ * their own node. While nothing is bound to the exchange and there is no observer, no event is made.
  */
 import type { Change } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
@@ -19,6 +19,8 @@ import { type BrokerEvent, event } from './event.ts';
 
 const NO_BODY = Buffer.alloc(0);
 export const EVENT_EXCHANGE = 'amq.rabbitmq.event';
+
+export type EventObserver = (event: BrokerEvent, nowMs: number) => void;
 
 export interface EventExchangeParts {
   readonly nodeId: string;
@@ -37,6 +39,8 @@ export interface EventExchangeParts {
 export class EventExchange implements MetadataListener, ClientEventListener, AlarmListener {
   private readonly parts: EventExchangeParts;
   private isWanted = false;
+  private isOpen = false;
+  private observer: EventObserver | null = null;
   private raisedAlarms: readonly string[] = [];
 
   constructor(parts: EventExchangeParts) {
@@ -45,21 +49,24 @@ export class EventExchange implements MetadataListener, ClientEventListener, Ala
 
   /** Subscribe it to the metadata after the broker. */
   start(): void {
-    this.raisedAlarms = this.parts.alarmNames();
-    this.parts.alarms.subscribe(this);
-    this.updateWanted();
+    this.change(true, this.observer);
   }
 
   stop(): void {
-    this.parts.alarms.unsubscribe(this);
-    this.isWanted = false;
-    this.parts.clients.listener = null;
+    this.change(false, this.observer);
+  }
+
+  /** The observer gets the events of this node and all changes of the metadata, even if the exchange is not open. */
+  observe(observer: EventObserver | null): void {
+    this.change(this.isOpen, observer);
   }
 
   onChanges(changes: readonly Change[]): void {
+    if (!this.isOpen && this.observer === null) return;
     if (changes.some(({ table }) => table === 'bindings' || table === 'exchanges')) this.updateWanted();
-    if (!this.isWanted || !this.isPublisher()) return;
-    for (const change of changes) this.announce(() => eventsOfChange(change));
+    const isPublished = this.isWanted && this.isPublisher();
+    if (!isPublished && this.observer === null) return;
+    for (const change of changes) this.announce(() => eventsOfChange(change), isPublished);
   }
 
   onLogin(login: LoginEvent): void {
@@ -84,22 +91,34 @@ export class EventExchange implements MetadataListener, ClientEventListener, Ala
     const node = this.parts.nodeName;
     for (const source of ['memory', 'disk']) {
       const isRaised = names.includes(source);
-      if (isRaised === this.raisedAlarms.includes(source) || !this.isWanted) continue;
+      if (isRaised === this.raisedAlarms.includes(source)) continue;
       this.announce(() => [event(`alarm.${isRaised ? 'set' : 'cleared'}`, { source, node })]);
     }
     this.raisedAlarms = names;
   }
 
-  private announce(make: () => readonly BrokerEvent[]): void {
+  private change(isOpen: boolean, observer: EventObserver | null): void {
+    const { alarms } = this.parts;
+    this.isOpen = isOpen;
+    this.observer = observer;
+    this.raisedAlarms = this.parts.alarmNames();
+    alarms.unsubscribe(this);
+    if (isOpen || observer !== null) alarms.subscribe(this);
+    this.updateWanted();
+  }
+
+  private announce(make: () => readonly BrokerEvent[], isPublished = this.isWanted): void {
     const nowMs = this.parts.nowMs();
+    if (this.observer !== null) for (const made of make()) this.observer(made, nowMs);
+    if (!isPublished) return;
     const messages = (): readonly AnnouncedMessage[] => make().map((made) => messageOf(made, nowMs));
     this.parts.announcer.announce({ vhost: this.parts.vhost, exchange: EVENT_EXCHANGE, messages });
   }
 
   private updateWanted(): void {
     const { announcer, vhost, clients } = this.parts;
-    this.isWanted = announcer.isWanted(vhost, EVENT_EXCHANGE);
-    clients.listener = this.isWanted ? this : null;
+    this.isWanted = this.isOpen && announcer.isWanted(vhost, EVENT_EXCHANGE);
+    clients.listener = this.isWanted || this.observer !== null ? this : null;
   }
 
   private isPublisher(): boolean {

@@ -42,11 +42,14 @@ export class Listener {
   readonly port: number;
   readonly tls: AcceptSteps['tls'];
   private readonly server: Server;
+  private readonly options: ListenerOptions;
+  private isClosed = false;
 
-  private constructor(host: string | null, port: number, tls: AcceptSteps['tls'], server: Server) {
+  private constructor(host: string | null, port: number, options: ListenerOptions, server: Server) {
     this.host = host;
     this.port = port;
-    this.tls = tls;
+    this.tls = options.tls;
+    this.options = options;
     this.server = server;
   }
 
@@ -73,11 +76,19 @@ export class Listener {
     server.on('error', (error) => context.log.warning(`a connection could not be accepted: ${error.message}`));
     const bound = server.address();
     const port = bound !== null && typeof bound === 'object' ? bound.port : address.port;
-    return new Listener(address.host, port, options.tls, server);
+    return new Listener(address.host, port, options, server);
+  }
+
+  /** Closes or reopens the port. Connections stay open. @throws ListenFault */
+  async setListening(isOn: boolean): Promise<void> {
+    if (this.isClosed || isOn === this.server.listening) return;
+    if (isOn) await listen(this.server, this, this.options);
+    if (!isOn || this.isClosed) this.server.close();
   }
 
   /** Stops accepting connections. Existing ones stay open. */
   close(): void {
+    this.isClosed = true;
     this.server.close();
   }
 }
@@ -94,12 +105,13 @@ function once(run: () => void): () => void {
 function listen(server: Server, address: ListenerAddress, { backlog }: ListenerOptions): Promise<void> {
   const { host, port } = address;
   return new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
+    const onError = (error: NodeJS.ErrnoException): void => {
       const code = error.code ?? 'unknown';
       reject(new ListenFault(listenText(address, code, error.message), code));
-    });
+    };
+    server.once('error', onError);
     server.listen(host === null ? { port, backlog } : { host, port, backlog }, () => {
-      server.removeAllListeners('error');
+      server.off('error', onError);
       resolve();
     });
   });

@@ -30,6 +30,8 @@ export interface ClusterPeers {
   forget(name: string, done: (why: string | null) => void): void;
   /** Transfers this node's leaderships where possible, within a time limit. Called before a stop. */
   handOver(): Promise<void>;
+  /** Transfers the leaderships of queues where possible. This node continues to lead the other queues. */
+  shedLeaders(): Promise<void>;
   /** Returns the listener for other nodes. */
   listener(): ListenerStatus;
 }

@@ -3,10 +3,8 @@
  * unless they say otherwise.
  */
 
-import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { listenerProtocolOf } from '../../admin/listener-names.ts';
-import type { Fields } from '../../admin/objects/cluster-survey.ts';
-import { Slices } from '../../admin/objects/slices.ts';
+import { type CriticalRule, criticalQueues } from '../../admin/maintenance/critical-queues.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
 import { resourceText } from '../../broker/declare/names.ts';
 import type { JsonObject } from '../json-input.ts';
@@ -65,25 +63,14 @@ export const healthRoutes: readonly Route[] = [
   criticalCheck(
     '/api/health/checks/node-is-quorum-critical',
     'Checks that quorum queues keep a majority if this node stops.',
-    {
-      reason: 'There are quorum queues that would lose their quorum if the target node is shut down',
-      columns: ['members', 'online'],
-      isCritical: ({ members, online }, node) =>
-        Array.isArray(members) &&
-        Array.isArray(online) &&
-        online.includes(node) &&
-        online.length - 1 <= members.length / 2,
-    },
+    'quorum',
+    'There are quorum queues that would lose their quorum if the target node is shut down',
   ),
   criticalCheck(
     '/api/health/checks/node-is-mirror-sync-critical',
     'Checks that the mirrored queues which this node leads have a synchronised mirror.',
-    {
-      reason: 'There are classic mirrored queues without online synchronised mirrors',
-      columns: ['synchronised_slave_pids'],
-      isCritical: ({ synchronised_slave_pids: mirrors }, node, leader) =>
-        leader === node && Array.isArray(mirrors) && mirrors.length === 0,
-    },
+    'mirror',
+    'There are classic mirrored queues without online synchronised mirrors',
   ),
 ];
 
@@ -107,26 +94,14 @@ function alarmAnswer(nodes: readonly { readonly node: string; readonly alarms: r
   return json({ status: 'failed', reason: 'There are alarms in effect in the cluster', alarms }, 503);
 }
 
-/** Finds the queues that need this node. */
-interface CriticalRule {
-  readonly reason: string;
-  readonly columns: readonly string[];
-  isCritical(row: Fields, node: string, leader: string): boolean;
-}
-
 const QUEUES_NAMED_MAX = 100;
 
 /** The status covers all queues. The response names only queues that the user may see. */
-function criticalCheck(path: string, summary: string, { reason, columns, isCritical }: CriticalRule): Route {
+function criticalCheck(path: string, summary: string, rule: CriticalRule, reason: string): Route {
   const handle: Route['handle'] = async (request, operations) => {
     const { objects, node } = operations;
     if (objects.declared.size('nodes') === 1) return json({ ...OK, reason: 'single node cluster' });
-    const survey = objects.survey();
-    const critical: QueueDefinition[] = [];
-    for await (const batch of new Slices().batches(await objects.sortedQueues())) {
-      const rows = await survey.queues(batch, columns);
-      critical.push(...batch.filter((queue, i) => isCritical(rows[i]!, node.name, survey.nodeOf(queue))));
-    }
+    const critical = await criticalQueues(objects, node.name, rule);
     if (critical.length === 0) return json(OK);
     const visible = new Set(await listedVhosts(request, operations));
     const queues = critical

@@ -37,6 +37,11 @@ export class PluginPort {
     );
   }
 
+  /** @throws ListenFault */
+  async setListening(isOn: boolean): Promise<void> {
+    await this.listener?.setListening(isOn);
+  }
+
   status(): ListenerStatus {
     const { address, protocol, purpose } = this.plan;
     const status = { interface: address.host ?? '[::]', port: this.listener?.port ?? address.port, protocol, purpose };

@@ -30,6 +30,7 @@ export class ProtocolPorts {
   private readonly parts: ProtocolPortsParts;
   private readonly enabled = new Map<ProtocolPlugin, PluginPort[]>();
   private unsubscribe: (() => void) | null = null;
+  private isListening = true;
   private isClosed = false;
   private changing: Promise<void> = Promise.resolve();
   private service: Promise<ProtocolService> | null = null;
@@ -48,6 +49,12 @@ export class ProtocolPorts {
 
   status(): readonly ListenerStatus[] {
     return [...this.enabled.values()].flat().map((port) => port.status());
+  }
+
+  /** Also applies to the ports of plugins that are enabled later. @throws ListenFault */
+  async setListening(isOn: boolean): Promise<void> {
+    this.isListening = isOn;
+    for (const port of [...this.enabled.values()].flat()) await port.setListening(isOn);
   }
 
   /** Closes all ports. The caller closes the connections, and then calls `stop`. */
@@ -106,6 +113,7 @@ export class ProtocolPorts {
     const port = new PluginPort(plan, await this.stepsOf(plan), this.parts.context, () => this.startService());
     try {
       await port.listen();
+      await port.setListening(this.isListening);
       return port;
     } catch (error) {
       this.closePort(port);

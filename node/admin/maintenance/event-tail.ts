@@ -1,0 +1,53 @@
+/** Keeps the latest events of the node for readers that poll. It records nothing while there is no reader. */
+import type { BrokerEvent } from '../../events/event.ts';
+import type { EventObserver } from '../../events/event-exchange.ts';
+import { plainTable } from '../plain-table.ts';
+
+/** Total length of the kept events. They fit into one gRPC message. */
+const CHARACTERS_MAX = 250_000;
+/** Recording ends this long after the last read. */
+const IDLE_MS = 10_000;
+
+export interface EventPage {
+  /** JSON objects, oldest first. */
+  readonly events: readonly string[];
+  /** The cursor for the next read. */
+  readonly cursor: number;
+  /** Events that were dropped before this reader came for them. */
+  readonly lostCount: number;
+}
+
+export class EventTail {
+  private readonly observe: (observer: EventObserver | null) => void;
+  private events: string[] = [];
+  private characters = 0;
+  private end = 1;
+  private idle: NodeJS.Timeout | null = null;
+
+  constructor(observe: (observer: EventObserver | null) => void) {
+    this.observe = observe;
+  }
+
+  /** @param cursor 0 starts at the present */
+  read(cursor: number): EventPage {
+    if (this.idle === null) this.observe((event, nowMs) => this.add(event, nowMs));
+    this.idle = this.idle?.refresh() ?? setTimeout(() => this.stop(), IDLE_MS).unref();
+    const index = this.events.length - (cursor === 0 ? 0 : this.end - cursor);
+    return { events: this.events.slice(Math.max(0, index)), cursor: this.end, lostCount: Math.max(0, -index) };
+  }
+
+  private stop(): void {
+    this.observe(null);
+    this.idle = null;
+    this.events = [];
+    this.characters = 0;
+  }
+
+  private add({ key, headers }: BrokerEvent, nowMs: number): void {
+    const json = JSON.stringify({ ...plainTable(headers), event: key.replaceAll('.', '_'), timestamp_in_ms: nowMs });
+    this.events.push(json);
+    this.end++;
+    this.characters += json.length;
+    while (this.characters > CHARACTERS_MAX) this.characters -= this.events.shift()!.length;
+  }
+}

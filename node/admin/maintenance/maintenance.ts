@@ -1,0 +1,113 @@
+/**
+ * Operations that change how this node runs until its broker restarts: alarm limits, suspended listeners and
+ * maintenance mode.
+ *
+ * Source: RabbitMQ's guides on alarms and upgrades.
+ */
+import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { diskLimit } from '../../alarms/disk-monitor.ts';
+import { memoryLimits } from '../../alarms/memory-monitor.ts';
+import { totalMemoryBytes } from '../../alarms/total-memory.ts';
+import type { Watermark } from '../../config/settings/limits.ts';
+import { byteSize, fraction } from '../../config/values.ts';
+import { ListenFault } from '../../protocols/listener.ts';
+import { propose } from '../metadata-proposer.ts';
+import type { NodeParts } from '../node-operations.ts';
+import { Slices } from '../objects/slices.ts';
+import { AdminRefusal } from '../operations.ts';
+
+/** The highest free disk space limit, as a multiple of the memory. */
+const DISK_MULTIPLE_MAX = 1000;
+
+export class Maintenance {
+  private readonly parts: NodeParts;
+  private changing: Promise<void> = Promise.resolve();
+
+  constructor(parts: NodeParts) {
+    this.parts = parts;
+  }
+
+  /** @throws AdminRefusal invalid */
+  setMemoryLimit(text: string, isRelative: boolean): void {
+    this.parts.alarms.memory.setLimits(memoryLimits(watermarkOf(text, isRelative, 1), totalMemoryBytes()));
+  }
+
+  /** @throws AdminRefusal invalid */
+  async setDiskLimit(text: string, isRelative: boolean): Promise<void> {
+    const { alarms, stores, options } = this.parts;
+    const watermark = watermarkOf(text, isRelative, DISK_MULTIPLE_MAX);
+    const { bytes, warning } = diskLimit(watermark, true, stores.writeBufferBytes, totalMemoryBytes());
+    if (warning !== null) options.log.warn(warning);
+    await alarms.disk?.setLimit(bytes);
+  }
+
+  async setDiskMonitoring(isOn: boolean): Promise<void> {
+    const { alarms, warnings } = this.parts;
+    await alarms.disk?.setActive(isOn);
+    if (isOn) warnings.clear('disk monitoring');
+    else warnings.raise('disk monitoring', 'free disk space is not monitored; run activate_free_disk_space_monitoring');
+  }
+
+  /** Closes or reopens the ports for clients. Connections stay open. @throws AdminRefusal unavailable */
+  setListening(isOn: boolean): Promise<void> {
+    return this.inOrder(() => this.listen(isOn));
+  }
+
+  /** @throws AdminRefusal unavailable */
+  setMaintenanceMode(isOn: boolean): Promise<void> {
+    return this.inOrder(() => (isOn ? this.drain() : this.revive()));
+  }
+
+  private async drain(): Promise<void> {
+    const { metadata, stores: { nodeId, incarnation }, broker, peers } = this.parts;
+    this.refuseIfLeaving();
+    await propose(metadata, { type: 'drain-node', nodeId, incarnation, isLeaving: false });
+    await this.listen(false);
+    for await (const batch of new Slices().batches([...broker.connections.all()])) {
+      for (const connection of batch) connection.close('Node was put into maintenance mode');
+    }
+    await peers?.shedLeaders();
+  }
+
+  private async revive(): Promise<void> {
+    const { metadata, stores: { nodeId, incarnation } } = this.parts;
+    this.refuseIfLeaving();
+    await this.listen(true);
+    if (metadata.view.get('nodes', nodeId)?.drain === undefined) return;
+    if (!hasFeature(metadata.view, 'revived_nodes')) {
+      const text = 'the node accepts clients, but needs the feature flag revived_nodes to lead queues again';
+      throw new AdminRefusal('unavailable', `${text}: upgrade all nodes, or restart this one`);
+    }
+    await propose(metadata, { type: 'revive-node', nodeId, incarnation });
+  }
+
+  private refuseIfLeaving(): void {
+    const { metadata, stores, name } = this.parts;
+    if (metadata.view.get('nodes', stores.nodeId)?.drain?.isLeaving !== true) return;
+    throw new AdminRefusal('unavailable', `${name} is leaving the cluster`);
+  }
+
+  private async listen(isOn: boolean): Promise<void> {
+    const { frontEnds, warnings } = this.parts;
+    try {
+      await frontEnds.setListening(isOn);
+    } catch (error) {
+      throw error instanceof ListenFault ? new AdminRefusal('unavailable', error.message) : error;
+    }
+    if (isOn) warnings.clear('suspended listeners');
+    else warnings.raise('suspended listeners', 'clients cannot connect; run resume_listeners, or revive after drain');
+  }
+
+  private inOrder(change: () => Promise<void>): Promise<void> {
+    const done = this.changing.then(change);
+    this.changing = done.catch(() => {}); // the caller gets the error
+    return done;
+  }
+}
+
+function watermarkOf(text: string, isRelative: boolean, fractionMax: number): Watermark {
+  const type = isRelative ? fraction(0, fractionMax) : byteSize;
+  const value = type.parse(text);
+  if (value === null) throw new AdminRefusal('invalid', `${text}: expected ${type.expected}`);
+  return isRelative ? { type: 'relative', fraction: value } : { type: 'absolute', bytes: value };
+}
