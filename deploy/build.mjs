@@ -43,7 +43,8 @@ copyProto();
 noteLicences(packagesOf([...(await bundle()), ...(await bundleUi())]));
 cpSync(join(root, 'node/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
-await writeConfigurationDoc();
+await writeDoc('docs/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
+await writeDoc('docs/commands.md', 'node/cli/catalogue/commands-doc.js', 'commandsDoc');
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.
 writeFileSync(join(dist, 'stamp'), `${startedAt.toISOString()}\n`);
 utimesSync(join(dist, 'stamp'), startedAt, startedAt);
@@ -160,10 +161,9 @@ function publishDeclarations(entry) {
   }
 }
 
-// Generates docs/configuration.md.
-async function writeConfigurationDoc() {
-  const target = join(root, 'docs/configuration.md');
-  const { configurationDoc } = await import(new URL('../dist/node/config/configuration-doc.js', import.meta.url).href);
-  const content = configurationDoc();
+// Generates a page of the documentation with the function `name` of a built module.
+async function writeDoc(page, module, name) {
+  const target = join(root, page);
+  const content = (await import(new URL(`../dist/${module}`, import.meta.url).href))[name]();
   if (existsSync(target) && readFileSync(target, 'utf8') !== content) writeFileSync(target, content);
 }

@@ -6,6 +6,8 @@ import { HIDDEN, hideUrlSecrets, isSecretName } from './config/secret.ts';
 
 /** Commands of warrenctl whose arguments may contain a password. */
 const SECRET_COMMANDS: ReadonlySet<string> = new Set([
+  'add_signing_key',
+  'add_uaa_key',
   'add_user',
   'authenticate_user',
   'change_password',

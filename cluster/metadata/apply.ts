@@ -13,7 +13,16 @@ import { BatchApplication, type SimpleCommand } from './apply-batch.ts';
 import { declareBinding, deleteBinding } from './apply-binding.ts';
 import { declareExchange, deleteExchange } from './apply-exchange.ts';
 import { endMqttSession, putMqttSession } from './apply-mqtt-session.ts';
-import { drainNode, endLife, nodeDown, nodeUp, raiseFeatureLevel, registerNode, removeNode, reviveNode } from './apply-node.ts';
+import {
+  drainNode,
+  endLife,
+  nodeDown,
+  nodeUp,
+  raiseFeatureLevel,
+  registerNode,
+  removeNode,
+  reviveNode,
+} from './apply-node.ts';
 import { deleteParameter, deletePolicy, putParameter, putPolicy } from './apply-policy.ts';
 import { declareQueue, deleteQueue, endConnection } from './apply-queue.ts';
 import { type Removal, RemovalApplication, removeAtOnce } from './apply-removal.ts';

@@ -2,7 +2,7 @@
  * Opens the access control of a node: the backends of its configuration, with the cache for what they answer. While it is
  * open, connections are closed when their login expires.
  */
-import { randomBytes } from 'node:crypto';
+import { type KeyObject, randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { NodeOptions } from '../node-options.ts';
 import { StartError } from '../node-options.ts';
@@ -23,6 +23,8 @@ export interface GuardedBroker {
 
 export interface OpenAccess {
   readonly attempts: LoginAttempts;
+  /** Adds or replaces a key that verifies OAuth 2 tokens. */
+  addSigningKey(id: string, key: KeyObject): void;
   /** Returns the access control for the listeners of a protocol. It counts logins and slows down wrong passwords. */
   forProtocol(protocol: string): Access;
   /** Drops all cached answers of other servers, and calls the listeners of `onRevoked`. */
@@ -44,6 +46,7 @@ export async function openAccess(
   const onNote = (note: string): void => log.warn(note);
   const stopping = new AbortController();
   const context = {
+    signingKeys: new Map<string, KeyObject>(),
     stopped: stopping.signal,
     config: config.values,
     view,
@@ -71,6 +74,10 @@ export async function openAccess(
   const revokedListeners: ((user: string) => void)[] = [];
   return {
     attempts,
+    addSigningKey: (id, key) => {
+      context.signingKeys.set(id, key);
+      answers.clear();
+    },
     forProtocol: (protocol) => guarded(access, protocol, limit, attempts),
     revoke: (user) => {
       answers.clear();

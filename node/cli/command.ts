@@ -80,4 +80,11 @@ export function command(declaration: Declaration & { readonly args: number | rea
   return { ownOptions: [], hasVhost: false, banner: () => null, check: () => {}, ...rest, argsMin, argsMax };
 }
 
+/** Creates a command that needs no node. */
+export function localCommand(
+  declaration: Omit<Parameters<typeof command>[0], 'run'> & { run(context: OfflineContext): Promise<void> },
+): CliCommand {
+  return command({ ...declaration, isLocal: true, runOffline: declaration.run });
+}
+
 export type { Fields };

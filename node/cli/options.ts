@@ -2,6 +2,7 @@
  * The command line of warrenctl, with rabbitmqctl's options, which may be before or after the command's name.
  * In: words. Out: command, arguments, options, and the list of given options, or a UsageMistake.
  */
+import { withLongFlags } from './catalogue/short-flags.ts';
 import { Command, CommanderError, Option } from './commander.ts';
 import { type FormatterName, formatterNames } from './formatters.ts';
 
@@ -89,11 +90,36 @@ const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--to-exchange <exchange>', 'toExchange'],
   ['--to-routing-key <key>', 'toRoutingKey'],
   ['--to-origin', 'toOrigin'],
+  ['--address-family <family>', 'addressFamily'],
+  ['--listener-address <ip>', 'listenerAddress'],
+  ['--object-type <type>', 'objectType'],
+  ['--pattern <pattern>', 'pattern'],
+  ['--queue-timeout <timeout>', 'queueTimeout'],
+  ['--limit <count>', 'limit'],
+  ['--per-connection-delay <ms>', 'perConnectionDelay'],
+  ['--membership <membership>', 'membership'],
+  ['--experimental', 'experimental'],
+  ['--wait', 'wait'],
+  ['--skip-wait', 'skipWait'],
+  ['--json <key>', 'json'],
+  ['--pem <key>', 'pem'],
+  ['--pem-file <file>', 'pemFile'],
+  ['--list-commands', 'listCommands'],
   ['--disc', 'disc'],
   ['--ram', 'ram'],
   ['--service-account <directory>', 'serviceAccount'],
   ['--queue <queue>', 'queue'],
 ];
+
+/** Commands whose time limit is not 60 s by default, as in RabbitMQ. */
+const DEFAULT_TIMEOUTS = new Map([
+  ['await_startup', '300'],
+  ['await_online_quorum_plus_one', '120'],
+  ['await_online_synchronized_mirror', '120'],
+  ['close_all_connections', 'infinity'],
+  ['close_all_user_connections', 'infinity'],
+  ['consume_event_stream', 'infinity'],
+]);
 
 /** Returns the flag that the user types, for example `--if-empty` for `ifEmpty`. */
 export function flagOfOwnOption(name: string): string {
@@ -132,18 +158,24 @@ function joined(value: string, former: unknown): string {
   return typeof former === 'string' ? `${former}${VALUE_SEPARATOR}${value}` : value;
 }
 
+/** Returns the first word that is neither an option nor its value, or ''. The options may be invalid. */
+export function commandNameOf(words: readonly string[]): string {
+  const withValue = newProgram().options.flatMap(({ required, short, long }) => (required ? [short, long] : []));
+  return words.find((word, index) => !word.startsWith('-') && !withValue.includes(words[index - 1] ?? '')) ?? '';
+}
+
 /** @throws UsageMistake */
 export function parseLine(words: readonly string[]): ParsedLine {
   const program = newProgram();
   try {
-    program.parse([...words], { from: 'user' });
+    program.parse([...withLongFlags(commandNameOf(words), words)], { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     throw new UsageMistake(textOf(error));
   }
   const given = program.opts<Record<string, unknown>>();
   const [command, ...args] = program.args;
-  given['timeout'] ??= command === 'await_startup' ? '300' : '60'; // as in rabbitmqctl
+  given['timeout'] ??= DEFAULT_TIMEOUTS.get(command ?? '') ?? '60';
   return { command: command ?? null, args, options: optionsOf(given) };
 }
 

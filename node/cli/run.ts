@@ -8,6 +8,8 @@ import { nearest } from '../config/did-you-mean.ts';
 import { withoutSecrets } from '../process-title.ts';
 import { rabbitmqVersion, warrenVersion } from '../version.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
+import { autocompleteCommand } from './catalogue/autocomplete.ts';
+import { whyUnavailable } from './catalogue/unavailable.ts';
 import type { CliCommand, CliWorld, CommandContext } from './command.ts';
 import { accessCommands } from './commands/access.ts';
 import { administrationCommands } from './commands/administration.ts';
@@ -27,9 +29,18 @@ import { podCommands } from './commands/pod.ts';
 import { replicaCommands } from './commands/replicas.ts';
 import { reportCommands } from './commands/report.ts';
 import { tlsCommands } from './commands/tls.ts';
+import { diagnosticsCommands } from './diagnostics/all.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
 import { bold, createTableSink, isForPeople } from './formatters.ts';
-import { type CliOptions, flagOfOwnOption, type ParsedLine, parseLine, UsageMistake } from './options.ts';
+import { maintenanceCommands } from './maintenance/all.ts';
+import {
+  type CliOptions,
+  commandNameOf,
+  flagOfOwnOption,
+  type ParsedLine,
+  parseLine,
+  UsageMistake,
+} from './options.ts';
 import { mqttCommands } from './plugins/commands-mqtt.ts';
 import { pluginCommands } from './plugins/commands-plugins.ts';
 import { retainedCommands } from './plugins/commands-retained.ts';
@@ -62,17 +73,25 @@ export const cliCommands: readonly CliCommand[] = [
   ...limitCommands,
   ...changeCommands,
   ...administrationCommands,
+  ...diagnosticsCommands,
+  ...maintenanceCommands,
+  autocompleteCommand(() => cliCommands),
 ];
 
 const usageHead = 'warrenctl [--node <node>] [--address <host:port>] [--timeout <timeout>] [--quiet]';
 
 export async function runCli(words: readonly string[], world: CliWorld): Promise<ExitCode> {
+  const advice = whyUnavailable(commandNameOf(words));
+  if (advice !== null) {
+    world.writeErr(`${advice}\n`);
+    return ExitCode.unavailable;
+  }
   let line: ParsedLine;
   try {
     line = parseLine(words);
   } catch (error) {
     if (!(error instanceof UsageMistake)) throw error;
-    return usageFailure(world, words, error.message, commandOf(words.find((word) => !word.startsWith('-')) ?? ''));
+    return usageFailure(world, words, error.message, commandOf(commandNameOf(words)));
   }
   const { command: name, args, options } = line;
   if (options.isVersion) {
@@ -134,6 +153,8 @@ async function execute(
     return ExitCode.ok;
   } catch (error) {
     if (error instanceof LinkFault) showBanner(guessedName(options, world));
+    if (error instanceof LinkFault && error.kind === 'unreachable' && options.own['idempotent'] === true)
+      return ExitCode.ok;
     return failure(error, command, words, options, world);
   } finally {
     node?.link.close();
@@ -164,7 +185,7 @@ function failure(
   if (error instanceof NodeRefusal && (error.kind === 'app-running' || error.kind === 'app-stopped')) {
     return usageFailure(world, words, error.message, command, 'Error');
   }
-  if (error instanceof CommandFailure && error.exitCode === ExitCode.data) {
+  if (error instanceof CommandFailure && error.exitCode === ExitCode.data && !error.isBare) {
     usageFailure(world, words, error.message, command);
     return ExitCode.data;
   }

@@ -11,6 +11,7 @@ export const pluginMethods: Readonly<Record<string, AdminMethod>> = {
     handle: ({ process: { plugins, appState } }) => ({
       configured: plugins.configured(),
       enabled: plugins.enabled(),
+      file: plugins.file ?? '',
       isRunning: appState === 'running',
     }),
   },

@@ -13,11 +13,15 @@ export type PluginAction = (typeof PLUGIN_ACTIONS)[number];
 
 /** Keeps the configured plugins. Both methods throw an AdminRefusal that names the file and the problem. */
 export interface PluginStore {
+  /** Absent if the names are kept in memory. */
+  readonly path?: string;
   read(): readonly string[];
   write(names: readonly string[]): void;
 }
 
 export interface PluginOperations {
+  /** The path of the plugins file, or null. */
+  readonly file: string | null;
   /** Returns the stored names. They may have been changed offline since the node started. */
   configured(): readonly string[];
   /** Returns the names of the enabled plugins, sorted. */
@@ -44,6 +48,10 @@ export class Plugins implements PluginOperations {
   constructor(names: readonly string[], store: PluginStore = memoryStore(names)) {
     this.names = effectivePlugins(names);
     this.store = store;
+  }
+
+  get file(): string | null {
+    return this.store.path ?? null;
   }
 
   isEnabled(name: string): boolean {

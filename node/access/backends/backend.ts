@@ -2,6 +2,7 @@
  * What a backend of `auth_backends` does: it authenticates users, authorises users that another backend has
  * authenticated, or both.
  */
+import type { KeyObject } from 'node:crypto';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import type { NodeConfig } from '../../config/config.ts';
@@ -25,6 +26,8 @@ export interface Backend {
 
 /** The parts of the node that backends use. */
 export interface BackendContext {
+  /** The static OAuth 2 keys by id. The backend adds the configured ones, and operators may add more. */
+  readonly signingKeys: Map<string, KeyObject>;
   readonly config: NodeConfig;
   readonly view: MetadataView;
   readonly permissions: InternalPermissions;

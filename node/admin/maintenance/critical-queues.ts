@@ -14,7 +14,10 @@ const RULES = {
   quorum: {
     columns: ['members', 'online'],
     isCritical: ({ members, online }, node) =>
-      Array.isArray(members) && Array.isArray(online) && online.includes(node) && online.length - 1 <= members.length / 2,
+      Array.isArray(members) &&
+      Array.isArray(online) &&
+      online.includes(node) &&
+      online.length - 1 <= members.length / 2,
   },
   /** Mirrored queues that the node leads without a synchronised mirror. */
   mirror: {
@@ -26,7 +29,11 @@ const RULES = {
 
 export type CriticalRule = keyof typeof RULES;
 
-export async function criticalQueues(objects: ObjectOperations, nodeName: string, rule: CriticalRule): Promise<readonly QueueDefinition[]> {
+export async function criticalQueues(
+  objects: ObjectOperations,
+  nodeName: string,
+  rule: CriticalRule,
+): Promise<readonly QueueDefinition[]> {
   const { columns, isCritical }: Rule = RULES[rule];
   const survey = objects.survey();
   const critical: QueueDefinition[] = [];

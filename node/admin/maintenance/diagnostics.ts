@@ -38,7 +38,11 @@ export class Diagnostics {
 
   /** Returns the queues that fail a check: quorum, mirror or sync. A single node passes. @throws AdminRefusal invalid */
   async criticalQueues(check: string): Promise<readonly QueueDefinition[]> {
-    const { name, stores: { nodeId }, metadata } = this.parts;
+    const {
+      name,
+      stores: { nodeId },
+      metadata,
+    } = this.parts;
     if (check !== 'quorum' && check !== 'mirror' && check !== 'sync') {
       throw new AdminRefusal('invalid', `${check}: expected quorum, mirror or sync`);
     }
@@ -59,7 +63,8 @@ export class Diagnostics {
       const kind = isExchange ? 'exchange' : 'queue';
       throw new AdminRefusal(`no-${kind}`, `no ${kind} '${name}' in vhost '${vhost}'`);
     }
-    const subject: PolicySubject = queue === null ? { kind: 'exchange', name } : { kind: 'queue', type: queue.type, name };
+    const subject: PolicySubject =
+      queue === null ? { kind: 'exchange', name } : { kind: 'queue', type: queue.type, name };
     const policies = [...view.rows('policies')].filter((policy) => policy.vhost === vhost);
     return new PolicyMatcher(policies, []).matchingPolicies(subject);
   }

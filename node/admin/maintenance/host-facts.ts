@@ -12,12 +12,19 @@ export type HostFacts = Readonly<Record<'commandLine' | 'variables' | 'interface
 export function hostFacts(): HostFacts {
   return {
     commandLine: [withoutSecrets([process.execPath, ...process.execArgv, ...process.argv.slice(1)])],
-    variables: Object.keys(process.env).filter((name) => /^(RABBITMQ|WARREN)_/.test(name)).sort().map(variableLine),
+    variables: Object.keys(process.env)
+      .filter((name) => /^(RABBITMQ|WARREN)_/.test(name))
+      .sort()
+      .map(variableLine),
     interfaces: Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) => [
       `Interface ${name}`,
       ...addresses.map(({ address, netmask, mac }) => `  addr: ${address}, netmask: ${netmask}, hwaddr: ${mac}`),
     ]),
-    resolver: ['Lookup order: native', `Result order: ${getDefaultResultOrder()}`, `Name servers: ${getServers().join(', ')}`],
+    resolver: [
+      'Lookup order: native',
+      `Result order: ${getDefaultResultOrder()}`,
+      `Name servers: ${getServers().join(', ')}`,
+    ],
   };
 }
 

@@ -8,13 +8,26 @@ import { action, change, question } from '../method-kinds.ts';
 const QUEUES_NAMED_MAX = 1000;
 
 export const maintenanceMethods: Readonly<Record<string, AdminMethod>> = {
-  SetMemoryLimit: action(async ({ maintenance }, request) => (await maintenance()).setMemoryLimit(textOf(request, 'value'), flagOf(request, 'isRelative'))),
-  SetDiskLimit: action(async ({ maintenance }, request) => (await maintenance()).setDiskLimit(textOf(request, 'value'), flagOf(request, 'isRelative'))),
-  SetDiskMonitoring: action(async ({ maintenance }, request) => (await maintenance()).setDiskMonitoring(flagOf(request, 'isOn'))),
+  SetMemoryLimit: action(async ({ maintenance }, request) =>
+    (await maintenance()).setMemoryLimit(textOf(request, 'value'), flagOf(request, 'isRelative')),
+  ),
+  SetDiskLimit: action(async ({ maintenance }, request) =>
+    (await maintenance()).setDiskLimit(textOf(request, 'value'), flagOf(request, 'isRelative')),
+  ),
+  SetDiskMonitoring: action(async ({ maintenance }, request) =>
+    (await maintenance()).setDiskMonitoring(flagOf(request, 'isOn')),
+  ),
   SetListening: action(async ({ maintenance }, request) => (await maintenance()).setListening(flagOf(request, 'isOn'))),
-  SetMaintenanceMode: action(async ({ maintenance }, request) => (await maintenance()).setMaintenanceMode(flagOf(request, 'isOn'))),
+  SetMaintenanceMode: action(async ({ maintenance }, request) =>
+    (await maintenance()).setMaintenanceMode(flagOf(request, 'isOn')),
+  ),
+  AddSigningKey: action(async ({ maintenance }, request) =>
+    (await maintenance()).addSigningKey(textOf(request, 'id'), textOf(request, 'pemOrJson')),
+  ),
   CollectGarbage: action(async () => garbageCollector().collectAll()),
-  ResetStatistics: change(async ({ statistics }, request) => ({ names: (await statistics.reset(textOf(request, 'name') || null)).silentNodes })),
+  ResetStatistics: change(async ({ statistics }, request) => ({
+    names: (await statistics.reset(textOf(request, 'name') || null)).silentNodes,
+  })),
 
   CheckPassword: question(async ({ diagnostics }, request) => {
     const reason = await (await diagnostics()).checkPassword(textOf(request, 'name'), textOf(request, 'password'));
@@ -31,7 +44,9 @@ export const maintenanceMethods: Readonly<Record<string, AdminMethod>> = {
   }),
   MetadataStoreStatus: question(async ({ diagnostics }) => ({ ...(await diagnostics()).metadataStore() })),
   DiscoverPeers: question(async ({ diagnostics }) => ({ names: await (await diagnostics()).discoverPeers() })),
-  ReadEvents: question(async ({ diagnostics }, request) => ({ ...(await diagnostics()).events.read(numberOf(request, 'cursor')) })),
+  ReadEvents: question(async ({ diagnostics }, request) => ({
+    ...(await diagnostics()).events.read(numberOf(request, 'cursor')),
+  })),
   MemoryBreakdown: question(async ({ statistics, node }) => {
     const parts = Object.entries((await statistics.memory(node.name)) ?? {}).map(([name, bytes]) => ({ name, bytes }));
     return { parts: parts.filter(({ bytes }) => typeof bytes === 'number') };

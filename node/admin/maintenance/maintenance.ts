@@ -1,23 +1,21 @@
 /**
- * Operations that change how this node runs until its broker restarts: alarm limits, suspended listeners and
- * maintenance mode.
+ * Operations that change how this node runs until its broker restarts: alarm limits, signing keys, suspended
+ * listeners and maintenance mode.
  *
  * Source: RabbitMQ's guides on alarms and upgrades.
  */
 import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { parseKey } from '../../access/backends/oauth2/static-keys.ts';
 import { diskLimit } from '../../alarms/disk-monitor.ts';
 import { memoryLimits } from '../../alarms/memory-monitor.ts';
 import { totalMemoryBytes } from '../../alarms/total-memory.ts';
-import type { Watermark } from '../../config/settings/limits.ts';
-import { byteSize, fraction } from '../../config/values.ts';
+import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
+import { byteSize, type ValueType } from '../../config/values.ts';
 import { ListenFault } from '../../protocols/listener.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { NodeParts } from '../node-operations.ts';
 import { Slices } from '../objects/slices.ts';
 import { AdminRefusal } from '../operations.ts';
-
-/** The highest free disk space limit, as a multiple of the memory. */
-const DISK_MULTIPLE_MAX = 1000;
 
 export class Maintenance {
   private readonly parts: NodeParts;
@@ -29,13 +27,13 @@ export class Maintenance {
 
   /** @throws AdminRefusal invalid */
   setMemoryLimit(text: string, isRelative: boolean): void {
-    this.parts.alarms.memory.setLimits(memoryLimits(watermarkOf(text, isRelative, 1), totalMemoryBytes()));
+    this.parts.alarms.memory.setLimits(memoryLimits(watermarkOf(text, isRelative, memoryFraction), totalMemoryBytes()));
   }
 
   /** @throws AdminRefusal invalid */
   async setDiskLimit(text: string, isRelative: boolean): Promise<void> {
     const { alarms, stores, options } = this.parts;
-    const watermark = watermarkOf(text, isRelative, DISK_MULTIPLE_MAX);
+    const watermark = watermarkOf(text, isRelative, diskFraction);
     const { bytes, warning } = diskLimit(watermark, true, stores.writeBufferBytes, totalMemoryBytes());
     if (warning !== null) options.log.warn(warning);
     await alarms.disk?.setLimit(bytes);
@@ -46,6 +44,16 @@ export class Maintenance {
     await alarms.disk?.setActive(isOn);
     if (isOn) warnings.clear('disk monitoring');
     else warnings.raise('disk monitoring', 'free disk space is not monitored; run activate_free_disk_space_monitoring');
+  }
+
+  /** @throws AdminRefusal invalid */
+  addSigningKey(id: string, text: string): void {
+    try {
+      this.parts.access.addSigningKey(id, parseKey(text.trim()));
+    } catch {
+      // A refusal. The message of the parser is dropped, because it may quote the key.
+      throw new AdminRefusal('invalid', 'expected a public key or certificate in PEM format, or a JSON Web Key');
+    }
   }
 
   /** Closes or reopens the ports for clients. Connections stay open. @throws AdminRefusal unavailable */
@@ -59,7 +67,12 @@ export class Maintenance {
   }
 
   private async drain(): Promise<void> {
-    const { metadata, stores: { nodeId, incarnation }, broker, peers } = this.parts;
+    const {
+      metadata,
+      stores: { nodeId, incarnation },
+      broker,
+      peers,
+    } = this.parts;
     this.refuseIfLeaving();
     await propose(metadata, { type: 'drain-node', nodeId, incarnation, isLeaving: false });
     await this.listen(false);
@@ -70,7 +83,10 @@ export class Maintenance {
   }
 
   private async revive(): Promise<void> {
-    const { metadata, stores: { nodeId, incarnation } } = this.parts;
+    const {
+      metadata,
+      stores: { nodeId, incarnation },
+    } = this.parts;
     this.refuseIfLeaving();
     await this.listen(true);
     if (metadata.view.get('nodes', nodeId)?.drain === undefined) return;
@@ -105,8 +121,8 @@ export class Maintenance {
   }
 }
 
-function watermarkOf(text: string, isRelative: boolean, fractionMax: number): Watermark {
-  const type = isRelative ? fraction(0, fractionMax) : byteSize;
+function watermarkOf(text: string, isRelative: boolean, fraction: ValueType<number>): Watermark {
+  const type = isRelative ? fraction : byteSize;
   const value = type.parse(text);
   if (value === null) throw new AdminRefusal('invalid', `${text}: expected ${type.expected}`);
   return isRelative ? { type: 'relative', fraction: value } : { type: 'absolute', bytes: value };

@@ -45,6 +45,7 @@ export class ClusterTables implements TableOperations {
       }
       case 'connections':
       case 'channels': {
+        if (scope === 'local') return this.local.list(kind, vhost, columns, scope);
         const names = this.local.columnsOf(kind, columns);
         const listing = new Listing(this.view, this.peers, kind, names);
         return { columns: names, rows: this.connectionRows(listing, kind), notes: listing.notes };

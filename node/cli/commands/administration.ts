@@ -2,8 +2,9 @@
  * warrenctl commands for parameters, the cluster name, features, password hashes and the metadata of virtual hosts.
  * The texts are those of rabbitmqctl, but do not repeat passwords or the values of parameters.
  */
+import { newPasswordHash } from '../../access/password-hash.ts';
 import { textOf } from '../../admin/admin-codec.ts';
-import { type CliCommand, command } from '../command.ts';
+import { type CliCommand, command, type OfflineContext } from '../command.ts';
 import { UsageMistake } from '../options.ts';
 import { passwordOf } from './change.ts';
 import { printWhole } from './list.ts';
@@ -22,13 +23,14 @@ export const administrationCommands: readonly CliCommand[] = [
     name: 'hash_password',
     group: 'Users',
     usage: '[<password>]',
-    summary: 'Prints a salted hash of a password, made with the algorithm of the node',
+    summary: 'Prints a salted hash of a password, made with the algorithm of the node, or SHA-256 if it is down',
     args: [0, 1],
     run: async (context) => {
-      const password = await passwordOf(context, 0);
-      if (password === '') throw new UsageMistake('password cannot be empty');
+      const password = await passwordToHash(context);
       context.print(`${textOf(await context.link.call('HashPassword', { password }), 'passwordHash')}\n`);
     },
+    runOffline: async (context) =>
+      context.print(`${newPasswordHash(await passwordToHash(context), null).passwordHash}\n`),
   }),
   command({
     name: 'update_vhost_metadata',
@@ -130,3 +132,9 @@ export const administrationCommands: readonly CliCommand[] = [
       }),
   }),
 ];
+
+async function passwordToHash(context: OfflineContext): Promise<string> {
+  const password = await passwordOf(context, 0);
+  if (password === '') throw new UsageMistake('password cannot be empty');
+  return password;
+}

@@ -240,7 +240,7 @@ async function addUser(context: CommandContext): Promise<void> {
 }
 
 /** Returns an argument, or a line of standard input, which keeps the password out of the shell's history. */
-export async function passwordOf(context: CommandContext, index = 1): Promise<string> {
+export async function passwordOf(context: Pick<CommandContext, 'args' | 'world'>, index = 1): Promise<string> {
   const argument = context.args[index];
   if (argument !== undefined) return argument;
   context.world.writeErr('Password: \n');

@@ -22,7 +22,7 @@ export const clusterCommands: readonly CliCommand[] = [
     summary: 'Checks that a feature flag is enabled; flags are enabled as soon as every member supports them',
     argsMin: 1,
     argsMax: 1,
-    ownOptions: [],
+    ownOptions: ['experimental'],
     hasVhost: false,
     banner: ([name]) => (name === 'all' ? 'Enabling all feature flags ...' : `Enabling feature flag "${name}" ...`),
     check: () => {},

@@ -53,7 +53,8 @@ export const healthCommands = [
   command({
     name: 'check_port_connectivity',
     group,
-    usage: '',
+    usage: '[--address <ip>]',
+    ownOptions: ['listenerAddress'],
     summary: "Basic TCP connectivity health check for each listener's port on the target node",
     args: 0,
     banner: (_args, _options, nodeName) => `Testing TCP connections to all active listeners on node ${nodeName} ...`,
@@ -99,7 +100,13 @@ async function checkPorts(context: CommandContext): Promise<void> {
   const listeners = messagesOf(await link.call('Status', {}), 'listeners');
   const patienceMs = (options.timeoutSeconds * 1000) / (listeners.length + 1);
   const isOpen = await Promise.all(
-    listeners.map((listener) => world.canConnect(hostOf(listener), numberOf(listener, 'port'), patienceMs)),
+    listeners.map((listener) =>
+      world.canConnect(
+        String(options.own['listenerAddress'] ?? hostOf(listener)),
+        numberOf(listener, 'port'),
+        patienceMs,
+      ),
+    ),
   );
   const failed = listeners.filter((_listener, i) => isOpen[i] !== true);
   if (failed.length > 0) {
@@ -117,7 +124,7 @@ function hostOf(listener: Fields): string {
 }
 
 /** @param details for output formats that programs read */
-function pass({ isJson, options, print }: CommandContext, text: string, details: Fields): void {
+export function pass({ isJson, options, print }: CommandContext, text: string, details: Fields): void {
   if (isJson) print(`${JSON.stringify({ result: 'ok', ...details })}\n`);
   else if (!options.isSilent) print(`${text}\n`);
 }

@@ -4,9 +4,10 @@
  * Source: output of rabbitmq-queues 3.10.8 for a cluster of three.
  */
 import { type Fields, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
+import { choiceOption } from '../catalogue/command-parts.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { createTableSink } from '../formatters.ts';
-import { UsageMistake } from '../options.ts';
+import { type CliOptions, UsageMistake } from '../options.ts';
 
 const group = 'Quorum queues';
 const patternOptions = ['vhostPattern', 'queuePattern', 'errorsOnly'];
@@ -32,10 +33,10 @@ export const memberCommands: readonly CliCommand[] = [
     summary: 'Adds a quorum queue member (replica) on the given node.',
     argsMin: 2,
     argsMax: 2,
-    ownOptions: [],
+    ownOptions: ['membership'],
     hasVhost: true,
     banner: ([name, node]) => `Adding a replica for queue ${name} on node ${node}...`,
-    check: () => {},
+    check: (_args, options) => checkMembership(options),
     run: ({ link, args, options }) => call(link.call('AddMember', requestOf(args, options.vhost))),
   },
   {
@@ -58,10 +59,11 @@ export const memberCommands: readonly CliCommand[] = [
     summary: 'Grows quorum queue clusters by adding a member (replica) on the specified node for all matching queues',
     argsMin: 2,
     argsMax: 2,
-    ownOptions: patternOptions,
+    ownOptions: [...patternOptions, 'membership'],
     hasVhost: false,
     banner: ([node, strategy]) => `Growing ${strategy} quorum queues on ${node}...`,
-    check: ([, strategy]) => {
+    check: ([, strategy], options) => {
+      checkMembership(options);
       if (strategy !== 'all' && strategy !== 'even') {
         throw new UsageMistake(`"strategy '${strategy}' is not recognised."`);
       }
@@ -130,4 +132,9 @@ function report({ options, print, table }: CommandContext, reply: Fields): void 
     table.row([textOf(queue, 'vhost'), textOf(queue, 'name'), numberOf(queue, 'size'), result]);
   }
   table.end();
+}
+
+/** A new member counts as soon as it has caught up, so `non_voter` is not supported. */
+function checkMembership(options: CliOptions): void {
+  choiceOption(options, 'membership', ['promotable', 'voter']);
 }

@@ -1,5 +1,6 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { sizeFormat } from '../catalogue/command-parts.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { bold } from '../formatters.ts';
 
@@ -30,14 +31,13 @@ export const nodeCommands: readonly CliCommand[] = [
     ...plain,
     name: 'status',
     group: 'Monitoring, observability and health checks',
-    usage: '[--timeout <timeout>]',
+    usage: '[--unit <unit>] [--timeout <timeout>]',
+    ownOptions: ['unit'],
     summary: 'Displays status of a node',
     banner: (_args, _options, nodeName) => `Status of node ${nodeName} ...`,
     run: async (context) => {
       const status = await context.link.call('Status', {});
-      context.print(
-        context.isJson ? `${JSON.stringify(statusJson(status))}\n` : statusText(status, context.world.isTerminal),
-      );
+      context.print(context.isJson ? `${JSON.stringify(statusJson(status))}\n` : statusText(status, context));
     },
   },
   {
@@ -49,6 +49,17 @@ export const nodeCommands: readonly CliCommand[] = [
     argsMax: 1,
     ownOptions: ['idempotent'],
     banner: (_args, _options, nodeName) => `Stopping and halting node ${nodeName} ...`,
+    needs: () => 'nothing',
+    run: stop,
+  },
+  {
+    ...plain,
+    name: 'shutdown',
+    group: 'Nodes',
+    usage: '[--wait | --no-wait]',
+    summary: 'Stops the node, and waits until it does not answer any more',
+    ownOptions: ['wait', 'skipWait'],
+    banner: (_args, _options, nodeName) => `Shutting down RabbitMQ node ${nodeName} ...`,
     needs: () => 'nothing',
     run: stop,
   },
@@ -77,6 +88,7 @@ export const nodeCommands: readonly CliCommand[] = [
 /** Asks the process to stop, and waits until it stops answering. */
 async function stop({ link, options }: CommandContext): Promise<void> {
   await link.call('Stop', {});
+  if (options.own['skipWait'] === true) return;
   const untilMs = performance.now() + options.timeoutSeconds * 1000;
   while (performance.now() < untilMs) {
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -141,8 +153,8 @@ export function listenerLine(listener: Fields): string {
   return `Interface: ${host}, port: ${numberOf(listener, 'port')}, protocol: ${protocol}, purpose: ${purpose}`;
 }
 
-function statusText(status: Fields, isTerminal: boolean): string {
-  const gigabytes = (name: string): string => `${Number((numberOf(status, name) / 1e9).toFixed(4))} gb`;
+function statusText(status: Fields, { options, world: { isTerminal } }: CommandContext): string {
+  const sizeOf = (name: string): string => sizeFormat(options)(numberOf(status, name));
   const countOf = (name: string): string => (numberOf(status, name) < 0 ? 'unknown' : String(numberOf(status, name)));
   const files = textsOf(status, 'configFiles').map((file) => ` * ${file}`);
   const plugins = textsOf(status, 'plugins').map((name) => ` * ${name}`);
@@ -173,10 +185,10 @@ function statusText(status: Fields, isTerminal: boolean): string {
     [
       'Memory',
       [
-        `Total memory used: ${gigabytes('memoryUsedBytes')}`,
+        `Total memory used: ${sizeOf('memoryUsedBytes')}`,
         'Calculation strategy: rss',
-        `Memory high watermark: ${gigabytes('memoryLimitBytes')}`,
-        `Heap used: ${gigabytes('heapUsedBytes')}, limit: ${gigabytes('heapLimitBytes')}`,
+        `Memory high watermark: ${sizeOf('memoryLimitBytes')}`,
+        `Heap used: ${sizeOf('heapUsedBytes')}, limit: ${sizeOf('heapLimitBytes')}`,
       ],
     ],
     [
@@ -189,8 +201,8 @@ function statusText(status: Fields, isTerminal: boolean): string {
     [
       'Free Disk Space',
       [
-        `Low free disk space watermark: ${gigabytes('diskLimitBytes')}`,
-        `Free disk space: ${numberOf(status, 'diskFreeBytes') < 0 ? 'unknown' : gigabytes('diskFreeBytes')}`,
+        `Low free disk space watermark: ${sizeOf('diskLimitBytes')}`,
+        `Free disk space: ${numberOf(status, 'diskFreeBytes') < 0 ? 'unknown' : sizeOf('diskFreeBytes')}`,
       ],
     ],
     [

@@ -6,20 +6,21 @@ import { AdminRefusal } from '../../admin/operations.ts';
 import { availablePlugins, isKnownPlugin, pluginWarnings } from '../../plugins/catalogue.ts';
 import { PLUGIN_ACTIONS, type PluginAction } from '../../plugins/plugins.ts';
 import { PluginsFile } from '../../plugins/plugins-file.ts';
+import { printResult } from '../catalogue/command-parts.ts';
 import { type CliCommand, command, type OfflineContext } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { checkEnabled, listPlugins } from './list-plugins.ts';
 import { fileTarget, nodeTarget, type PluginTarget } from './plugin-target.ts';
 
-const VERBS = ['list', 'is_enabled', ...PLUGIN_ACTIONS];
+const VERBS = ['list', 'is_enabled', 'directories', 'autocomplete', ...PLUGIN_ACTIONS];
 
 export const pluginCommands: readonly CliCommand[] = [
   command({
     name: 'plugins',
     group: 'Plugins',
     usage:
-      '(list [<pattern>] [-E] [-e] [-m] [-v] | enable|disable <plugin>...|--all | set [<plugin>...] | is_enabled <plugin>...) [--offline | --online]',
+      '(list [<pattern>] [-E] [-e] [-m] [-v] | enable|disable <plugin>...|--all | set [<plugin>...] | is_enabled <plugin>... | directories) [--offline | --online]',
     summary: 'Lists, enables and disables plugins, as rabbitmq-plugins does',
     args: [1, Number.POSITIVE_INFINITY],
     ownOptions: ['online', 'offline', 'all', 'verbose', 'minimal', 'enabled', 'implicitlyEnabled', 'ifEmpty'],
@@ -36,7 +37,8 @@ function check([verb = '', ...names]: readonly string[], { own }: CliOptions): v
   if (own['all'] === true) {
     if (verb !== 'enable' && verb !== 'disable') throw new UsageMistake('--all is for enable and disable only');
     if (names.length > 0) throw new UsageMistake('Cannot set both --all and a list of plugins');
-  } else if (names.length === 0 && verb !== 'list' && verb !== 'set') throw new UsageMistake('not enough arguments.');
+  } else if (names.length === 0 && !['list', 'set', 'directories', 'autocomplete'].includes(verb))
+    throw new UsageMistake('not enough arguments.');
   if (verb === 'list' && names.length > 1) throw new UsageMistake('too many arguments.');
 }
 
@@ -53,11 +55,27 @@ async function runOffline(context: OfflineContext): Promise<void> {
   }
 }
 
-function runOn(context: OfflineContext, target: PluginTarget): Promise<void> {
+async function runOn(context: OfflineContext, target: PluginTarget): Promise<void> {
   const [verb, ...names] = context.args;
   const action = PLUGIN_ACTIONS.find((known) => known === verb);
   if (action !== undefined) return change(context, target, action, names);
+  if (verb === 'autocomplete') {
+    const verbs = VERBS.filter((known) => known.startsWith(names[0] ?? '')).sort();
+    return printResult(context, verbs, verbs);
+  }
+  if (verb === 'directories') return printDirectories(context, target);
   return verb === 'list' ? listPlugins(context, target, names[0]) : checkEnabled(context, target, names);
+}
+
+async function printDirectories(context: OfflineContext, target: PluginTarget): Promise<void> {
+  const { file } = await target.state();
+  context.say(`Listing plugin directories used by node ${context.nodeName}`);
+  const lines = [
+    'Plugin archives directory: (built in)',
+    'Plugin expansion directory: (built in)',
+    `Enabled plugins file: ${file || '(none)'}`,
+  ];
+  printResult(context, lines, { plugins_dir: null, plugins_expand_dir: null, enabled_plugins_file: file || null });
 }
 
 async function change(

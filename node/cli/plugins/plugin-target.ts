@@ -1,10 +1,12 @@
 /** What the plugin commands work on: a running node, or the plugins file of a node that is not contacted. */
-import { flagOf, textsOf } from '../../admin/admin-codec.ts';
+import { flagOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { type PluginAction, Plugins } from '../../plugins/plugins.ts';
 import type { PluginsFile } from '../../plugins/plugins-file.ts';
 import type { AdminLink } from '../admin-link.ts';
 
 export interface PluginState {
+  /** Empty if the node has no plugins file. */
+  readonly file: string;
   readonly configured: readonly string[];
   readonly enabled: readonly string[];
   /** False offline, and while the broker is stopped. */
@@ -25,6 +27,7 @@ export function nodeTarget(link: AdminLink): PluginTarget {
       return {
         configured: textsOf(reply, 'configured'),
         enabled: textsOf(reply, 'enabled'),
+        file: textOf(reply, 'file'),
         isRunning: flagOf(reply, 'isRunning'),
       };
     },
@@ -37,7 +40,12 @@ export function fileTarget(file: PluginsFile): PluginTarget {
   const plugins = new Plugins(file.read(), file);
   return {
     isOnline: false,
-    state: async () => ({ configured: plugins.configured(), enabled: plugins.enabled(), isRunning: false }),
+    state: async () => ({
+      file: file.path,
+      configured: plugins.configured(),
+      enabled: plugins.enabled(),
+      isRunning: false,
+    }),
     change: (action, names) => plugins.change(action, names),
   };
 }

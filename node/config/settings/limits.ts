@@ -12,8 +12,8 @@ export type Watermark =
 
 const memoryDefault: Watermark = { type: 'relative', fraction: 0.4 };
 const diskDefault: Watermark = { type: 'absolute', bytes: 50_000_000 };
-const memoryFraction = fraction(0, 1);
-const diskFraction = fraction(0, 1000);
+export const memoryFraction = fraction(0, 1);
+export const diskFraction = fraction(0, 1000);
 
 function countLimit(key: string, doc: string): Setting<number> {
   const type = {

@@ -42,6 +42,7 @@ export async function openTestAccess(
     stopped,
     onNote,
     onRightsChanged,
+    signingKeys: new Map(),
   });
   return { access, answers, clock: time, notes, changes };
 }

@@ -20,6 +20,8 @@ export interface Outcome {
 
 export interface RunOptions {
   readonly operations?: AdminOperations;
+  /** Connects to a real node instead of `operations`. */
+  readonly openLink?: CliWorld['openLink'];
   readonly fault?: LinkFault;
   readonly files?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string>>;
@@ -57,7 +59,7 @@ export async function run(line: readonly string[], options: RunOptions = {}): Pr
     openLink: async (link) => {
       address = link.address;
       if (options.fault !== undefined) throw options.fault;
-      return createFakeLink(operations);
+      return options.openLink?.(link) ?? createFakeLink(operations);
     },
   };
   const code = await runCli(line, world);

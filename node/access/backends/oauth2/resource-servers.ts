@@ -24,7 +24,8 @@ export async function resourceServersOf(context: BackendContext): Promise<readon
   const mainId = config.oauthResourceServerId;
   if (mainId !== null && !groups.has(mainId)) groups.set(mainId, new Map());
   if (groups.size === 0) throw new Error('auth_backends has oauth2: expected auth_oauth2.resource_server_id');
-  const staticKeys = await readStaticKeys(config);
+  const staticKeys = context.signingKeys;
+  for (const [id, key] of await readStaticKeys(config)) staticKeys.set(id, key);
   const scopesByAlias = aliasesOf(config.oauthScopeAliases);
   return [...groups].map(([id, own]) => {
     const providerName = own.get('oauth_provider_id') ?? config.oauthDefaultProvider;

@@ -26,7 +26,8 @@ export async function readStaticKeys(config: NodeConfig): Promise<ReadonlyMap<st
   return keys;
 }
 
-function parseKey(text: string): KeyObject {
+/** @throws Error, whose message may quote the key */
+export function parseKey(text: string): KeyObject {
   if (!text.startsWith('{')) return createPublicKey(text.replace(/^[ \t]+/gm, ''));
   const key: JsonWebKey = JSON.parse(text);
   const { kty, k, value } = key;

@@ -1,0 +1,24 @@
+/** RabbitMQ's flags whose meaning depends on the command. They are replaced before the command line is parsed. */
+import { isIP } from 'node:net';
+
+const FLAGS = new Map([
+  ['add_vhost -d', '--description'],
+  ['update_vhost_metadata -d', '--description'],
+  ['enable_feature_flag -e', '--experimental'],
+  ['list_mqtt_connections -V', '--verbose'],
+  ['list_web_mqtt_connections -V', '--verbose'],
+  ['shutdown --no-wait', '--skip-wait'],
+  ['resolve_hostname -a', '--address-family'],
+  ['check_port_connectivity -a', '--listener-address'],
+]);
+
+export function withLongFlags(command: string, words: readonly string[]): readonly string[] {
+  const end = words.includes('--') ? words.indexOf('--') : words.length;
+  return words.map((word, index) => {
+    if (index > end) return word;
+    // Unlike the address of the admin service, the address of listeners has no port.
+    const address = word === '--address' ? words[index + 1] : /^--address=(.*)/.exec(word)?.[1];
+    if (command === 'check_port_connectivity' && isIP(address ?? '') !== 0) return word.replace('--', '--listener-');
+    return FLAGS.get(`${command} ${word}`) ?? word;
+  });
+}

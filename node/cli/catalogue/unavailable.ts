@@ -1,0 +1,58 @@
+/** Commands of RabbitMQ 3.13 that are about Erlang or about a feature that Warren lacks, and what to use instead. */
+
+export const unavailableCommands: readonly (readonly [names: readonly string[], advice: string])[] = [
+  [['eval', 'eval_file', 'exec', 'remote_shell'], 'Warren runs no Erlang code; use the other commands or the HTTP API'],
+  [['erlang_version'], "Warren runs on Node.js; 'status' shows its version"],
+  [
+    ['erlang_cookie_hash', 'erlang_cookie_sources'],
+    "Warren has no Erlang distribution; 'ping' says whether the cookie is missing or wrong",
+  ],
+  [
+    ['maybe_stuck', 'observer', 'runtime_thread_stats'],
+    "Warren has no Erlang processes; use 'explain cluster' or the Prometheus metrics",
+  ],
+  [['schema_info'], "Warren has no Mnesia tables; use 'metadata_store_status'"],
+  [['force_standalone_khepri_boot'], "Warren has no Khepri database; use 'force_boot'"],
+  [
+    ['encode', 'decode', 'list_ciphers', 'list_hashes'],
+    'Warren does not decrypt Erlang terms; keep secrets in a configuration file that only the node can read',
+  ],
+  [
+    ['consistent_hash_exchange_ring_state'],
+    'Warren has no consistent hash exchange; use x-random, or a direct exchange with one key per queue',
+  ],
+  [['federation_status', 'restart_federation_link'], 'Warren has no federation; use a shovel on a RabbitMQ node'],
+  [
+    ['shovel_status', 'restart_shovel', 'delete_shovel'],
+    "Warren has no shovels; use 'move_messages', or a shovel on a RabbitMQ node",
+  ],
+  [
+    ['list_amqp10_connections', 'list_stomp_connections'],
+    "Warren serves neither AMQP 1.0 nor STOMP; 'list_connections' shows all clients",
+  ],
+  [
+    [
+      'add_replica',
+      'add_super_stream',
+      'coordinator_status',
+      'delete_replica',
+      'delete_super_stream',
+      'list_stream_connections',
+      'list_stream_consumer_groups',
+      'list_stream_consumers',
+      'list_stream_group_consumers',
+      'list_stream_publishers',
+      'list_stream_tracking',
+      'restart_stream',
+      'set_stream_retention_policy',
+      'stream_status',
+    ],
+    "Warren has no streams; use quorum queues, with 'quorum_status', 'add_member' and 'delete_member'",
+  ],
+];
+
+/** Returns the line to print, or null if `name` is not one of these commands. */
+export function whyUnavailable(name: string): string | null {
+  const advice = unavailableCommands.find(([names]) => names.includes(name))?.[1];
+  return advice === undefined ? null : `Error: ${name} is not available. ${advice}.`;
+}

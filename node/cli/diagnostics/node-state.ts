@@ -1,0 +1,189 @@
+/** Commands of rabbitmq-diagnostics that report the state of a node. */
+import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { failCheck, MONITORING, printResult, printRows, readRows, sizeFormat } from '../catalogue/command-parts.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { resourceAlarmLines } from '../commands/cluster.ts';
+import { pass } from '../commands/health.ts';
+import { listenerLine } from '../commands/node.ts';
+
+const group = MONITORING;
+
+export const nodeStateCommands: readonly CliCommand[] = [
+  command({
+    name: 'alarms',
+    group,
+    usage: '',
+    summary: 'Lists the memory and disk alarms of all nodes',
+    args: 0,
+    banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any known resource alarms ...`,
+    run: async (context) => {
+      const { lines, json } = await readAlarms(context);
+      printResult(context, lines.length > 0 ? lines : [noAlarms(context)], { result: 'ok', ...json });
+    },
+  }),
+  command({
+    name: 'check_alarms',
+    group,
+    usage: '',
+    summary: 'Health check that fails if any node has a memory or disk alarm',
+    args: 0,
+    banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any local resource alarms ...`,
+    run: async (context) => {
+      const { lines, json } = await readAlarms(context);
+      if (lines.length > 0) failCheck(context, lines, json);
+      pass(context, noAlarms(context), {});
+    },
+  }),
+  command({
+    name: 'listeners',
+    group,
+    usage: '',
+    summary: 'Lists the ports of the node',
+    args: 0,
+    banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report its protocol listeners ...`,
+    run: async (context) => {
+      const { link, nodeName: node } = context;
+      const found = messagesOf(await link.call('Status', {}), 'listeners');
+      const listeners = found.map(({ certificates: _certificates, ...listener }) => ({ node, ...listener }));
+      printResult(context, listeners.map(listenerLine), { listeners, node, result: 'ok' });
+    },
+  }),
+  command({
+    name: 'is_running',
+    group,
+    usage: '',
+    summary: 'Says whether the broker is running; succeeds in both cases',
+    args: 0,
+    needs: () => 'nothing',
+    banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its status ...`,
+    run: (context) =>
+      printState(context, '', [
+        'is fully booted and running',
+        'is not running or has not fully booted yet (check with is_booting)',
+      ]),
+  }),
+  command({
+    name: 'is_booting',
+    group,
+    usage: '',
+    summary: 'Says whether the broker is starting; succeeds in both cases',
+    args: 0,
+    needs: () => 'nothing',
+    banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its boot status ...`,
+    run: (context) =>
+      printState(context, 'starting', [
+        'is booting',
+        'is fully booted (check with is_running), stopped or has not started booting yet',
+      ]),
+  }),
+  command({
+    name: 'server_version',
+    group,
+    usage: '',
+    summary: 'Prints the RabbitMQ version that the node is compatible with',
+    args: 0,
+    needs: () => 'nothing',
+    banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its RabbitMQ version...`,
+    run: async (context) => {
+      const value = textOf(await context.link.call('Version', {}), 'rabbitmqVersion');
+      printResult(context, [value], { result: 'ok', value });
+    },
+  }),
+  command({
+    name: 'check_if_any_deprecated_features_are_used',
+    group,
+    usage: '',
+    summary: 'Health check that fails if a feature is in use that RabbitMQ 3.13 has deprecated',
+    args: 0,
+    banner: () => 'Checking if any deprecated features are used ...',
+    run: async (context) => {
+      const rows = await readRows(context, 'ListDeprecatedFeatures', { onlyUsed: true });
+      const names = rows.map(({ name }) => String(name));
+      if (names.length > 0) failCheck(context, names, { deprecated_features: names });
+      pass(context, 'Cluster reported no deprecated features in use', {});
+    },
+  }),
+  command({
+    name: 'memory_breakdown',
+    group,
+    usage: '[--unit <unit>]',
+    summary: 'Shows what the memory of the node is used for',
+    args: 0,
+    ownOptions: ['unit'],
+    check: (_args, options) => void sizeFormat(options),
+    banner: (_args, _options, nodeName) => `Reporting memory breakdown on node ${nodeName}...`,
+    run: printMemory,
+  }),
+  command({
+    name: 'metadata_store_status',
+    group,
+    usage: '',
+    summary: "Shows the node's role and position in the metadata log",
+    args: 0,
+    banner: (_args, _options, nodeName) => `Status of metadata store on node ${nodeName} ...`,
+    run: printMetadataStore,
+  }),
+  command({
+    name: 'discover_peers',
+    group: 'Cluster',
+    usage: '',
+    summary: 'Lists the nodes that the configured peer discovery finds',
+    args: 0,
+    banner: () => 'Discovering peers nodes ...',
+    run: async (context) => {
+      const names = textsOf(await context.link.call('DiscoverPeers', {}), 'names');
+      printResult(context, names.length > 0 ? names : ['No peers discovered'], names);
+    },
+  }),
+];
+
+async function readAlarms({ link, nodeName, world }: CommandContext): Promise<{ lines: string[]; json: Fields }> {
+  const alarms = messagesOf(await link.call('ClusterStatus', {}), 'members').flatMap((member) => {
+    const node = textOf(member, 'name');
+    const { report } = member;
+    if (typeof report === 'object' && report !== null) {
+      return textsOf({ ...report }, 'alarms').map((resource) => ({ type: 'resource_limit', resource, node }));
+    }
+    if (flagOf(member, 'isRunning')) world.writeErr(`Warning: node ${node} did not answer\n`);
+    return [];
+  });
+  const lines = alarms.flatMap(({ node, resource }) => resourceAlarmLines(node, [resource]));
+  return { lines, json: { alarms, node: nodeName } };
+}
+
+function noAlarms({ nodeName }: CommandContext): string {
+  return `Node ${nodeName} reported no alarms, local or clusterwide`;
+}
+
+async function printState(context: CommandContext, state: string, [yes, no]: readonly [string, string]): Promise<void> {
+  const result = textOf(await context.link.call('Ping', {}), 'appState') === state;
+  const message = `RabbitMQ on node ${context.nodeName} ${result ? yes : no}`;
+  printResult(context, [message], { message, result });
+}
+
+async function printMemory(context: CommandContext): Promise<void> {
+  const parts = messagesOf(await context.link.call('MemoryBreakdown', {}), 'parts');
+  const total = parts.reduce((sum, part) => sum + numberOf(part, 'bytes'), 0);
+  const shares = parts.map((part) => {
+    const bytes = numberOf(part, 'bytes');
+    return [textOf(part, 'name'), { bytes, percentage: Number(((100 * bytes) / total).toFixed(2)) }] as const;
+  });
+  shares.sort(([, a], [, b]) => b.bytes - a.bytes);
+  const size = sizeFormat(context.options);
+  const lines = shares.map(([name, { bytes, percentage }]) => `${name}: ${size(bytes)} (${percentage}%)`);
+  printResult(context, lines, Object.fromEntries(shares));
+}
+
+async function printMetadataStore(context: CommandContext): Promise<void> {
+  const status = await context.link.call('MetadataStoreStatus', {});
+  const row = {
+    'Node Name': context.nodeName,
+    'Raft State': textOf(status, 'role'),
+    Membership: flagOf(status, 'isVoter') ? 'voter' : 'non_voter',
+    'Last Log Index': numberOf(status, 'lastIndex'),
+    'Last Applied': numberOf(status, 'appliedIndex'),
+    'Commit Index': numberOf(status, 'committedIndex'),
+    Term: numberOf(status, 'term'),
+  };
+  printRows(context, Object.keys(row), [row]);
+}

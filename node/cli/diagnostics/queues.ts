@@ -1,0 +1,107 @@
+/** Commands of rabbitmq-queues and rabbitmq-diagnostics that examine queues. */
+import { textOf, textsOf } from '../../admin/admin-codec.ts';
+import { printRows, type Row, readRows } from '../catalogue/command-parts.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { UsageMistake } from '../options.ts';
+
+const group = 'Queues';
+const PAYLOAD_BYTES_MAX = 1024;
+/** Columns of RabbitMQ for which Warren has no value. */
+const EMPTY_COLUMNS = ['recoverable_mirrors', 'recoverable_slaves'];
+
+export const queueDiagnosisCommands: readonly CliCommand[] = [
+  command({
+    name: 'list_unresponsive_queues',
+    group,
+    usage: '[--vhost <vhost>] [--local] [--queue-timeout <timeout>] [<column> ...]',
+    summary: 'Lists the queues that are down or whose node does not answer. --queue-timeout has no effect',
+    args: [0, Number.POSITIVE_INFINITY],
+    hasVhost: true,
+    ownOptions: ['local', 'queueTimeout'],
+    banner: (_args, options) => `Listing unresponsive queues for vhost ${options.vhost} ...`,
+    run: async (context) => {
+      const {
+        args,
+        options: { vhost, own },
+      } = context;
+      const shown =
+        args.length === 0 ? ['name'] : args.flatMap((word) => word.split(',')).filter((word) => word !== '');
+      const columns = [...new Set([...shown, 'state'])].filter((column) => !EMPTY_COLUMNS.includes(column));
+      const rows = await readRows(context, 'ListQueues', { vhost, columns, onlyLocal: own['local'] === true });
+      printRows(
+        context,
+        shown,
+        rows.filter(({ state }) => state === 'down'),
+      );
+    },
+  }),
+  command({
+    name: 'peek',
+    group,
+    usage: '[--vhost <vhost>] <queue> <position>',
+    summary: 'Shows the ready message at a position of a quorum queue, counted from 1',
+    args: 2,
+    hasVhost: true,
+    check: ([, position = '']) => {
+      if (!/^[1-9]\d{0,8}$/.test(position)) throw new UsageMistake('position must be a positive integer');
+    },
+    banner: (args, _options, nodeName) =>
+      `Peeking at quorum queue ${args[0]} at position ${args[1]} on node ${nodeName} ...`,
+    run: peek,
+  }),
+  command({
+    name: 'reclaim_quorum_memory',
+    group,
+    usage: '[--vhost <vhost>] <queue>',
+    summary: 'Collects garbage on the node; a quorum queue has no separate memory',
+    args: 1,
+    hasVhost: true,
+    banner: (args) => `Will flush Raft WAL of quorum queue ${args[0]} ...`,
+    run: async (context) => {
+      await requireQuorumQueue(context, 'Cannot reclaim memory of a classic queue');
+      await context.link.call('CollectGarbage', {});
+    },
+  }),
+];
+
+async function requireQuorumQueue(context: CommandContext, refusal: string): Promise<void> {
+  const { vhost } = context.options;
+  const queues = await readRows(context, 'ListQueues', { vhost, columns: ['name', 'type'] });
+  const queue = queues.find(({ name }) => name === context.args[0]);
+  if (queue === undefined)
+    throw new CommandFailure(ExitCode.unavailable, `no queue '${context.args[0]}' in vhost '${vhost}'`);
+  if (queue['type'] !== 'quorum') throw new CommandFailure(ExitCode.unavailable, refusal);
+}
+
+async function peek(context: CommandContext): Promise<void> {
+  await requireQuorumQueue(context, 'Cannot peek into a classic queue');
+  const [queue, position] = context.args;
+  const request = {
+    vhost: context.options.vhost,
+    queue,
+    offset: Number(position) - 1,
+    count: 1,
+    truncate: PAYLOAD_BYTES_MAX,
+  };
+  let cursor: string | null = null;
+  while (cursor !== '') {
+    const page = await context.link.call('PeekMessages', { ...request, cursor });
+    const [json] = textsOf(page, 'messages');
+    if (json !== undefined) return printMessage(context, JSON.parse(json));
+    cursor = textOf(page, 'next');
+  }
+  throw new CommandFailure(ExitCode.unavailable, `Target queue does not have a message at position ${position}`);
+}
+
+function printMessage(context: CommandContext, message: Row): void {
+  if (context.isJson) {
+    context.print(`${JSON.stringify({ result: 'ok', message })}\n`);
+    return;
+  }
+  const rows = Object.entries(message).map(([keys, value]) => ({
+    keys,
+    values: typeof value === 'string' ? value : JSON.stringify(value),
+  }));
+  printRows(context, ['keys', 'values'], rows);
+}

@@ -1,0 +1,16 @@
+/** All commands of this folder. */
+import { clientCommands } from './clients.ts';
+import { deprecatedCommands } from './deprecated.ts';
+import { resourceCommands } from './resources.ts';
+import { signingKeyCommands } from './signing-keys.ts';
+import { upgradeCommands } from './upgrade.ts';
+import { vhostCommands } from './vhosts.ts';
+
+export const maintenanceCommands = [
+  ...clientCommands,
+  ...resourceCommands,
+  ...signingKeyCommands,
+  ...upgradeCommands,
+  ...vhostCommands,
+  ...deprecatedCommands,
+];

@@ -1,0 +1,61 @@
+/** Commands that RabbitMQ 3.13 keeps for old scripts. They change nothing there or here. */
+import { messagesOf } from '../../admin/admin-codec.ts';
+import { type CliCommand, command, localCommand } from '../command.ts';
+import { pass } from '../commands/health.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+
+const group = 'Deprecated';
+
+export const deprecatedCommands: readonly CliCommand[] = [
+  localCommand({
+    name: 'hipe_compile',
+    group,
+    usage: '<directory>',
+    summary: 'Changes nothing, as in RabbitMQ 3.13',
+    args: 1,
+    run: async ({ say }) => say('This command is a no-op. Warren needs no compilation'),
+  }),
+  localCommand({
+    name: 'rename_cluster_node',
+    group,
+    usage: '<oldnode> <newnode> ...',
+    summary: 'Changes nothing, as in RabbitMQ 3.13',
+    args: [2, Number.POSITIVE_INFINITY],
+    run: async ({ say }) =>
+      say('DEPRECATED. This command is a no-op. Add a node with the new name, then remove the old one'),
+  }),
+  command({
+    name: 'update_cluster_nodes',
+    group,
+    usage: '<seed_node>',
+    summary: 'Changes nothing, as in RabbitMQ 3.13',
+    args: 1,
+    needs: () => 'nothing',
+    run: async ({ say }) => say('DEPRECATED. This command is a no-op. A node learns the members when it starts'),
+  }),
+  command({
+    name: 'node_health_check',
+    group,
+    usage: '',
+    summary: 'Passes if the broker runs, as in RabbitMQ 3.13',
+    args: 0,
+    banner: () => 'This command is DEPRECATED and is a no-op. Use check_running and check_local_alarms',
+    run: async (context) => pass(context, 'Health check passed', {}),
+  }),
+  command({
+    name: 'decommission_mqtt_node',
+    group,
+    usage: '<node>',
+    summary: 'Checks that the node is a member; MQTT has no separate list of nodes',
+    args: 1,
+    banner: (args) => `Removing node ${args[0]} from the list of MQTT nodes...`,
+    run: async (context) => {
+      const [node] = context.args;
+      const members = messagesOf(await context.link.call('ClusterStatus', {}), 'members');
+      if (!members.some(({ name }) => name === node)) {
+        throw new CommandFailure(ExitCode.unavailable, `node ${node} is not a member of the cluster`);
+      }
+      pass(context, `MQTT has no separate list of nodes; forget_cluster_node removes ${node} completely`, {});
+    },
+  }),
+];

@@ -1,0 +1,139 @@
+/** The commands of rabbitmq-upgrade, and the checks that say whether a node may stop. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Fields, messagesOf } from '../../admin/admin-codec.ts';
+import { LinkFault } from '../admin-link.ts';
+import { failCheck } from '../catalogue/command-parts.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { pass } from '../commands/health.ts';
+import { CommandFailure, ExitCode } from '../exit-code.ts';
+
+const group = 'Upgrade';
+const POLL_MS = 500;
+const CHECKS = {
+  quorum: {
+    none: 'queues/streams with minimum quorum',
+    problem: (node: string) => `will become unavailable if node ${node} stops`,
+  },
+  mirror: {
+    none: 'classic mirrored queues without online synchronised mirrors',
+    problem: (node: string) => `would lose its only synchronised replica if node ${node} is stopped`,
+  },
+  sync: {
+    none: 'queues with promotable replicas',
+    problem: (node: string) => `has not finished synchronising with ${node}`,
+  },
+};
+type Check = keyof typeof CHECKS;
+
+export const upgradeCommands: readonly CliCommand[] = [
+  command({
+    name: 'drain',
+    group,
+    usage: '',
+    summary: "Starts maintenance mode: closes the node's client ports and connections, and moves its queue leaders",
+    args: 0,
+    banner: (_args, _options, nodeName) =>
+      `Will put node ${nodeName} into maintenance mode. The node will no longer serve any client traffic!`,
+    run: async ({ link }) => void (await link.call('SetMaintenanceMode', { isOn: true })),
+  }),
+  command({
+    name: 'revive',
+    group,
+    usage: '',
+    summary: 'Ends maintenance mode',
+    args: 0,
+    banner: (_args, _options, nodeName) =>
+      `Will put node ${nodeName} back into regular operating mode. The node will again serve client traffic and host primary queue replicas.`,
+    run: async ({ link }) => void (await link.call('SetMaintenanceMode', { isOn: false })),
+  }),
+  command({
+    name: 'post_upgrade',
+    group,
+    usage: '',
+    summary: 'Distributes the leaders of all queues evenly',
+    args: 0,
+    banner: () => 'Executing post upgrade tasks...\nRebalancing queue masters...',
+    run: async ({ link }) => void (await link.call('Rebalance', { type: 'all' })),
+  }),
+  command({
+    name: 'check_if_node_is_quorum_critical',
+    group,
+    usage: '',
+    summary: 'Health check that fails if a quorum queue has no majority without the node',
+    args: 0,
+    banner: (_args, _options, nodeName) =>
+      `Checking if node ${nodeName} is critical for quorum of any queues/streams ...`,
+    run: (context) => checkQueues(context, 'quorum'),
+  }),
+  command({
+    name: 'check_if_node_is_mirror_sync_critical',
+    group,
+    usage: '',
+    summary: 'Health check that fails if the node leads a mirrored queue without a synchronised mirror',
+    args: 0,
+    banner: (_args, _options, nodeName) =>
+      `Checking if node ${nodeName} is critical for data safety of any classic mirrored queues ...`,
+    run: (context) => checkQueues(context, 'mirror'),
+  }),
+  command({
+    name: 'check_if_new_quorum_queue_replicas_have_finished_initial_sync',
+    group,
+    usage: '',
+    summary: 'Health check that fails if a replica of a quorum queue on the node is not in sync',
+    args: 0,
+    banner: (_args, _options, nodeName) => `Checking if node ${nodeName} runs promotable replicas of any queues ...`,
+    run: (context) => checkQueues(context, 'sync'),
+  }),
+  command({
+    name: 'await_online_quorum_plus_one',
+    group,
+    usage: '[--timeout <timeout>]',
+    summary: 'Waits until all quorum queues have a majority without the node',
+    args: 0,
+    banner: (_args, options) =>
+      `Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for ${options.timeoutSeconds} seconds...`,
+    run: (context) =>
+      awaitQueues(
+        context,
+        'quorum',
+        'no quorum + 1 online replicas came online for at least some quorum queues or streams',
+      ),
+  }),
+  command({
+    name: 'await_online_synchronized_mirror',
+    group,
+    usage: '[--timeout <timeout>]',
+    summary: 'Waits until the mirrored queues that the node leads have a synchronised mirror',
+    args: 0,
+    banner: (_args, options) =>
+      `Will wait for a synchronised mirror be online for all classic mirrored queues for ${options.timeoutSeconds} seconds...`,
+    run: (context) =>
+      awaitQueues(context, 'mirror', 'no synchronised mirror came online for at least some classic mirrored queues'),
+  }),
+];
+
+async function failingQueues({ link }: CommandContext, check: Check): Promise<readonly Fields[]> {
+  return messagesOf(await link.call('CriticalQueues', { name: check }), 'queues');
+}
+
+async function checkQueues(context: CommandContext, check: Check): Promise<void> {
+  const { none, problem } = CHECKS[check];
+  const queues = (await failingQueues(context, check)).map(({ vhost, name }) => ({
+    name,
+    virtual_host: vhost,
+    readable_name: `queue '${name}' in vhost '${vhost}'`,
+  }));
+  const lines = queues.map((queue) => `${queue.readable_name} ${problem(context.nodeName)}`);
+  if (lines.length > 0) failCheck(context, lines, { queues });
+  pass(context, `Node ${context.nodeName} reported no ${none}`, {});
+}
+
+/** Polls until the check passes or the time limit of the link is reached. */
+async function awaitQueues(context: CommandContext, check: Check, failure: string): Promise<void> {
+  try {
+    while ((await failingQueues(context, check)).length > 0) await pause(POLL_MS);
+  } catch (error) {
+    const isLate = error instanceof LinkFault && error.kind === 'timeout';
+    throw isLate ? new CommandFailure(ExitCode.unavailable, `time is up, ${failure}`) : error;
+  }
+}

@@ -1,0 +1,66 @@
+/** Commands for virtual hosts. A virtual host has no process of its own, so it runs whenever the broker does. */
+import { NodeRefusal } from '../admin-link.ts';
+import { MONITORING, vhostNames } from '../catalogue/command-parts.ts';
+import { type CliCommand, command } from '../command.ts';
+import { pass } from '../commands/health.ts';
+
+const group = 'Virtual hosts';
+
+export const vhostCommands: readonly CliCommand[] = [
+  command({
+    name: 'set_vhost_tags',
+    group,
+    usage: '<vhost> [<tag> ...]',
+    summary: 'Replaces the tags of a virtual host',
+    args: [1, Number.POSITIVE_INFINITY],
+    banner: ([name, ...tags]) => `Setting tags for virtual host "${name}" to [${tags.join(', ')}] ...`,
+    run: async ({ link, args: [name, ...tags] }) => void (await link.call('UpdateVhost', { name, tags: tags.join() })),
+  }),
+  command({
+    name: 'set_permissions_globally',
+    group: 'Access Control',
+    usage: '<username> <conf> <write> <read>',
+    summary: 'Sets the permissions of a user in all existing virtual hosts',
+    args: 4,
+    banner: (args) => `Setting permissions for user "${args[0]}" in all virtual hosts ...`,
+    run: async (context) => {
+      const [user, configure, write, read] = context.args;
+      for (const vhost of await vhostNames(context)) {
+        await context.link.call('SetPermissions', { vhost, user, configure, write, read });
+      }
+    },
+  }),
+  command({
+    name: 'check_virtual_hosts',
+    group: MONITORING,
+    usage: '',
+    summary: 'Health check that passes if the broker runs, because its virtual hosts cannot stop separately',
+    args: 0,
+    banner: (_args, _options, nodeName) => `Checking if all vhosts are running on node ${nodeName} ...`,
+    run: async (context) => pass(context, `Node ${context.nodeName} reported all vhosts as running`, {}),
+  }),
+  command({
+    name: 'restart_vhost',
+    group,
+    usage: '[--vhost <vhost>]',
+    summary: 'Checks that a virtual host exists; it never needs a restart',
+    args: 0,
+    hasVhost: true,
+    banner: (_args, options, nodeName) => `Trying to restart vhost '${options.vhost}' on node '${nodeName}' ...`,
+    run: async (context) => {
+      const { vhost } = context.options;
+      if (!(await vhostNames(context)).includes(vhost))
+        throw new NodeRefusal('no-vhost', `Virtual host '${vhost}' does not exist`);
+      pass(context, `Virtual host '${vhost}' is already running on node '${context.nodeName}'`, {});
+    },
+  }),
+  command({
+    name: 'reconcile_vhosts',
+    group,
+    usage: '',
+    summary: 'Changes nothing: every running node has all virtual hosts',
+    args: 0,
+    banner: () => 'Will try to initiate virtual host reconciliation on all reachable cluster nodes...',
+    run: async (context) => pass(context, 'Every running node has all virtual hosts', {}),
+  }),
+];
