@@ -21,7 +21,7 @@ import type { TurnQueue } from '../proto/base/turn-queue.ts';
 import type { ClusterPeers } from './admin/peers/cluster-operations.ts';
 import { PeerQuestions } from './admin/peers/peer-questions.ts';
 import type { Warnings } from './alarms/warnings.ts';
-import { type ClusterSettings, mergeAddresses } from './cluster-settings.ts';
+import { type ClusterSettings, mergeAddresses, peerAddressesOf } from './cluster-settings.ts';
 import { searchNodes } from './discovery/dns-search.ts';
 import { readLinkFiles } from './link-files.ts';
 import { inCategory } from './logging/category.ts';
@@ -170,6 +170,7 @@ export class ClusterNode {
     adminEndpoint?.onLinksListening(this.links.port);
     // The wait for other nodes can be long. Open the admin service first, so that operators can query or abort it.
     await adminEndpoint?.open(options.config.values.tcpListeners[0]?.port ?? null);
+    if (settings.isSearchingPods) await this.searchPods();
     giveUp?.addEventListener('abort', () => void this.member.stop());
     if (giveUp?.aborted === true) throw new StartError('the start was given up');
     if (settings.searchedHost !== null) this.search(settings.searchedHost);
@@ -191,6 +192,20 @@ export class ClusterNode {
       this.member.setPeerNames(found.flatMap(({ name }) => (name === null ? [] : [name])));
     };
     void searchNodes(host, node.name, this.searchOver.signal, onFound, (text) => options.log.info(text));
+  }
+
+  /** Starts to ask the Kubernetes API for the other pods, until this node belongs to a cluster. */
+  private async searchPods(): Promise<void> {
+    const { options, node, settings } = this.parts;
+    const { values } = options.config;
+    const { PodSearch } = await import('./discovery/pod-search.ts');
+    this.member.setFounders({ names: [], obstacle: 'asking the Kubernetes API for the other pods' });
+    void new PodSearch(values, node.name, process.env).run(this.searchOver.signal, (found) => {
+      if (this.member.clusterId !== null) return;
+      const others = found.peers.filter((name) => name !== node.name);
+      this.links.setPeers(mergeAddresses(settings.configured, peerAddressesOf(others, values.clusterPort)));
+      this.member.setFounders(found);
+    });
   }
 
   /** Updates the addresses to dial: the members in the metadata, plus the configured peers. */

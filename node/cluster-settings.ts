@@ -11,7 +11,7 @@
  */
 import { addressText, type PeerAddress, parsePeerAddress, USUAL_PEER_PORT } from '../cluster/drivers/peer/address.ts';
 import type { NodeConfig } from './config/config.ts';
-import { podsOf } from './discovery/stateful-set.ts';
+import { isPod, podsOf } from './discovery/stateful-set.ts';
 import type { KnownCluster } from './membership-note.ts';
 import { StartError } from './node-options.ts';
 
@@ -31,6 +31,8 @@ export interface ClusterSettings {
   readonly namesMin: number;
   /** The host name for DNS discovery, or null. */
   readonly searchedHost: string | null;
+  /** True if the Kubernetes API decides which nodes found the cluster. */
+  readonly isSearchingPods: boolean;
   /** The address of the cluster port, or null to open none. */
   readonly listen: PeerListening | null;
 }
@@ -40,7 +42,7 @@ export function clusterSettingsOf(values: NodeConfig, name: string, known: Known
   const isMember = known.others.length > 0 || known.port !== 0;
   // A member needs no discovery: its metadata lists the other members.
   const isSearching = !known.isTold && known.clusterId === null;
-  const configured = known.isTold ? [] : configuredPeers(values, name, isSearching);
+  const configured = known.isTold ? [] : configuredPeers(values, name, known);
   const searchedHost = isSearching ? searchedHostOf(values) : null;
   const isAlone = !isMember && configured.length === 0 && searchedHost === null;
   if (isAlone && values.clusterPort === null) return null;
@@ -54,6 +56,7 @@ export function clusterSettingsOf(values: NodeConfig, name: string, known: Known
     peerNames: searched.flatMap((address) => (address.name === null ? [] : [address.name])),
     namesMin: known.isTold ? Number.POSITIVE_INFINITY : searchedHost === null ? 0 : sizeOf(values),
     searchedHost,
+    isSearchingPods: isSearching && values.peerDiscovery === 'k8s' && values.clusterSizeHint === null,
     listen: { host: values.clusterInterface, port },
   };
 }
@@ -63,10 +66,18 @@ export function mergeAddresses(...lists: readonly (readonly PeerAddress[])[]): r
   return [...new Map(lists.flat().map((address) => [addressText(address), address])).values()];
 }
 
-function configuredPeers(values: NodeConfig, name: string, isSearching: boolean): readonly PeerAddress[] {
-  const hasPods = isSearching && values.peerDiscovery === 'k8s';
-  const texts = hasPods ? podsOf(name, sizeOf(values)) : values.clusterNodes;
-  return texts.map((text) => parsePeerAddress(text)).filter((address) => address !== null);
+/** Parses node names. Those without a port get `port`, or the usual one if that is null. */
+export function peerAddressesOf(texts: readonly string[], port: number | null = null): readonly PeerAddress[] {
+  return texts.map((text) => parsePeerAddress(text, port || USUAL_PEER_PORT)).filter((address) => address !== null);
+}
+
+function configuredPeers(values: NodeConfig, name: string, known: KnownCluster): readonly PeerAddress[] {
+  const { peerDiscovery, clusterSizeHint, clusterNodes, clusterPort } = values;
+  // A pod that has founded a cluster alone stays in contact with the next pod. If that one returns as a member of an
+  // older cluster, it ends this node: see `ClusterMember.onSuperseded`.
+  const isLoneFounder = clusterSizeHint === null && known.port !== 0 && known.others.length === 0 && isPod(name);
+  const hasPods = peerDiscovery === 'k8s' && (known.clusterId === null || isLoneFounder);
+  return hasPods ? peerAddressesOf(podsOf(name, clusterSizeHint ?? 2), clusterPort) : peerAddressesOf(clusterNodes);
 }
 
 function searchedHostOf({ peerDiscovery, discoveryDnsHost }: NodeConfig): string | null {

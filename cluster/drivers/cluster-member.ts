@@ -16,7 +16,7 @@ import { CLUSTER_KEY } from '../metadata/keys.ts';
 import type { PeerIdentity, PeerNetwork } from '../peer-network.ts';
 import { ClusterTime } from '../time/cluster-time.ts';
 import type { RunningTime } from '../time/running-time.ts';
-import { Discovery } from './discovery.ts';
+import { Discovery, type Founders } from './discovery.ts';
 import { FeatureUpgrade } from './feature-upgrade.ts';
 import { Liveness, type LivenessEvents } from './liveness.ts';
 import { MembershipDriver } from './membership-driver.ts';
@@ -228,6 +228,11 @@ export class ClusterMember {
   /** Adds peers that were found while this node searches for a cluster. */
   setPeerNames(names: readonly string[]): void {
     this.discovery.setNames(names);
+  }
+
+  /** Replaces the configured peers while this node searches for a cluster. */
+  setFounders(founders: Founders): void {
+    this.discovery.setFounders(founders);
   }
 
   /**

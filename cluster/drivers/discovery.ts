@@ -38,6 +38,13 @@ export interface DiscoveryEvents {
   savePromise(text: string, done: () => void): void;
 }
 
+/** The nodes that may found a cluster, from a source that can give each node another list. All of them must answer. */
+export interface Founders {
+  readonly names: readonly string[];
+  /** Why the list is not reliable yet, or null. Until it is, the node can only join a cluster. */
+  readonly obstacle: string | null;
+}
+
 export class Discovery implements PeerListener, FrameHandler {
   private readonly node: NodeDefinition;
   private names: readonly string[] = [];
@@ -56,6 +63,8 @@ export class Discovery implements PeerListener, FrameHandler {
   private startedAtMs = 0;
   private saidAtMs = Number.NEGATIVE_INFINITY;
   private ticks = 0;
+  private patienceMs = PATIENCE_MS;
+  private obstacle: string | null = null;
 
   /**
    * @param names names of the configured peers, with or without this node
@@ -89,6 +98,12 @@ export class Discovery implements PeerListener, FrameHandler {
     if (all.join() === this.names.join()) return;
     this.names = all;
     this.startedAtMs = this.clock.monotonicMs(); // the new peers get the same time to answer
+  }
+
+  setFounders({ names, obstacle }: Founders): void {
+    this.setNames(names);
+    this.obstacle = obstacle;
+    this.patienceMs = Number.POSITIVE_INFINITY;
   }
 
   /** Starts the search of a node with an empty disk. */
@@ -172,9 +187,13 @@ export class Discovery implements PeerListener, FrameHandler {
       promise,
       candidacy,
       waitedMs,
-      patienceMs: PATIENCE_MS,
+      patienceMs: this.patienceMs,
     };
     const decision = decideFounding(view);
+    if (this.obstacle !== null && decision.type !== 'join') {
+      this.logWaiting(this.obstacle);
+      return;
+    }
     switch (decision.type) {
       case 'join':
         this.logWaiting(`asking to join cluster ${decision.clusterId}`);

@@ -52,7 +52,7 @@ export interface FoundingView {
   /** Number of this node's candidacy. 0: it is not a candidate. */
   readonly candidacy: number;
   readonly waitedMs: number;
-  /** How long to wait for all configured peers. Afterwards, a majority is enough. */
+  /** How long to wait for all configured peers. Afterwards, a majority is enough. Infinity: all are needed. */
   readonly patienceMs: number;
 }
 
@@ -85,6 +85,9 @@ export function decideFounding(view: FoundingView): FoundingDecision {
   const present = [view.name, ...discs.map(({ name }) => name)].sort();
   const absent = electorate.filter((name) => !present.includes(name));
   const majority = Math.floor(electorate.length / 2) + 1;
+  if (absent.length > 0 && view.patienceMs === Number.POSITIVE_INFINITY) {
+    return wait(`all ${electorate.length} nodes are needed to found a cluster: waiting for ${absent.join(', ')}`);
+  }
   if (present.length < majority) {
     return wait(
       `${present.length} of ${electorate.length} configured disc nodes have answered, ${majority} are needed: waiting for ${absent.join(', ')}`,

@@ -1,5 +1,5 @@
 /**
- * The part of the Kubernetes API that a pod uses: one StatefulSet, over HTTPS, for clients with the right
+ * The part of the Kubernetes API that a pod uses: a StatefulSet and its endpoints, over HTTPS, for clients with the right
  * token. The test chooses the answer, or that there is none.
  */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -33,6 +33,8 @@ export interface ApiAnswer {
 export interface KubernetesApi {
   /** Null accepts requests but never answers. */
   answer: ApiAnswer | null;
+  /** The answer for the endpoints of the service `mq-nodes`. */
+  endpoints: ApiAnswer;
   readonly environment: Readonly<Record<string, string>>;
   /** The files in the directory of a pod's service account. */
   readonly account: Readonly<Record<'token' | 'ca.crt' | 'namespace', string>>;
@@ -53,16 +55,39 @@ export function statefulSet(replicas: number, changes: Readonly<Record<string, u
   return { status: 200, body: JSON.stringify(set) };
 }
 
+export const FORBIDDEN: ApiAnswer = { status: 403, body: '{"message":"forbidden"}' };
+
+/** Returns the endpoints of a service with these pods. */
+export function endpoints(ready: readonly string[], notReady: readonly string[] = []): ApiAnswer {
+  const addresses = ready.map((hostname) => ({ hostname }));
+  const notReadyAddresses = notReady.map((name) => ({ targetRef: { kind: 'Pod', name } }));
+  return { status: 200, body: JSON.stringify({ kind: 'Endpoints', subsets: [{ addresses, notReadyAddresses }] }) };
+}
+
+/** Returns the settings with which a node uses the service account of `api`. */
+export function accountSettings({ accountDir }: KubernetesApi): Readonly<Record<string, string>> {
+  return {
+    'cluster_formation.k8s.token_path': join(accountDir, 'token'),
+    'cluster_formation.k8s.cert_path': join(accountDir, 'ca.crt'),
+    'cluster_formation.k8s.namespace_path': join(accountDir, 'namespace'),
+  };
+}
+
 export async function startKubernetesApi(
   context: { after(cleanUp: () => void): void },
   { set, address, host, tls: { ca, cert, key } }: ApiPlace = HERE,
 ): Promise<KubernetesApi> {
   const path = `/apis/apps/v1/namespaces/prod/statefulsets/${set}`;
   const server = createServer({ cert, key }, (request, response) => {
-    const { answer } = api;
+    const isEndpoints = request.url === '/api/v1/namespaces/prod/endpoints/mq-nodes';
+    const answer = isEndpoints ? api.endpoints : api.answer;
     if (answer === null) return;
     const isKnown = request.headers.authorization === `Bearer ${TOKEN}`;
-    const status = !isKnown ? 401 : request.url !== path || request.method !== 'GET' ? 404 : answer.status;
+    const status = !isKnown
+      ? 401
+      : (request.url !== path && !isEndpoints) || request.method !== 'GET'
+        ? 404
+        : answer.status;
     response.writeHead(status, { 'content-type': 'application/json' }).end(answer.body);
   });
   await new Promise<void>((resolve) => server.listen(0, address, resolve));
@@ -77,6 +102,6 @@ export async function startKubernetesApi(
   for (const [name, text] of Object.entries(account)) writeFileSync(join(accountDir, name), text);
   const { port } = server.address() as AddressInfo;
   const environment = { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: String(port) };
-  const api: KubernetesApi = { answer: statefulSet(3), environment, account, accountDir };
+  const api: KubernetesApi = { answer: statefulSet(3), endpoints: FORBIDDEN, environment, account, accountDir };
   return api;
 }

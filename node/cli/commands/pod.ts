@@ -8,11 +8,12 @@
  * Source: docs/decisions/0022.
  */
 import { textOf } from '../../admin/admin-codec.ts';
+import { SERVICE_ACCOUNT_DIR } from '../../config/settings/kubernetes.ts';
 import { NodeRefusal } from '../admin-link.ts';
 import { type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { type Departure, departureOf, podOf } from '../pod/departure.ts';
-import { askWantedPods, SERVICE_ACCOUNT_DIR } from '../pod/stateful-set.ts';
+import { askWantedPods } from '../pod/stateful-set.ts';
 
 const API_PATIENCE_MS = 2000;
 /** Time reserved for stopping the broker and leaving the cluster, after the node's replicas have moved. */

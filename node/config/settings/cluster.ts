@@ -5,6 +5,7 @@
 import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
 import { family, scalar } from '../setting.ts';
 import { boolean, filledText, integer, oneOf, port, type ValueType } from '../values.ts';
+import { kubernetesSettings } from './kubernetes.ts';
 
 /** Accepts the name of the backend with or without the prefix of RabbitMQ's plugin. */
 const discoveryBackend: ValueType<'classic_config' | 'dns' | 'k8s'> = {
@@ -51,7 +52,7 @@ export const clusterSettings = {
     key: 'cluster_formation.target_cluster_size_hint',
     type: integer(1, 1000),
     default: null,
-    doc: 'Number of nodes that the cluster will have. Required with `dns` and `k8s`. A node creates no cluster before it knows the names of this many nodes, so that never two clusters are created.',
+    doc: 'Number of nodes that the cluster will have. Required with `dns`. With `k8s`, the Kubernetes API is asked if it is not set. A node creates no cluster before it knows the names of this many nodes, so that never two clusters are created.',
   }),
   discoveryDnsHost: scalar({
     key: 'cluster_formation.dns.hostname',
@@ -77,6 +78,7 @@ export const clusterSettings = {
     default: null,
     doc: 'Name of the headless service of the StatefulSet. If `cluster_formation.k8s.hostname_suffix` is not set, the host name of a pod is its name, a dot and this name.',
   }),
+  ...kubernetesSettings,
   clusterPartitionHandling: scalar({
     key: 'cluster_partition_handling',
     type: partitionHandling,

@@ -1,0 +1,73 @@
+/** Which pods must agree on founding a cluster, for each answer of a mock Kubernetes API. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { PodSearch, STABLE_ANSWERS } from '../../node/discovery/pod-search.ts';
+import {
+  accountSettings,
+  endpoints,
+  FORBIDDEN,
+  type KubernetesApi,
+  startKubernetesApi,
+  statefulSet,
+} from '../support/kubernetes-api.ts';
+
+const nameOf = (ordinal: number): string => `rabbit@mq-${ordinal}.mq-nodes.team-7.svc`;
+
+function searchOf(api: KubernetesApi, ordinal: number): PodSearch {
+  const entries = Object.entries(accountSettings(api)).map((entry) => entryOfSet(entry.join('='))!);
+  return new PodSearch(resolveConfig(entries).values, nameOf(ordinal), api.environment);
+}
+
+/** Returns the founders and the number of answers that this took, or the obstacle that remains. */
+async function settle(search: PodSearch) {
+  for (let answers = 1; ; answers++) {
+    const { names, obstacle } = await search.ask();
+    if (obstacle === null) return { names, answers };
+    if (answers > STABLE_ANSWERS) return obstacle;
+  }
+}
+
+test('the founders are all replicas, or the existing pods if they start in order', async (context) => {
+  const api = await startKubernetesApi(context);
+  const parallel = { replicas: 3, podManagementPolicy: 'Parallel' };
+  for (const [spec, existing, own, founders, answers] of [
+    [parallel, 1, 0, [0, 1, 2], 1],
+    [{ ...parallel, ordinals: { start: 4 } }, 3, 5, [4, 5, 6], 1],
+    [{ replicas: 1 }, 1, 0, [0], 1],
+    [{ replicas: 1 }, 3, 0, [0, 1, 2], STABLE_ANSWERS],
+    [{ replicas: 3 }, 1, 0, [0], STABLE_ANSWERS],
+    [{ replicas: 3 }, 1, 1, [0, 1], STABLE_ANSWERS],
+    [{ replicas: 3 }, 3, 0, [0, 1, 2], 1],
+  ] as const) {
+    api.answer = statefulSet(spec.replicas, { spec, status: { replicas: existing } });
+    assert.deepEqual(await settle(searchOf(api, own)), { names: founders.map(nameOf), answers }, api.answer.body);
+  }
+});
+
+test('with endpoints only, the founders are pod 0 up to the highest pod that was ever listed', async (context) => {
+  const api = await startKubernetesApi(context);
+  api.answer = FORBIDDEN;
+  const search = searchOf(api, 1);
+  for (const [ready, notReady, founders, answers] of [
+    [['other-7'], ['mq-1'], [0, 1], STABLE_ANSWERS],
+    [['mq-1'], ['mq-3'], [0, 1, 2, 3], STABLE_ANSWERS],
+    [['mq-1'], [], [0, 1, 2, 3], 1],
+  ] as const) {
+    api.endpoints = endpoints(ready, notReady);
+    assert.deepEqual(await settle(search), { names: founders.map(nameOf), answers });
+  }
+});
+
+test('without a usable answer there are no founders, and the reason is given', async (context) => {
+  const api = await startKubernetesApi(context);
+  api.answer = FORBIDDEN;
+  for (const [answer, reason] of [
+    [FORBIDDEN, /needs get on this StatefulSet.*needs get on endpoints.*target_cluster_size_hint/],
+    [endpoints([]), /mq-nodes does not list this pod/],
+    [{ status: 200, body: '<html>' }, /mq-nodes does not list this pod/],
+  ] as const) {
+    api.endpoints = answer;
+    assert.match(String(await settle(searchOf(api, 0))), reason);
+  }
+});
