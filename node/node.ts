@@ -26,6 +26,7 @@ import type { ClusterPeers } from './admin/peers/cluster-operations.ts';
 import { ClockWarning } from './alarms/clock-warning.ts';
 import { MetadataWarnings } from './alarms/metadata-warnings.ts';
 import { NodeAlarms } from './alarms/node-alarms.ts';
+import { warnOfRemoteGuest } from './alarms/remote-guest.ts';
 import { UserWarnings } from './alarms/user-warnings.ts';
 import { Warnings } from './alarms/warnings.ts';
 import { BootDefinitions } from './boot-definitions.ts';
@@ -191,6 +192,7 @@ export class WarrenNode implements RunningNode {
       const userWarnings = new UserWarnings(metadata.view, warnings, defaultLogin, definitions.users);
       metadata.subscribe(userWarnings);
       userWarnings.check();
+      warnOfRemoteGuest(options, metadata.view);
 
       const retained = new OnDemandRetained({
         options,

@@ -100,6 +100,7 @@ export function resolveConfig(
     if (!used.has(entry)) judgeUnused(entry, problems, warnings);
   }
   if (problems.length > 0) throw new ConfigError(problems);
+  if (values['isGuestRemote'] === true && !isSet.has('loopbackUsers')) values['loopbackUsers'] = [];
   // The object is built from the declarations, so each value has the type of its setting.
   const config = values as unknown as NodeConfig;
   if (isSet.has('clusterPartitionHandling')) {

@@ -66,6 +66,7 @@ test('values are read as RabbitMQ reads them', () => {
       (values) => values.memoryWatermark,
       { type: 'absolute', bytes: 2 ** 31 },
     ],
+    ['warren.remote_guest = true', (values) => values.loopbackUsers, []],
     ['loopback_users = none', (values) => values.loopbackUsers, []],
     ['loopback_users.guest = false', (values) => values.loopbackUsers, []],
     ['loopback_users.guest = False', (values) => values.loopbackUsers, []],

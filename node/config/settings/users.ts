@@ -74,6 +74,13 @@ export const userSettings = {
       return addFlag(names, suffix, value);
     },
   }),
+  isGuestRemote: scalar({
+    key: 'warren.remote_guest',
+    environment: 'WARREN_REMOTE_GUEST',
+    type: boolean,
+    default: false,
+    doc: 'Changes the default of `loopback_users` to `none`, so that guest can log in from other hosts. The Docker image sets it. It has no effect if `loopback_users` is set.',
+  }),
   passwordHashing: scalar({
     key: 'password_hashing_module',
     type: oneOf('rabbit_password_hashing_sha256', 'rabbit_password_hashing_sha512', 'rabbit_password_hashing_md5'),
