@@ -1,17 +1,17 @@
-// Links rabbitmqctl, rabbitmq-diagnostics, rabbitmq-plugins and rabbitmqadmin into the folder of warrenctl:
+// Links rabbitmqctl, rabbitmq-server and RabbitMQ's other program names into the folder of warrenctl:
 //
 //   node link-tools.mjs [--remove] FOLDER
 //
 // The npm and Debian packages run this after their installation. They can't declare these names as their own files,
 // because the installation would then fail on a machine with RabbitMQ. This script never replaces, hides or removes a
 // program of another package.
-import { existsSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
+import { existsSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
 import { delimiter, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const script = fileURLToPath(import.meta.url);
 const ownFolder = dirname(script);
-const TOOLS = ['rabbitmqctl', 'rabbitmq-diagnostics', 'rabbitmq-plugins', 'rabbitmqadmin'];
+const TOOLS = readdirSync(ownFolder).filter((name) => name.startsWith('rabbitmq'));
 
 /** Links the tools beside the warrenctl that npm has linked, locally or globally. Does nothing in a checkout. */
 export function linkForNpm() {

@@ -1,10 +1,11 @@
 // Installs the built Warren under a root folder, for the container image and the Debian package:
 //
-//   node deploy/install.mjs --root DIR [--cpu x64|arm64|arm]
+//   node deploy/install.mjs --root DIR [--for docker|debian] [--cpu x64|arm64|arm]
 //
 //   usr/lib/warren/       the program, its dependencies and their licences
 //   usr/bin/warren        a link to the program
-//   usr/bin/warrenctl     runs warrenctl for the node whose data is in /var/lib/warren
+//   usr/bin/warrenctl     runs warrenctl for the node of this machine or container
+//   usr/bin/start-warren  starts that node
 //
 // Only the LevelDB binaries for Linux on the given CPU are included.
 import {
@@ -25,16 +26,15 @@ const checkout = fileURLToPath(new URL('..', import.meta.url));
 const ours = ['bin', 'dist/lib', 'dist/licences', 'proto/peer', 'package.json', 'LICENSE', 'NOTICE'];
 const warrenctl = `#!/bin/sh
 # Addresses the node of this machine, unless the caller passes another --data-dir.
-if [ -z "$RABBITMQ_ENABLED_PLUGINS_FILE" ]; then
-  # The same file as in the systemd unit.
-  file=$(sed -n 's/^RABBITMQ_ENABLED_PLUGINS_FILE=//p' /etc/default/warren 2>/dev/null | tail -n 1 | tr -d "\\"'")
-  export RABBITMQ_ENABLED_PLUGINS_FILE="\${file:-/etc/warren/enabled_plugins}"
-fi
-exec "$(dirname "$0")/../lib/warren/bin/warrenctl" --data-dir /var/lib/warren "$@"
+. "$(dirname "$0")/../lib/warren/environment.sh"
+exec "$(dirname "$0")/../lib/warren/bin/warrenctl" --data-dir "$data" "$@"
 `;
 
-/** Installs Warren under `root`, which is created if necessary. `cpu` is a value of `process.arch`. */
-export function install(root, cpu = process.arch) {
+/**
+ * Installs Warren under `root`, which is created if necessary. `target` is the folder in deploy/ that has the start
+ * scripts. `cpu` is a value of `process.arch`.
+ */
+export function install(root, target, cpu = process.arch) {
   if (!existsSync(join(checkout, 'dist/stamp'))) throw new Error('install: dist is not built: npm run build');
   const library = join(root, 'usr/lib/warren');
   for (const path of [...ours, ...packagesNeeded()]) copy(path, library, cpu);
@@ -42,6 +42,8 @@ export function install(root, cpu = process.arch) {
   mkdirSync(programs, { recursive: true });
   symlinkSync('../lib/warren/bin/warren', join(programs, 'warren'));
   writeFileSync(join(programs, 'warrenctl'), warrenctl, { mode: 0o755 });
+  cpSync(join(checkout, 'deploy', target, 'start.sh'), join(programs, 'start-warren'));
+  cpSync(join(checkout, 'deploy', target, 'environment.sh'), join(library, 'environment.sh'));
   makeReadable(join(root, 'usr'));
 }
 
@@ -74,11 +76,15 @@ function makeReadable(folder) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const { values } = parseArgs({
-    options: { root: { type: 'string' }, cpu: { type: 'string', default: process.arch } },
+    options: {
+      root: { type: 'string' },
+      for: { type: 'string', default: 'debian' },
+      cpu: { type: 'string', default: process.arch },
+    },
   });
   if (values.root === undefined) {
     console.error('install: --root DIR says below which folder');
     process.exit(64);
   }
-  install(values.root, values.cpu);
+  install(values.root, values.for, values.cpu);
 }

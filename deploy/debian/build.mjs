@@ -28,7 +28,6 @@ const cpus = { amd64: 'x64', arm64: 'arm64', armhf: 'arm' };
 const documentation = '/usr/share/doc/warren';
 /** The source, installed path and mode of each file. */
 const files = [
-  ['deploy/systemd/warren.service', '/usr/lib/systemd/system/warren.service', 0o644],
   ['deploy/debian/warren.conf', '/etc/warren/warren.conf', 0o644],
   ['deploy/debian/postinst', '/DEBIAN/postinst', 0o755],
   ['deploy/debian/prerm', '/DEBIAN/prerm', 0o755],
@@ -56,9 +55,10 @@ if (cpus[architecture] === undefined) {
 const root = mkdtempSync(join(tmpdir(), 'warren-debian-'));
 try {
   chmodSync(root, 0o755);
-  install(root, cpus[architecture]);
+  install(root, 'debian', cpus[architecture]);
   for (const [from, place, mode] of files) copy(from, place, mode);
   mkdirSync(join(root, 'etc/warren/conf.d'));
+  write('/usr/lib/systemd/system/warren.service', unit());
   write('/DEBIAN/conffiles', '/etc/warren/warren.conf\n');
   write('/DEBIAN/control', control());
   mkdirSync(to, { recursive: true });
@@ -76,7 +76,15 @@ function copy(from, place, mode) {
 }
 
 function write(place, text) {
+  mkdirSync(dirname(join(root, place)), { recursive: true });
   writeFileSync(join(root, place), text, { mode: 0o644 });
+}
+
+/** Returns the systemd unit. In the package, start-warren chooses the files that the general unit names. */
+function unit() {
+  return readFileSync(join(checkout, 'deploy/systemd/warren.service'), 'utf8')
+    .replace(/^Environment=RABBITMQ_(CONFIG_FILES|ENABLED_PLUGINS_FILE)=.*\n/gm, '')
+    .replace(/^ExecStart=\S+ --data-dir \S+ --config \S+/m, 'ExecStart=/usr/bin/start-warren');
 }
 
 /** Returns the version in Debian's form, in which 1.0.0~rc.1 sorts before 1.0.0. */

@@ -2,10 +2,10 @@
 #
 #   docker build -t warren -f deploy/docker/Dockerfile .
 #
-# Only /var/lib/warren, which has the data, must be writable: the root file system
+# Only the volume with the data must be writable: the root file system
 # may be read-only. Environment and configuration files are those of RabbitMQ's
 # image. See docs/deployment.md.
-ARG NODE_IMAGE=node:20-slim
+ARG NODE_IMAGE=node:24-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /src
@@ -13,18 +13,23 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci
 COPY . .
 RUN node deploy/build.mjs
-RUN node deploy/install.mjs --root /installed
+RUN node deploy/install.mjs --root /installed --for docker
 RUN for tool in bin/rabbitmq*; do ln -s ../lib/warren/$tool /installed/usr/bin/; done
 
 FROM ${NODE_IMAGE}
 # For rabbitmqadmin.
 RUN apt-get update && apt-get install -y --no-install-recommends python3 && rm -rf /var/lib/apt/lists/*
 COPY --from=build /installed/usr /usr
-COPY deploy/docker/start.sh /usr/bin/start-warren
+# Derived images call the entry point by the name that it has in RabbitMQ's image.
+RUN ln -s /usr/bin/start-warren /usr/local/bin/docker-entrypoint.sh
 RUN install -d -o 1000 -g 1000 -m 700 /var/lib/warren
+# A new volume gets the owner of the folder at which it is mounted.
+RUN install -d -o 1000 -g 1000 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
 # Writable, for `RUN rabbitmq-plugins enable --offline ...` in derived images.
 RUN install -d -o 1000 -g 1000 /etc/rabbitmq
 ENV RABBITMQ_ENABLED_PLUGINS_FILE=/etc/rabbitmq/enabled_plugins
+# Lets other nodes join this one with join_cluster.
+ENV WARREN_JOIN_PORT=25672
 # The image's user "node", as a number: Kubernetes checks that it is not root.
 USER 1000:1000
 VOLUME /var/lib/warren

@@ -20,6 +20,8 @@ x-node: &node
     - --set=cluster_formation.classic_config.nodes.1=rabbit@warren1
     - --set=cluster_formation.classic_config.nodes.2=rabbit@warren2
     - --set=cluster_formation.classic_config.nodes.3=rabbit@warren3
+    # By default, the image accepts a user named guest from other hosts.
+    - --set=loopback_users.guest=true
     # These settings also enable the two MQTT plugins.
     - --set=mqtt.allow_anonymous=false
     - --set=web_mqtt.tcp.port=15675

@@ -1,7 +1,14 @@
 #!/bin/sh
 # Starts the container's node with the configuration that is mounted where
-# RabbitMQ's image has it; a variable that is set wins. Arguments are warren's.
+# RabbitMQ's image has it; a variable that is set wins. Arguments are warren's,
+# or another command, such as rabbitmq-server or bash.
 set -eu
+case "${1:--}" in
+  perf | -h | --help | --version) exec warren "$@" ;;
+  -*) ;;
+  *) exec "$@" ;;
+esac
+. /usr/lib/warren/environment.sh
 folder=/etc/rabbitmq
 
 for file in "$folder/rabbitmq.conf" "$folder/rabbitmq.config"; do
@@ -13,7 +20,23 @@ fi
 if [ -z "${RABBITMQ_ADVANCED_CONFIG_FILE:-}" ] && [ -f "$folder/advanced.config" ]; then
   export RABBITMQ_ADVANCED_CONFIG_FILE="$folder/advanced.config"
 fi
-if [ -d /var/lib/rabbitmq ]; then
-  echo "start-warren: /var/lib/rabbitmq is mounted and not used: mount a volume at /var/lib/warren" >&2
+export WARREN_REMOTE_GUEST="${WARREN_REMOTE_GUEST:-true}"
+
+case " $* " in *' --ephemeral '* | *' --data-dir'[\ =]*) exec warren "$@" ;; esac
+
+if ! mkdir -p -m 700 $data 2>/dev/null || [ ! -w $data ]; then
+  repair="mkdir -p $data && chown -R $(id -u):$(id -g) $data"
+  if [ $volume != $data ] && [ ! -x $volume ]; then repair="$repair && chmod a+x $volume"; fi
+  printf '%s\n' >&2 \
+    "warren: user $(id -u) can't write to $data. Mount the volume writable, and run this in a container with --user 0:" \
+    "  $repair" \
+    "On Kubernetes, set securityContext.fsGroup instead."
+  exit 1
 fi
-exec warren --data-dir /var/lib/warren "$@"
+if [ $volume = $data ] && is_mounted /var/lib/rabbitmq; then
+  echo "warren: the volume at /var/lib/rabbitmq is not used, because $data contains data" >&2
+fi
+if [ -e $cookie ] && [ -z "${RABBITMQ_ERLANG_COOKIE:-}" ] && [ ! -e $data/.erlang.cookie ]; then
+  echo "warren: $cookie is not used: expected a file of user $(id -u) with mode 600" >&2
+fi
+exec warren --data-dir $data "$@"

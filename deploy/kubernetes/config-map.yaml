@@ -12,6 +12,8 @@ data:
     cluster_formation.k8s.service_name = warren-nodes
     # The number of nodes that form the initial cluster. Do not change it when you scale.
     cluster_formation.target_cluster_size_hint = 3
+    # By default, the entry point of the image accepts guest from other hosts.
+    loopback_users.guest = true
   # For MQTT, add rabbitmq_mqtt and rabbitmq_web_mqtt.
   enabled_plugins: |
     [rabbitmq_management,rabbitmq_prometheus].

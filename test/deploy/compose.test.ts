@@ -34,7 +34,12 @@ test('every node has the names of all nodes in its configuration', () => {
     assert.ok(line.type === 'run', `${name}: ${JSON.stringify(line)}`);
     const known = entriesOfEnvironment(environment);
     assert.equal(known.length, Object.keys(environment).length);
-    const { values, warnings } = resolveConfig([...line.entries, ...known]);
+    const { values, warnings } = resolveConfig([
+      ...line.entries,
+      ...known,
+      ...entriesOfEnvironment({ WARREN_REMOTE_GUEST: 'true' }),
+    ]);
+    assert.deepEqual(values.loopbackUsers, ['guest']);
     assert.deepEqual(warnings, []);
     assert.deepEqual(
       values.clusterNodes,

@@ -18,7 +18,8 @@ import { Machine } from './support/machine.ts';
 const scratch = mkdtempSync(join(tmpdir(), 'warren-debian-test-'));
 const hasDpkg = spawnSync('dpkg-deb', ['--version']).status === 0;
 const skip = hasDpkg ? false : 'needs dpkg-deb';
-const unitText = readFileSync(join(repositoryRoot, 'deploy/systemd/warren.service'), 'utf8');
+let unitText = '';
+const alias = '/usr/lib/systemd/system/rabbitmq-server.service';
 let file = '';
 
 const dpkgDeb = (...words: readonly string[]): string => execFileSync('dpkg-deb', words, { encoding: 'utf8' });
@@ -30,6 +31,8 @@ before(() => {
   if (!hasDpkg) return;
   const script = join(repositoryRoot, 'deploy/debian/build.mjs');
   file = execFileSync(process.execPath, [script, '--to', scratch], { encoding: 'utf8' }).trim();
+  dpkgDeb('--extract', file, join(scratch, 'files'));
+  unitText = readFileSync(join(scratch, 'files/usr/lib/systemd/system/warren.service'), 'utf8');
 });
 
 after(() => rmSync(scratch, { recursive: true, force: true }));
@@ -68,7 +71,7 @@ test('the included configuration is valid, and so are its commented examples', (
   const text = readFileSync(join(repositoryRoot, 'deploy/debian/warren.conf'), 'utf8');
   assert.deepEqual(parseRabbitmqConf(text, 'warren.conf'), { entries: [], problems: [] });
   const examples = parseRabbitmqConf(text.replace(/^# (?=\S+ = )/gm, ''), 'warren.conf');
-  assert.equal(examples.entries.length, 5);
+  assert.equal(examples.entries.length, 6);
   assert.deepEqual(resolveConfig(examples.entries, examples.problems).warnings, []);
 });
 
@@ -81,7 +84,7 @@ test('the installed package starts a node with its unit; removing the package ke
   const run = (script: string): string => machine.run(script, { mounts, environment });
 
   // The temporary machine is a copy of this system, which may have RabbitMQ.
-  run('rm -f /usr/sbin/rabbitmq* /usr/bin/rabbitmq*');
+  run(`rm -rf /usr/sbin/rabbitmq* /usr/bin/rabbitmq* /etc/rabbitmq ${alias}`);
   run(`dpkg --force-depends --install /tmp/package/${basename(file)}`);
   assert.equal(run('stat -c "%U %G %a" /var/lib/warren'), 'warren warren 750\n');
   assert.equal(
@@ -90,17 +93,25 @@ test('the installed package starts a node with its unit; removing the package ke
   );
   assert.equal(run('if which systemd-analyze >/dev/null; then systemd-analyze verify warren.service 2>&1; fi'), '');
 
+  assert.equal(run(`readlink ${alias}`), 'warren.service\n');
+
+  run(`mkdir -p /etc/rabbitmq/conf.d; cd /etc
+    printf 'default_vhost = of-rabbitmq\\ndefault_user = overridden\\n' >rabbitmq/rabbitmq.conf
+    echo 'default_permissions.read = ^of-the-folder' >rabbitmq/conf.d/10.conf
+    echo '[].' >rabbitmq/enabled_plugins
+    echo 'default_user = of-warren' >>warren/warren.conf`);
   run('rabbitmq-plugins set --offline rabbitmq_event_exchange');
   const [user] = unit('User');
   const said = run(`
     install -d -o ${user} /run/${unit('RuntimeDirectory')[0]}
     setpriv --reuid ${user} --regid ${unit('Group')[0]} --clear-groups env ${unit('Environment').join(' ')} \\
-      ${unit('ExecStart')[0]} --port 0 2>/tmp/log &
+      WARREN_JOIN_PORT= ${unit('ExecStart')[0]} --port 0 2>/tmp/log &
     export MAINPID=$!
     ${unit('ExecStartPost')[0]}
     rabbitmq-plugins list -e
     rabbitmqctl -q add_vhost shop
     warrenctl -q list_vhosts --no-table-headers
+    warrenctl -q list_permissions -p of-rabbitmq
     kill $MAINPID
     wait $MAINPID
     echo "ended with $?"`);
@@ -108,11 +119,37 @@ test('the installed package starts a node with its unit; removing the package ke
   assert.match(said, /^\[E\*\] rabbitmq_event_exchange/m);
   assert.match(said, /^shop$/m);
   assert.match(said, /^ended with 0$/m);
+  assert.match(said, /^of-warren\t.*\^of-the-folder$/m);
+  assert.equal(run('cat /etc/rabbitmq/enabled_plugins'), '[rabbitmq_event_exchange].\n');
+
+  // Started by root, the node has the user and the variables of the service.
+  const detached = run(`printf 'RABBITMQ_NODENAME="other"\\nWARREN_JOIN_PORT=\\n' >/etc/default/warren
+    rabbitmq-server -detached --port 127.0.0.1:0 --ready-file /tmp/ready >/dev/null
+    until [ -e /tmp/ready ]; do sleep 0.1; done
+    find /var/lib/warren ! -user warren; cat /var/lib/warren/node-name`);
+  assert.match(detached, /^other@\S+\n$/);
 
   // With a wrong configuration, the start of the service must fail.
   assert.throws(() => run(`export MAINPID=$(sh -c 'echo $$'); ${unit('ExecStartPost')[0]}`));
 
   run('dpkg --purge warren');
+  run(`test ! -L ${alias}`);
   assert.equal(run('ls /usr/bin/warren /usr/bin/rabbitmq* /usr/lib/warren /etc/warren 2>/dev/null || true'), '');
   assert.ok(run('ls /var/lib/warren').includes('messages'));
+});
+
+test('beside RabbitMQ, the package leaves its programs, unit and configuration alone', {
+  skip: skip || Machine.isImpossible(),
+}, (context) => {
+  const said = new Machine(context).run(
+    `for path in /usr/sbin/rabbitmqctl /usr/sbin/rabbitmq-server ${alias}; do rm -f $path; echo foreign >$path; done
+    mkdir -p /etc/rabbitmq; echo '[].' >/etc/rabbitmq/enabled_plugins
+    dpkg --force-depends --install /tmp/package/${basename(file)} >/dev/null
+    test ! -e /usr/bin/rabbitmq-server
+    warrenctl plugins set --offline rabbitmq_tracing >/dev/null
+    dpkg --purge warren >/dev/null
+    cat ${alias} /etc/rabbitmq/enabled_plugins`,
+    { mounts: { '/tmp/package': dirname(file) } },
+  );
+  assert.equal(said, 'foreign\n[].\n');
 });

@@ -4,18 +4,54 @@
  * read-only system with one volume. Messages must pass, and the node must stop normally.
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { after, test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
-import { buildImage } from './support/image.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+import { buildImage, type Image } from './support/image.ts';
 import { Machine } from './support/machine.ts';
 
 const installedBytesMax = 8_000_000;
+const skip = Machine.isImpossible();
+const cleanUps: (() => void)[] = [];
+let built: Image | null = null;
+
+after(() => {
+  for (const cleanUp of cleanUps) cleanUp();
+});
+
+function image(): Image {
+  built ??= buildImage({ after: (cleanUp) => cleanUps.push(cleanUp) }, repositoryRoot, 'deploy/docker/Dockerfile');
+  // The base system may have RabbitMQ's own tools in sbin.
+  const PATH = '/usr/local/bin:/usr/bin:/usr/sbin';
+  return { ...built, environment: { ...built.environment, PATH, WARREN_JOIN_PORT: '' } };
+}
+
+/** Runs a script in a new container. */
+function run(script: string, mounts: Readonly<Record<string, string>>, user: number | null = image().user): string {
+  const { machine, environment } = image();
+  const container = new Machine({ after: (cleanUp) => cleanUps.push(cleanUp) }, machine);
+  return container.run(script, {
+    user,
+    mounts,
+    environment: { ...environment, RABBITMQ_ENABLED_PLUGINS_FILE: '/dev/null' },
+  });
+}
+
+function volumeOf(user: number): string {
+  const folder = temporaryFolder('volume');
+  chownSync(folder, user, user);
+  chmodSync(folder, 0o755);
+  return folder;
+}
+
+const START = `docker-entrypoint.sh rabbitmq-server -detached --port 127.0.0.1:0 --ready-file /tmp/ready 2>&1
+  until [ -e /tmp/ready ]; do sleep 0.1; done`;
 
 test('an image built from the checkout works for an unprivileged user on a read-only system', {
-  skip: Machine.isImpossible(),
+  skip,
 }, (context) => {
   const scratch = mkdtempSync(join(tmpdir(), 'warren-volume-'));
   context.after(() => rmSync(scratch, { recursive: true, force: true }));
@@ -27,18 +63,11 @@ test('an image built from the checkout works for an unprivileged user on a read-
   writeFileSync(join(configuration, 'conf.d/10.conf'), 'default_user = of-the-folder\n');
   writeFileSync(join(configuration, 'enabled_plugins'), '[].\n');
 
-  const {
-    machine,
-    entrypoint,
-    user,
-    folder,
-    environment,
-    volume: place,
-  } = buildImage(context, repositoryRoot, 'deploy/docker/Dockerfile');
+  const { machine, entrypoint, user, folder, environment, volume: place } = image();
   assert.ok(user > 0, 'not root');
   const installed = Number(machine.run('du -sb /usr/lib/warren').split('\t')[0]);
   assert.ok(installed < installedBytesMax, `${installed} bytes, at most ${installedBytesMax}`);
-  // A derived image enables plugins. The path is given because the base system may have RabbitMQ's own tools.
+  // A derived image enables plugins.
   const derived =
     '/usr/bin/rabbitmq-plugins set --offline rabbitmq_tracing >/dev/null; cat /etc/rabbitmq/enabled_plugins';
   assert.equal(machine.run(derived, { user, environment }), '[rabbitmq_tracing].\n');
@@ -58,6 +87,7 @@ test('an image built from the checkout works for an unprivileged user on a read-
     port=$(node -p 'JSON.parse(fs.readFileSync("ready.json")).ports.amqp')
     warren perf --uri "amqp://of-the-folder:secret@127.0.0.1:$port/shop" --count 100 --durable --persistent --confirm 10 --quiet
     if touch /tmp/x 2>/dev/null; then echo 'the system can be written to'; fi
+    cat log
     kill $!
     wait $!
     echo "ended with $?"`,
@@ -73,8 +103,37 @@ test('an image built from the checkout works for an unprivileged user on a read-
   assert.match(said, /^\[E \] rabbitmq_event_exchange/m);
   assert.ok(readdirSync(volume).includes('enabled_plugins.override'));
   assert.match(said, / 0 lost, 0 repeated/);
-  assert.doesNotMatch(said, /can be written to/);
+  assert.doesNotMatch(said, /can be written to|guest can log in/);
   assert.match(said, /^ended with 0$/m);
   assert.equal(statSync(volume).uid, user);
   assert.ok(readdirSync(volume).includes('messages'), 'what it keeps is in the volume');
+});
+
+test("RabbitMQ's volume is refused until the printed command has run, and its files stay untouched", { skip }, () => {
+  const volume = volumeOf(999);
+  writeFileSync(join(volume, '.erlang.cookie'), 'of RabbitMQ', { mode: 0o400 });
+  const mounts = { '/var/lib/rabbitmq': volume };
+  const refusal = run('start-warren --port 127.0.0.1:0 2>&1 || echo "ended with $?"', mounts);
+  assert.match(refusal, /chown -R 1000:1000 \/var\/lib\/rabbitmq\/warren\n.*\nended with 1/);
+  run(`start-warren sh -c '${refusal.split('\n')[1]}'`, mounts, null);
+
+  assert.match(run(`${START}; rabbitmqctl add_vhost kept`, mounts), /guest can log in from other hosts/);
+  assert.match(run(`${START}; rabbitmqctl list_vhosts`, mounts), /^kept$/m);
+  assert.deepEqual(readdirSync(volume).sort(), ['.erlang.cookie', 'warren']);
+  assert.deepEqual([statSync(volume).uid, statSync(join(volume, '.erlang.cookie')).uid], [999, 0]);
+});
+
+test('existing data and the mounts decide on the data directory and the cookie', { skip }, () => {
+  const [empty, used, withCookie] = [volumeOf(1000), volumeOf(1000), volumeOf(1000)];
+  mkdirSync(join(used, 'lock'));
+  run('umask 077; echo shared >/tmp/volume/.erlang.cookie', { '/tmp/volume': withCookie });
+  for (const [mounts, expected] of [
+    [{}, '/var/lib/warren'],
+    [{ '/var/lib/warren': used, '/var/lib/rabbitmq': empty }, '/var/lib/warren'],
+    [{ '/var/lib/warren': empty, '/var/lib/rabbitmq': withCookie }, '/var/lib/rabbitmq/warren shared'],
+    [{ '/var/lib/rabbitmq/mnesia': empty }, '/var/lib/rabbitmq/mnesia/warren'],
+  ] as const) {
+    const script = '. /usr/lib/warren/environment.sh; echo $data $(printenv RABBITMQ_ERLANG_COOKIE)';
+    assert.equal(run(script, mounts), `${expected}\n`);
+  }
 });

@@ -7,7 +7,15 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
-const ALL = ['rabbitmq-diagnostics', 'rabbitmq-plugins', 'rabbitmqadmin', 'rabbitmqctl'];
+const ALL = [
+  'rabbitmq-diagnostics',
+  'rabbitmq-plugins',
+  'rabbitmq-queues',
+  'rabbitmq-server',
+  'rabbitmq-upgrade',
+  'rabbitmqadmin',
+  'rabbitmqctl',
+];
 
 test('tools are linked and removed again, unless another package has them', () => {
   for (const { foreign, linked, left } of [

@@ -64,7 +64,8 @@ test('every selector matches the pods', () => {
 });
 
 test('Warren accepts its configuration without a warning, and finds the other pods by the headless service', () => {
-  const { values, warnings } = configOfPod();
+  const { values, warnings, isSet } = configOfPod();
+  assert.deepEqual([isSet.has('loopbackUsers'), values.loopbackUsers], [true, ['guest']]);
   assert.deepEqual(warnings, []);
   const { serviceName, replicas, podManagementPolicy } = set.spec!;
   const pods = Array.from({ length: replicas! }, (_, i) => `rabbit@${set.metadata.name}-${i}.${serviceName}`);
