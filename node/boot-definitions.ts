@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import type { MetadataClient } from '../cluster/metadata-client.ts';
 import type { QueuePlacement } from '../cluster/replicas/queue-placement.ts';
 import { newPasswordHash } from './access/password-hash.ts';
+import { VhostDefaults } from './admin/defaults/vhost-defaults.ts';
 import { MetadataDefinitionOperations } from './admin/definitions/definition-operations.ts';
 import { type DefinitionsFile, usersIn } from './admin/definitions/reader.ts';
 import { type DefinitionsSource, sourceOf } from './admin/definitions/sources.ts';
@@ -65,7 +66,8 @@ export class BootDefinitions {
     if (source !== null && files.length > 0) {
       const { values } = this.options.config;
       const hashPassword = (password: string) => newPasswordHash(password, values.passwordHashing);
-      const operations = new MetadataDefinitionOperations(metadata, this.nodeId, placement, hashPassword);
+      const defaults = new VhostDefaults(values);
+      const operations = new MetadataDefinitionOperations(metadata, this.nodeId, placement, hashPassword, defaults);
       try {
         const skipped = await operations.import(files, {
           skipsUnsupported: values.skipsUnsupportedDefinitions,

@@ -1,5 +1,7 @@
 /** The limits, operator policies, users and queue type that the configuration gives to virtual hosts. */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import amqp from 'amqplib';
 import { readRules } from '../../node/admin/defaults/rules.ts';
@@ -45,6 +47,17 @@ test('the first vhost gets the defaults, and an existing user keeps the password
   });
   await api.ok('PUT', '/api/vhosts/other', {});
   assert.deepEqual(await defaultsOf(api, 'team'), TEAM);
+});
+
+test('imported vhosts get the defaults that the file does not override, and keep them in a second import', async (t) => {
+  const file = join(temporaryFolder('defaults'), 'definitions.json');
+  const vhosts = [{ name: 'team1' }, { name: 'team2', limits: { 'max-queues': 9 } }];
+  const permissions = [{ user: 'anna', vhost: 'team2', configure: '', write: 'own', read: '' }];
+  writeFileSync(file, JSON.stringify({ vhosts, permissions }));
+  const { api } = await startApiNode(t, { config: { ...config, load_definitions: file } });
+  await api.ok('POST', '/api/definitions', { vhosts: [...vhosts, { name: 'team3' }] });
+  for (const name of ['team1', 'team3']) assert.deepEqual(await defaultsOf(api, name), TEAM);
+  assert.deepEqual(await defaultsOf(api, 'team2'), [{ 'max-queues': 9 }, TEAM[1], 'own']);
 });
 
 test('an invalid key disables its whole rule, with a warning', () => {

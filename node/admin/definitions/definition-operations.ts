@@ -8,6 +8,8 @@ import type { Command, CommandReply } from '../../../cluster/metadata/commands.t
 import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import type { NewQueuePlacement } from '../../broker/session-context.ts';
+import { withDefaults } from '../defaults/imported-vhosts.ts';
+import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import { Slices } from '../objects/slices.ts';
 import { AdminRefusal } from '../operations.ts';
@@ -61,6 +63,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
   private readonly metadata: MetadataClient;
   private readonly nodeId: string;
   private readonly vhostsMax: number;
+  private readonly defaults: VhostDefaults;
   private readonly placement: NewQueuePlacement | null;
   private readonly hashPassword: (password: string) => PasswordHash;
   private readonly survey: (() => ClusterSurvey) | null;
@@ -74,10 +77,12 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     nodeId: string,
     placement: NewQueuePlacement | null,
     hashPassword: (password: string) => PasswordHash,
+    defaults: VhostDefaults,
     vhostsMax = Infinity,
     survey: (() => ClusterSurvey) | null = null,
   ) {
     this.survey = survey;
+    this.defaults = defaults;
     this.vhostsMax = vhostsMax;
     this.metadata = metadata;
     this.hashPassword = hashPassword;
@@ -127,7 +132,8 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
       incarnation: view.get('nodes', this.nodeId)?.incarnation ?? 0,
       hashPassword: (user: string, password: string) => this.hashOf(user, password),
     };
-    const plan = yield* planImport(view, yield* readDefinitions(input, node, vhost), skipsUnsupported);
+    const read = yield* withDefaults(yield* readDefinitions(input, node, vhost), this.defaults, view);
+    const plan = yield* planImport(view, read, skipsUnsupported);
     const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
     checkVhostMax(view, vhosts, this.vhostsMax);
     return { ...plan, hash };

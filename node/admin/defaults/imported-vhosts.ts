@@ -1,0 +1,23 @@
+/** Adds the defaults of virtual hosts to a definitions file. Its own users and policies come later, and so replace them. */
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { DefinitionItem, ReadDefinitions } from '../definitions/reader.ts';
+import type { Steps } from '../definitions/steps.ts';
+import type { VhostDefaults } from './vhost-defaults.ts';
+
+export function* withDefaults(
+  read: ReadDefinitions,
+  defaults: VhostDefaults,
+  view: MetadataView,
+): Steps<ReadDefinitions> {
+  const expand = defaults.expander(view);
+  const items: DefinitionItem[] = [];
+  const users = new Set(read.names.users);
+  for (const item of read.items) {
+    for (const command of expand(item.command)) {
+      if (command.type === 'put-user') users.add(command.user.name);
+      items.push(command === item.command ? item : { ...item, command });
+    }
+    yield;
+  }
+  return { ...read, items, names: { ...read.names, users } };
+}
