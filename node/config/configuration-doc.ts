@@ -50,11 +50,10 @@ If a setting is given in several places, the first of these wins:
 
 The configuration file is a \`rabbitmq.conf\` or a classic \`rabbitmq.config\` with Erlang terms. More files can follow:
 \`RABBITMQ_CONFIG_FILES\` names folders of \`.conf\` files or patterns such as \`conf.d/*.conf\`, separated by colons, and
-\`RABBITMQ_ADVANCED_CONFIG_FILE\` a single file. If two files set the
-same key, the later file wins.
+\`RABBITMQ_ADVANCED_CONFIG_FILE\` a single file. If two files set the same key, the later file wins.
 
 In a classic file, settings have their classic names, such as \`rabbit.cluster_nodes\`. Other Erlang applications cause a
-warning. Files are encoded in UTF-8, or in UTF-16 with a byte-order mark.
+warning. Files are encoded in UTF-8 or UTF-16.
 
 In a value in \`rabbitmq.conf\`, \`$(name)\` stands for the value of another key or of an environment variable:
 \`cluster_name = orders-$(STAGE)\`. A name that is not set is a mistake. Values from all other places are used as they are.

@@ -52,6 +52,15 @@ for (const [application, terms, ...lines] of [
   ],
   ['rabbitmq_management_agent', '{rates_mode, none}', 'management.rates_mode = none'],
   ['rabbitmq_event_exchange', '{vhost, <<"v">>}', 'event_exchange.vhost = v'],
+  ['rabbit', '{log, [{file, [{file, "a.log"}, {count, 3}]}]}', 'log.file = a.log', 'log.file.rotation.count = 3'],
+  ['rabbit', '{log_levels, [{connection, error}]}', 'log.connection.level = error'],
+  ['rabbit', '{default_queue_type, rabbit_quorum_queue}', 'default_queue_type = quorum'],
+  ['rabbit', '{default_users, [{<<"u">>, [{tags, [a, b]}]}]}', 'default_users.u.tags = a,b'],
+  [
+    'rabbit',
+    '{default_limits, [{vhosts, [{"a", [{<<"max-queues">>, 5}]}]}]}',
+    'default_limits.vhosts.a.max_queues = 5',
+  ],
   ['rabbitmq_tracing', '{directory, "t"}', 'tracing.dir = t'],
 ]) {
   test(`${terms} of ${application} means ${lines.join(', ')}`, () => {

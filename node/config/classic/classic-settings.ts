@@ -120,10 +120,7 @@ function defaultRules(): Rules {
       }),
     );
   return {
-    default_queue_type: value(
-      'default_queue_type',
-      (term) => scalarText(term)?.replace(/^rabbit_(.*)_queue$/, '$1') ?? null,
-    ),
+    default_queue_type: value('default_queue_type'),
     default_users: objects('default_users'),
     default_policies: group({ operator: objects('default_policies.operator') }),
     default_limits: group({ vhosts: objects('default_limits.vhosts') }),
