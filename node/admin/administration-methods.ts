@@ -5,6 +5,7 @@ import type { ImportOptions } from './definitions/definition-operations.ts';
 import type { DefinitionChange } from './definitions/preview.ts';
 import { type AdminOperations, AdminRefusal, type Table } from './operations.ts';
 import type { GlobalParameter, ParameterKey } from './parameters/stored-parameters.ts';
+import { sortedJson } from './plain-table.ts';
 import { summaryLines } from './previews/previewable-methods.ts';
 import type { VhostChanges } from './vhost-operations.ts';
 
@@ -90,7 +91,7 @@ function vhostChanges(request: Fields): VhostChanges {
 }
 
 function withJsonValue(parameter: GlobalParameter): Readonly<Record<string, string>> {
-  return { ...parameter, value: JSON.stringify(parameter.value) };
+  return { ...parameter, value: sortedJson(parameter.value) };
 }
 
 function tableOf(columns: readonly string[], rows: readonly Readonly<Record<string, string>>[]): Table {

@@ -38,6 +38,14 @@ export function plainValue(value: FieldValue): PlainValue {
   }
 }
 
+/** Returns JSON with the keys of all objects in alphabetical order, as in rabbitmqctl's lists. */
+export function sortedJson(value: unknown): string {
+  return JSON.stringify(value, (_key, member: unknown) => {
+    if (typeof member !== 'object' || member === null || Array.isArray(member)) return member;
+    return Object.fromEntries(Object.entries(member).sort(([a], [b]) => (a < b ? -1 : 1)));
+  });
+}
+
 /** Converts an object to a table as RabbitMQ does: integers to longs, other numbers to doubles, text to longstr. */
 export function fieldTable(plain: Readonly<Record<string, unknown>>): FieldTable {
   return Object.entries(plain).map(([name, value]) => [name, fieldValue(value)] as const);

@@ -200,10 +200,9 @@ export function tableCell(cell: Cell): string {
   return erlangTerm(cell);
 }
 
+/** Backslashes stay as they are, as in rabbitmqctl, so that a listed pattern can be set again. */
 function escapeText(text: string): string {
-  return text.replace(/[\x00-\x1f\x7f\\]/g, (letter) =>
-    letter === '\\' ? '\\\\' : `\\${letter.charCodeAt(0).toString(8).padStart(3, '0')}`,
-  );
+  return text.replace(/[\x00-\x1f\x7f]/g, (letter) => `\\${letter.charCodeAt(0).toString(8).padStart(3, '0')}`);
 }
 
 /** Formats a value as an Erlang term. A table becomes a list of pairs. */

@@ -153,3 +153,15 @@ test('objects that override built-in methods and deeply nested values are report
     assert.deepEqual(mistakes, ['expected at most 64 lists and objects within each other']);
   }
 });
+
+test('a parameter that is a list of pairs is an object only in the export of an older RabbitMQ', () => {
+  const value = [['team', 'a']];
+  for (const [version, expected] of [
+    ['3.10.8', { team: 'a' }],
+    ['3.13.7', value],
+  ]) {
+    const text = JSON.stringify({ rabbit_version: version, global_parameters: [{ name: 'g', value }] });
+    const command = runAtOnce(readDefinitions(text, NODE)).items[0]?.command;
+    assert.deepEqual(command?.type === 'put-parameter' && command.parameter.value, expected);
+  }
+});

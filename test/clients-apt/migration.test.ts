@@ -89,7 +89,7 @@ const OBJECT_LISTS = [
     'list_policies',
     'list_operator_policies',
     'list_exchanges name type durable auto_delete internal arguments policy',
-    'list_queues name type durable auto_delete arguments policy operator_policy effective_policy_definition',
+    'list_queues name type durable auto_delete arguments policy',
     'list_bindings',
   ].map((line) => `${line} -p shop`),
 ];

@@ -73,6 +73,14 @@ export function namedValues(value: unknown): Json {
   );
 }
 
+/** Reads the value of a parameter. Before 3.13, rabbitmqctl may export an object as a list of [name, value]. */
+export function parameterValue({ value = null }: Json, { rabbit_version: version }: Json): unknown {
+  const isOldExport = typeof version === 'string' && /^3\.(\d|1[0-2])\./.test(version);
+  const isPairs =
+    Array.isArray(value) && value.length > 0 && value.every((item) => typeof asPair(item)[0] === 'string');
+  return isOldExport && isPairs ? namedValues(value) : value;
+}
+
 function asPair(item: unknown): readonly unknown[] {
   return Array.isArray(item) && item.length === 2 ? item : [];
 }

@@ -13,7 +13,7 @@ import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../../access/passw
 import { CLUSTER_NAME, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { HASH_PARAMETER } from './content-hash.ts';
 import { type DefinitionsDocument, isObject, type Json, parseDocument, UnreadableDocument } from './document.ts';
-import { FieldReader, found, namedValues, placeText, shortened } from './fields.ts';
+import { FieldReader, found, namedValues, parameterValue, placeText, shortened } from './fields.ts';
 import { runAtOnce, type Steps } from './steps.ts';
 
 export interface DefinitionsFile {
@@ -260,7 +260,7 @@ class DefinitionsReader implements ReadDefinitions {
 
   private parameter(json: Json, vhost: string): Command | null {
     const component = this.fields.text(json, 'component');
-    const value = json['value'] ?? null;
+    const value = parameterValue(json, this.root);
     if (component === VHOST_LIMITS) return this.limitParameter(vhost, value);
     if (component === OPERATOR_POLICY) return this.operatorPolicy(json, vhost, namedValues(value));
     return { type: 'put-parameter', parameter: { component, vhost, name: this.fields.text(json, 'name'), value } };
@@ -268,7 +268,7 @@ class DefinitionsReader implements ReadDefinitions {
 
   private globalParameter(json: Json): Command | null {
     const name = this.fields.text(json, 'name');
-    const value = json['value'] ?? null;
+    const value = parameterValue(json, this.root);
     if (name === HASH_PARAMETER) return null; // describes an import into the exporting cluster
     if (name === CLUSTER_NAME && typeof value === 'string') return { type: 'set-cluster-name', name: value };
     return { type: 'put-parameter', parameter: { component: '', vhost: '', name, value } };
