@@ -1,6 +1,7 @@
 /** warrenctl with real processes: waiting for a start, stale files, the first join, and a rotation of the cookie. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createConnection } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, test } from 'node:test';
@@ -39,6 +40,15 @@ async function control(line: string, cookie = 'old'): Promise<string> {
   return `${code} ${text}`;
 }
 
+/** Connects as port checks and clients of other protocols do. Resolves when all connections have ended. */
+async function sendOtherProtocols(port: number): Promise<void> {
+  const tunnel = 'CONNECT a:1 HTTP/1.1\r\n\r\n';
+  for (const text of ['', 'CON', 'GET / HTTP/1.1\r\nHost: a\r\n\r\n', 'PRI * HTTP/2.0', tunnel, `${tunnel}AMQP`]) {
+    const socket = createConnection(port, '127.0.0.1').on('error', () => {}); // a reset is a valid answer
+    await new Promise((resolve) => socket.resume().end(text).once('close', resolve));
+  }
+}
+
 test('a script waits for a node that has written nothing yet, and finds it and its cookie by name', async () => {
   const pidFile = join(folder, 'run', 'late.pid');
   const waits = ['await_startup', `wait ${pidFile}`].map((line) => control(`--data-dir ${folder}/late ${line}`, ''));
@@ -74,6 +84,7 @@ test('single nodes form a cluster by commands on their cluster ports, and lose n
   await channel.waitForConfirms();
   await client.close();
 
+  await sendOtherProtocols(ports[0]!);
   assert.match(await control(`-n ${a} ping`, 'wrong'), /^77 /);
   assert.equal(await control(`-n ${b} stop_app`), '0 ');
   assert.match(await control(`-n ${b} join_cluster x${a}`), /the node that answers is a@localhost/);
@@ -83,6 +94,7 @@ test('single nodes form a cluster by commands on their cluster ports, and lose n
   for (const line of [`join_cluster ${a}`, 'start_app', 'stop_app', 'start_app', 'await_online_nodes 2']) {
     assert.equal(await control(`-n ${b} ${line}`), '0 ', line);
   }
+  await sendOtherProtocols(ports[0]!);
   await eventually('0 kept\t1\n', () => control(`-n ${b} list_queues`));
   for (const line of ['stop_app', 'reset', 'start_app', 'list_queues']) {
     assert.equal(await control(`-n ${b} ${line}`), '0 ', line);
