@@ -5,16 +5,19 @@
  * Source: rabbitmq-diagnostics 3.13.
  */
 
+import { parsePeerAddress } from '../../../cluster/drivers/peer/address.ts';
 import { type Fields, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { listenerProtocolOf } from '../../admin/listener-names.ts';
 import { type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { findNode } from '../reach/find-node.ts';
 import { resourceAlarmLines } from './cluster.ts';
 import { listenerLine } from './node.ts';
 
 const group = 'Monitoring, observability and health checks';
 /** Interfaces of a listener that listens on all addresses. */
 const EVERY_INTERFACE: readonly string[] = ['[::]', '::', '0.0.0.0'];
+const LOOPBACK = /^(localhost|127\..*|\[?::1\]?)$/;
 
 export const healthCommands = [
   command({
@@ -97,12 +100,15 @@ async function checkListener(context: CommandContext, key: 'protocol' | 'port', 
 
 async function checkPorts(context: CommandContext): Promise<void> {
   const { link, nodeName, world, options } = context;
-  const listeners = messagesOf(await link.call('Status', {}), 'listeners');
+  const host = parsePeerAddress(findNode(options, world).address)?.host ?? 'localhost';
+  const isHere = LOOPBACK.test(host);
+  const all = messagesOf(await link.call('Status', {}), 'listeners');
+  const listeners = all.filter((listener) => isHere || !LOOPBACK.test(textOf(listener, 'interface')));
   const patienceMs = (options.timeoutSeconds * 1000) / (listeners.length + 1);
   const isOpen = await Promise.all(
     listeners.map((listener) =>
       world.canConnect(
-        String(options.own['listenerAddress'] ?? hostOf(listener)),
+        String(options.own['listenerAddress'] ?? hostOf(listener, isHere ? 'localhost' : host)),
         numberOf(listener, 'port'),
         patienceMs,
       ),
@@ -118,9 +124,9 @@ async function checkPorts(context: CommandContext): Promise<void> {
   pass(context, text, { node: nodeName, listeners });
 }
 
-function hostOf(listener: Fields): string {
+function hostOf(listener: Fields, nodeHost: string): string {
   const host = textOf(listener, 'interface');
-  return EVERY_INTERFACE.includes(host) ? 'localhost' : host;
+  return EVERY_INTERFACE.includes(host) ? nodeHost : host;
 }
 
 /** @param details for output formats that programs read */

@@ -32,6 +32,12 @@ test('a command goes to the named node, and to no port if that node is known to 
   }
 });
 
+test('the ports of a node on another host are checked on that host', async () => {
+  const line = ['check_port_connectivity', '--address', 'mq:25672'];
+  assert.equal((await run(line, { closedPort: 'mq:5672' })).code, 69);
+  assert.equal((await run(line, { closedPort: 'localhost:5672' })).code, 0);
+});
+
 test('the cookie may be in the home directory', async () => {
   const files = { '/d/admin-address': 'h:1', '/h/.erlang.cookie': 'c' };
   assert.equal((await run(['ping', '--data-dir', '/d'], { files, environment: { HOME: '/h' } })).code, 0);
