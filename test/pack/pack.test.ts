@@ -158,7 +158,7 @@ test('TypeScript finds all declarations and checks code against them', () => {
   writeFileSync(join(place, 'bad.ts'), "import { startNode } from 'warren-mq';\nawait startNode({ port: 'x' });\n");
   assert.throws(
     () => run(place, process.execPath, [tsc, ...flags, 'bad.ts']),
-    (error: unknown) => String(Object(error).stdout).includes("bad.ts(2,19): error TS2322: Type 'string'"),
+    (error: unknown) => /bad\.ts\(2,19\).*'string' is not assignable to type 'number'/s.test(Object(error).stdout),
   );
 });
 
