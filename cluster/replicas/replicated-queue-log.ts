@@ -45,6 +45,13 @@ const RUN_GAP_MAX = 256;
  */
 const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
 
+/** Keeps publisher and sequence, because the next queue that gets the same `Message` overwrites them there. */
+interface WaitingPublish {
+  readonly item: QueuedMessage;
+  readonly publisherId: number;
+  readonly sequence: number;
+}
+
 interface WaitingBarrier {
   readonly barrier: LogBarrier;
   readonly token: number;
@@ -78,7 +85,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * Large messages that are not completely in the log, and all messages behind them. Their positions are
    * already assigned.
    */
-  private readonly waiting = new RingQueue<QueuedMessage>();
+  private readonly waiting = new RingQueue<WaitingPublish>();
   /** Number of positions that these messages still need. */
   private reserved = 0;
   /** The remaining parts of the first of them. */
@@ -158,11 +165,12 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     item.storeState = StoreState.writing;
     this.uncommitted.push(item);
     this.uncommittedBytes += MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
+    const { publisherId, sequence } = item.message!;
     if (this.waiting.length === 0 && !hasParts(item.bodyBytes)) {
-      this.write(item);
+      this.write(item, publisherId, sequence);
       return;
     }
-    this.waiting.push(item);
+    this.waiting.push({ item, publisherId, sequence });
     this.reserved += 1 + partEntryCount(item.bodyBytes);
     this.writeWaiting();
   }
@@ -171,13 +179,13 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     return this.leader.admit(publisherId, sequence) >= 0;
   }
 
-  private write(item: QueuedMessage): void {
+  private write(item: QueuedMessage, publisherId: number, sequence: number): void {
     this.hasPublished = true;
     this.turn.markDirty(this);
     const message = item.message!;
     const entry = Buffer.allocUnsafe(entryBytes(item, message));
     writeEntry(entry, 0, item, message, 0);
-    const position = this.leader.publish(item.isPersistent, message.publisherId, message.sequence, entry);
+    const position = this.leader.publish(item.isPersistent, publisherId, sequence, entry);
     invariant(position === item.position, 'a message goes where it was told that it goes');
   }
 
@@ -188,8 +196,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private writeWaiting(): void {
     const { waiting, leader } = this;
     while (this.slicedBytes < SLICED_BYTES_MAX) {
-      const item = waiting.peek();
-      if (item === null) return;
+      const next = waiting.peek();
+      if (next === null) return;
+      const { item, publisherId, sequence } = next;
       leader.hurry();
       if (this.parts === null && hasParts(item.bodyBytes)) this.parts = new PartEntries(item.message!);
       const part = this.parts?.next(item.epoch, leader.nextPosition, item.isPersistent) ?? null;
@@ -197,7 +206,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
       if (part === null) {
         this.parts = null;
         waiting.shift();
-        this.write(item);
+        this.write(item, publisherId, sequence);
       } else {
         this.sliceEnd = leader.publish(item.isPersistent, 0, 0, part);
         this.slicedBytes += part.length;

@@ -258,3 +258,15 @@ test('a large message from the time without replicas is deleted independently of
   assert.deepEqual(await bench.read(), ['a1', 'b1', 'd1']);
   assert.equal(bench.liveCount, 3);
 });
+
+test('rule 20: a message that waits behind a large one keeps its sequence if another queue gets it too', async () => {
+  const bench = new Bench();
+  const log = await bench.lead();
+  bench.append('a', { bytes: 20 * LARGE });
+  const item = queued(log.placeOf(1), { body: Buffer.from('b'), epoch: bench.epoch });
+  Object.assign(item.message!, { publisherId: 5, sequence: 1 });
+  log.append(item);
+  item.message!.sequence = 100;
+  await bench.committed();
+  assert.deepEqual([log.hasPublish(5, 1), log.hasPublish(5, 2)], [true, false]);
+});
