@@ -24,9 +24,10 @@ import type { Command, CommandReply } from './commands.ts';
 import type { NodeDefinition } from './definitions.ts';
 import { isOlderCopy, olderCopyText } from './disk-starts.ts';
 import { electAfterNodeDown, electAfterNodeUp, electAfterRegister, removeNodeFromQueues } from './election.ts';
-import { FIRST_FEATURE_LEVEL, featureLevelOf } from './features.ts';
+import { FIRST_FEATURE_LEVEL, featureLevelOf, hasFeature } from './features.ts';
 import { CLUSTER_KEY } from './keys.ts';
 import type { MetadataState } from './state.ts';
+import { isSubscriptionQueue } from './subscription-queue.ts';
 
 export function registerNode(
   state: MetadataState,
@@ -95,7 +96,17 @@ export function nodeDown(state: MetadataState, nodeId: string, incarnation: numb
 /** Elects new leaders before the node is marked as down, so that listeners that see the mark find the new leaders. */
 function* markDown(state: MetadataState, node: NodeDefinition): Removal {
   yield* electAfterNodeDown(state, node.nodeId);
+  if (hasFeature(state, 'mqtt_sessions')) yield* removeCleanSessionQueues(state, node.nodeId);
   state.put('nodes', { ...node, isUp: false });
+}
+
+/**
+ * Deletes the transient queues of MQTT subscribers. Until `end-life`, they would reject every publish to their topics.
+ * If the node is only isolated, it disconnects these subscribers when it returns.
+ */
+function* removeCleanSessionQueues(state: MetadataState, nodeId: string): Removal {
+  const queues = [...state.queuesByOwner.list(nodeId)].filter(isSubscriptionQueue);
+  for (const queue of queues) yield* removeQueue(state, queue);
 }
 
 /**
