@@ -71,6 +71,12 @@ for (const [what, topic, payloadBytes, properties, reasonCode] of [
   });
 }
 
+test('a packet far above max_message_size is refused at its header', async () => {
+  const client = await connect();
+  client.send(Buffer.from([0x30, 0x80, 0x80, 0x80, 0x01])); // PUBLISH of 2 MiB
+  assert.equal(await disconnectReason(client), ReasonCode.packetTooLarge);
+});
+
 test('a QoS 2 message counts towards the receive maximum until PUBCOMP', async () => {
   const client = await connect();
   await client.publish('unroutable', '', { qos: 2, messageId: 60_000 });

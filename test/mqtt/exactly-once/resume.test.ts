@@ -97,6 +97,13 @@ test('an unanswered PUBREL comes again, and its message does not', async () => {
   assert.equal(String((await second.receive()).payload), 'second');
 });
 
+test('a delivery keeps QoS 2 and its packet id after UNSUBSCRIBE and a reconnect', async () => {
+  const { client, messageId } = await startDelivery('unsubscribed');
+  await client.unsubscribe('unsubscribed');
+  const again = await (await resume('unsubscribed')).receive();
+  assert.deepEqual([again.messageId, again.qos, again.dup], [messageId, 2, true]);
+});
+
 test('the packet id of a message that was purged is released before the next message', async () => {
   const { client, messageId } = await startDelivery('purged');
   await client.disconnect();
