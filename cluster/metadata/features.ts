@@ -29,6 +29,7 @@ const FEATURES = {
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },
   remote_peek: { level: 2, description: 'Peek, copy and move for queues that another node leads' },
   revived_nodes: { level: 3, description: 'A drained node can lead queues again without a restart' },
+  shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
   web_sessions: { level: 3, description: 'A login to the web UI is valid on every node' },
 } as const satisfies Readonly<Record<string, Feature>>;
 

@@ -7,6 +7,7 @@
  */
 
 import type { Change, QueueDefinition } from '../../cluster/metadata/definitions.ts';
+import { hasFeature } from '../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
@@ -202,6 +203,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       onReply: (message) => this.session.replies.deliver(message),
       nameOf: (nodeId) => metadata.view.get('nodes', nodeId)?.name ?? nodeId,
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
+      hasSharedPublishes: () => hasFeature(metadata.view, 'shared_publishes'),
     });
   }
 

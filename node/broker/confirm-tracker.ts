@@ -5,8 +5,10 @@
  *        v                          a gap until all earlier tokens are completed
  *   [ .  7  8  -  10 11 .  . ]
  *
- * Parallel arrays avoid an object per message. Most answers arrive in order, so a lookup checks the head before it does
- * a binary search. The message is kept because it is published again if a queue answers `moved`.
+ * Parallel arrays avoid an object per message. Most tokens are consecutive, so a lookup tries the distance from the head
+ * before it does a binary search.
+ *
+ * The message is kept because it is published again if a queue answers `moved`.
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import type { Message } from '../../proto/entry/message.ts';
@@ -19,6 +21,8 @@ const NO_COUNTS = new Int32Array(0);
 const NO_FLAGS = new Uint8Array(0);
 const NO_MESSAGES: null[] = new Array<null>(1).fill(null);
 const NO_SLOTS_MASK = -1;
+/** Answers that a publish to one queue needs: that of the queue, and the extra one of `QueueWriter.write`. */
+const PLAIN_ANSWERS = 2;
 
 export class ConfirmTracker {
   private tokens = NO_TOKENS;
@@ -36,6 +40,8 @@ export class ConfirmTracker {
   /** Peak of the previous burst, or of the current one if that is higher. */
   private usualMost = 1;
   private liveBytes = 0;
+  /** Memory of the pending transient messages, counted once for each missing answer above `PLAIN_ANSWERS`. */
+  fanOutBytes = 0;
 
   /** Number of pending tokens. */
   get count(): number {
@@ -70,17 +76,20 @@ export class ConfirmTracker {
     if (this.live > this.most) this.most = this.live;
     if (this.live > this.usualMost) this.usualMost = this.live;
     this.liveBytes += message.memoryBytes;
+    if (answers > PLAIN_ANSWERS) this.countCopies(slot, answers - PLAIN_ANSWERS);
   }
 
   /** Increases the number of answers that a token needs. */
   expect(token: number): void {
-    this.remaining[this.slotOf(token)]!++;
+    const slot = this.slotOf(token);
+    if (++this.remaining[slot]! > PLAIN_ANSWERS) this.countCopies(slot, 1);
   }
 
   /** @returns true when this was the last answer: read `wasRejected`, then `close`. */
   answer(token: number, isRejected: boolean): boolean {
     const slot = this.slotOf(token);
     if (isRejected) this.rejected[slot] = 1;
+    if (this.remaining[slot]! > PLAIN_ANSWERS) this.countCopies(slot, -1);
     return --this.remaining[slot]! === 0;
   }
 
@@ -111,6 +120,11 @@ export class ConfirmTracker {
     }
   }
 
+  private countCopies(slot: number, count: number): void {
+    const message = this.messages[slot]!;
+    if (!message.isPersistent) this.fanOutBytes += count * message.memoryBytes;
+  }
+
   private slotOf(token: number): number {
     const slot = this.find(token);
     invariant(slot !== -1, 'a queue answers each pending publish once');
@@ -119,7 +133,10 @@ export class ConfirmTracker {
 
   private find(token: number): number {
     if (this.span === 0) return -1;
-    if (this.tokens[this.head] === token) return this.messages[this.head] === null ? -1 : this.head;
+    const distance = token - this.tokens[this.head]!;
+    if (distance < 0) return -1;
+    const guess = (this.head + Math.min(distance, this.span - 1)) & this.mask;
+    if (this.tokens[guess] === token) return this.messages[guess] === null ? -1 : guess;
     let low = 0;
     let high = this.span - 1;
     while (low <= high) {

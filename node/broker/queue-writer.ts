@@ -30,6 +30,11 @@ import type { QueueDestination } from './vhost.ts';
 /** Limits of pending publishes, about 100 ms of a fast publisher. It pauses above them and resumes at half of them. */
 export const PENDING_COUNT_MAX = 65_536;
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
+/**
+ * The same for the copies of transient messages to many queues. They take almost no room on a link, so a full link does
+ * not limit the work that they cause in one turn. Persistent messages are exempt, because they gain from large commits.
+ */
+export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Limits of dead letters that wait for a queue without a leader. More could stall the queue that they come from. */
 const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
@@ -180,7 +185,10 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   }
 
   private answered(token: number, isRejected: boolean): void {
-    if (!this.tracker.answer(token, isRejected)) return;
+    if (!this.tracker.answer(token, isRejected)) {
+      if (this.isOverLimit) this.checkLimit();
+      return;
+    }
     const isAccepted = !this.tracker.wasRejected(token);
     this.tracker.close(token);
     if (this.isOverLimit) this.checkLimit();
@@ -259,11 +267,12 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   }
 
   private checkLimit(): void {
-    const count = this.tracker.count;
-    const bytes = this.tracker.bytes;
-    const isOver = this.isOverLimit
-      ? count > PENDING_COUNT_MAX / 2 || bytes > PENDING_BYTES_MAX / 2
-      : count > PENDING_COUNT_MAX || bytes > PENDING_BYTES_MAX;
+    const { count, bytes, fanOutBytes } = this.tracker;
+    const share = this.isOverLimit ? 0.5 : 1;
+    const isOver =
+      count > PENDING_COUNT_MAX * share ||
+      bytes > PENDING_BYTES_MAX * share ||
+      (fanOutBytes > FAN_OUT_BYTES_MAX * share && !this.isPatient);
     if (isOver === this.isOverLimit) return;
     this.isOverLimit = isOver;
     this.tellFlow();

@@ -1,9 +1,10 @@
 /**
  * Writes the frames of `queue-frames`. Entries of one queue or holder share one record, and bodies of large
- * messages follow in parts.
+ * messages follow in parts. A message for several queues is written once.
  */
 
 import type { ByteWriter } from '../base/byte-writer.ts';
+import { hasParts } from '../entry/entry-codec.ts';
 import type { Message } from '../entry/message.ts';
 import type { QueuedMessage } from '../entry/queued-message.ts';
 import { QueueFramePacker } from './queue-frame-packer.ts';
@@ -31,29 +32,62 @@ export class QueueRequestWriter extends QueueFramePacker {
   private runNumber = 0;
   private runPosition = 0;
   private runCount = 0;
+  private readonly mayShare: () => boolean;
+  /** The message that a `copy` refers to, and the values that its mutable fields had when it was written. */
+  private original: Message | null = null;
+  private originalPublisher = 0;
+  private originalSequence = 0;
+  private isOriginalRedelivered = false;
 
-  constructor(kind: number, sink: FrameSink) {
+  /** @param mayShare returns whether the reader knows the records `copy` and `forget` */
+  constructor(kind: number, sink: FrameSink, mayShare: () => boolean = () => false) {
     super(kind, RequestType.part, sink);
+    this.mayShare = mayShare;
   }
 
   /** Writes a publish. The caller keeps the message, which now points into the frame (see `Message.pointTo`). */
   publish(queueId: number, sequence: number, isRepeated: boolean, item: QueuedMessage, message: Message): void {
+    if (this.isCopy(item, message) && this.mayShare()) {
+      this.beginPublish(RequestType.copy, queueId, sequence, isRepeated);
+      return;
+    }
     const continues =
       this.isBlockOpen &&
       this.blockQueue === queueId &&
       this.nextSequence === sequence &&
       this.blockRepeats === isRepeated;
     if (!continues) {
-      const out = this.record(RequestType.publishes);
-      out.u64(queueId);
-      out.u64(sequence);
-      out.u8(isRepeated ? 1 : 0);
+      this.beginPublish(RequestType.publishes, queueId, sequence, isRepeated);
       this.beginBlock();
       this.blockQueue = queueId;
       this.blockRepeats = isRepeated;
     }
     this.nextSequence = sequence + 1;
     this.entry(item, message, true);
+    this.original = message;
+    this.originalPublisher = message.isIdempotent ? message.publisherId : 0;
+    this.originalSequence = message.sequence;
+    this.isOriginalRedelivered = item.isRedelivered;
+  }
+
+  private beginPublish(type: number, queueId: number, sequence: number, isRepeated: boolean): void {
+    const out = this.record(type);
+    out.u64(queueId);
+    out.u64(sequence);
+    out.u8(isRepeated ? 1 : 0);
+  }
+
+  private isCopy(item: QueuedMessage, message: Message): boolean {
+    if (message !== this.original || item.isRedelivered !== this.isOriginalRedelivered) return false;
+    // The leader uses the publisher and sequence of a message only if it is idempotent.
+    if (!message.isIdempotent) return this.originalPublisher === 0;
+    return message.publisherId === this.originalPublisher && message.sequence === this.originalSequence;
+  }
+
+  /** Ends the copies of the last message, so that an idle link keeps no large body in memory on either node. */
+  forget(): void {
+    if (this.original !== null && hasParts(this.original.bodyBytes) && this.mayShare()) this.record(RequestType.forget);
+    this.original = null;
   }
 
   subscribe(fields: SubscribeFields): void {
@@ -168,15 +202,20 @@ export class QueueRequestWriter extends QueueFramePacker {
   }
 }
 
+/** A record that answers consecutive publishes to one queue. */
+interface PublishedRun {
+  readonly queueId: number;
+  readonly outcome: number;
+  readonly first: number;
+  count: number;
+}
+
 /** Writes answers. */
 export class QueueAnswerWriter extends QueueFramePacker {
   private blockHolder = -1;
-  /** End of the last record if it can be extended; else -1. */
-  private lastRun = -1;
-  private runQueue = 0;
-  private runOutcome = 0;
-  private runFirst = 0;
-  private runCount = 0;
+  /** Answers that are not written yet, by queue. They are written before any other record. */
+  private readonly runs = new Map<number, PublishedRun>();
+  private lastRun: PublishedRun | null = null;
   private lastSettled = -1;
   private settledQueue = 0;
 
@@ -185,6 +224,7 @@ export class QueueAnswerWriter extends QueueFramePacker {
   }
 
   delivery(holder: number, item: QueuedMessage, message: Message): void {
+    this.writeRuns();
     if (!this.isBlockOpen || this.blockHolder !== holder) {
       this.record(AnswerType.deliveries).u64(holder);
       this.beginBlock();
@@ -193,27 +233,34 @@ export class QueueAnswerWriter extends QueueFramePacker {
     this.entry(item, message, false);
   }
 
-  /** Writes an answer. Answers with consecutive sequences share one record. */
+  /** Adds an answer. Consecutive sequences of a queue share one record, even if other queues answer in between. */
   published(queueId: number, outcome: number, sequence: number): void {
-    if (
-      this.lastRun === this.out.at &&
-      this.runQueue === queueId &&
-      this.runOutcome === outcome &&
-      this.runFirst + this.runCount === sequence
-    ) {
-      this.out.bytes.writeUInt32BE(++this.runCount, this.out.at - 4);
+    const run = this.lastRun?.queueId === queueId ? this.lastRun : this.runs.get(queueId);
+    if (run?.outcome === outcome && run.first + run.count === sequence) {
+      run.count++;
       return;
     }
-    const out = this.record(AnswerType.published);
-    out.u64(queueId);
-    out.u8(outcome);
-    out.u64(sequence);
-    out.u32(1);
-    this.lastRun = out.at;
-    this.runQueue = queueId;
-    this.runOutcome = outcome;
-    this.runFirst = sequence;
-    this.runCount = 1;
+    if (run !== undefined) this.writeRuns();
+    this.lastRun = { queueId, outcome, first: sequence, count: 1 };
+    this.runs.set(queueId, this.lastRun);
+  }
+
+  private writeRuns(): void {
+    if (this.lastRun === null) return;
+    this.lastRun = null; // first, because `record` and `flush` call this method
+    for (const { queueId, outcome, first, count } of this.runs.values()) {
+      const out = this.record(AnswerType.published);
+      out.u64(queueId);
+      out.u8(outcome);
+      out.u64(first);
+      out.u32(count);
+    }
+    this.runs.clear();
+  }
+
+  protected override record(type: number): ByteWriter {
+    this.writeRuns();
+    return super.record(type);
   }
 
   /** @param got the message of a `got` reply, and its place in the queue. */
@@ -251,6 +298,7 @@ export class QueueAnswerWriter extends QueueFramePacker {
    * last is sent.
    */
   settled(queueId: number, through: number): void {
+    this.writeRuns();
     if (this.lastSettled === this.out.at && this.settledQueue === queueId) {
       this.out.at -= 8;
       this.out.u64(through);
@@ -264,8 +312,8 @@ export class QueueAnswerWriter extends QueueFramePacker {
   }
 
   override flush(): void {
+    this.writeRuns();
     super.flush();
-    this.lastRun = -1;
     this.lastSettled = -1;
   }
 }

@@ -8,6 +8,8 @@
  *              consecutive deliveries to one holder
  *   part       a part of the last entry's body, if that is stored outside (see `hasParts`). Parts follow directly,
  *              in frames of their own, until the body is complete
+ *   copy       a publish of the link's last published message to another queue, without the content
+ *   forget     no copy follows, so the reader can free that message. Both records need the feature `shared_publishes`
  *
  * Requests and answers are two kinds of frames, because on one link a node has clients for some queues and
  * leads others. All state belongs to one link. On the next link, sequence numbers, holders and lists of held
@@ -39,6 +41,8 @@ export const RequestType = {
   release: 9,
   question: 10,
   lead: 11,
+  copy: 12,
+  forget: 13,
 } as const;
 
 export const AnswerType = {
@@ -95,7 +99,7 @@ export interface SubscribeFields {
 export interface QueueRequestHandler {
   /**
    * `sequence` is counted by the client's node for each queue, without gaps. `isRepeated`: the publish may
-   * have been sent before.
+   * have been sent before. Consecutive calls can get the same `message`.
    */
   onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message): void;
   onSubscribe(fields: SubscribeFields): void;

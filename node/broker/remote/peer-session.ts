@@ -28,14 +28,24 @@ export class PeerSession implements QueueSession, FrameSink, Flushable {
   private wasFull = false;
   private isEnded = false;
 
-  /** @param onOpen there is room again after `isOpen` was found false */
-  constructor(network: PeerNetwork, turn: TurnQueue, nodeId: string, link: number, onOpen: () => void) {
+  /**
+   * @param onOpen there is room again after `isOpen` was found false
+   * @param mayShare returns whether a message for several queues may be sent once
+   */
+  constructor(
+    network: PeerNetwork,
+    turn: TurnQueue,
+    nodeId: string,
+    link: number,
+    onOpen: () => void,
+    mayShare: () => boolean,
+  ) {
     this.network = network;
     this.turn = turn;
     this.nodeId = nodeId;
     this.link = link;
     this.onOpen = onOpen;
-    this.requestWriter = new QueueRequestWriter(FrameKind.queueRequest, this);
+    this.requestWriter = new QueueRequestWriter(FrameKind.queueRequest, this, mayShare);
     this.answerWriter = new QueueAnswerWriter(FrameKind.queueAnswer, this);
   }
 
@@ -68,6 +78,7 @@ export class PeerSession implements QueueSession, FrameSink, Flushable {
 
   flush(): void {
     if (this.isEnded) return;
+    this.requestWriter.forget();
     this.requestWriter.flush();
     this.answerWriter.flush();
     this.pump();

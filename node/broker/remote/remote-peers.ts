@@ -35,6 +35,8 @@ export interface RemotePeersContext extends ServedPeerContext {
   nameOf(nodeId: string): string;
   /** Returns whether the metadata considers the node dead. */
   isDown(nodeId: string): boolean;
+  /** Returns whether the feature `shared_publishes` is enabled. */
+  hasSharedPublishes(): boolean;
 }
 
 /** A node that leads queues. */
@@ -201,6 +203,7 @@ export class RemotePeers implements PeerListener {
   private readonly links = new Map<number, Link>();
   /** Nodes that were removed from the cluster but still have a link. */
   private readonly removed = new Set<string>();
+  private isSharing = false;
 
   /** Subscribes to the network: make it before the first link. */
   constructor(network: PeerNetwork, turn: TurnQueue) {
@@ -248,10 +251,11 @@ export class RemotePeers implements PeerListener {
     const { network, turn } = this;
     const leader = this.peer(peer.nodeId);
     const served = this.servedPeer(peer);
-    const session = new PeerSession(network, turn, peer.nodeId, number, () => {
+    const onOpen = (): void => {
       leader.onOpen();
       served.updateFlow();
-    });
+    };
+    const session = new PeerSession(network, turn, peer.nodeId, number, onOpen, this.mayShare);
     this.links.set(number, {
       session,
       requests: new QueueRequestReader(served),
@@ -292,6 +296,12 @@ export class RemotePeers implements PeerListener {
   forgetQueue(queueId: number): void {
     for (const served of this.served.values()) served.forgetQueue(queueId);
   }
+
+  /** Hot path. The answer is cached, because a feature stays enabled. */
+  private readonly mayShare = (): boolean => {
+    this.isSharing ||= this.context?.hasSharedPublishes() === true;
+    return this.isSharing;
+  };
 
   private peer(nodeId: string): RemotePeer {
     let peer = this.leaders.get(nodeId);

@@ -1,8 +1,10 @@
 /**
  * Publishes of this node's clients to a queue that another node leads, kept by
  * sequence until the leader has answered them.
+ *
+ * They are in a ring of parallel arrays, at slot `sequence & mask`. An object per publish and queue would make garbage
+ * collection the largest cost of a fan-out.
  */
-import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { PublishOutcome, PublishSink, Queue } from '../queue/queue.ts';
@@ -15,28 +17,44 @@ import type { QueueRequests } from './queue-session.ts';
 const PENDING_COUNT_MAX = 16_384;
 const PENDING_BYTES_MAX = 1024 * 1024;
 
-class Pending {
-  /** Points into the frame in which it was sent, so that only one copy is kept. */
-  readonly message: Message;
-  readonly sink: PublishSink;
-  readonly token: number;
-  /** `Message.isRepeated` at the time of the publish. That field can change later. */
-  readonly isSecond: boolean;
-  isAnswered = false;
+const SLOTS_MIN = 8;
+const SLOTS_KEPT_WHEN_EMPTY = 1024;
 
-  constructor(message: Message, sink: PublishSink, token: number) {
-    this.message = message;
-    this.isSecond = message.isRepeated;
-    this.sink = sink;
-    this.token = token;
+class Slots {
+  readonly mask: number;
+  /** Null if answered. A message points into the frame in which it was sent, so that only one copy is kept. */
+  readonly messages: (Message | null)[];
+  readonly sinks: (PublishSink | null)[];
+  readonly tokens: Float64Array;
+  /** `Message.isRepeated` at the time of the publish. That field can change later. */
+  readonly repeated: Uint8Array;
+
+  /** @param count 0 or a power of two */
+  constructor(count: number) {
+    this.mask = count - 1;
+    this.messages = new Array<Message | null>(count).fill(null);
+    this.sinks = new Array<PublishSink | null>(count).fill(null);
+    this.tokens = new Float64Array(count);
+    this.repeated = new Uint8Array(count);
+  }
+
+  set(sequence: number, message: Message | null, sink: PublishSink | null, token: number, isRepeated: boolean): void {
+    const slot = sequence & this.mask;
+    this.messages[slot] = message;
+    this.sinks[slot] = sink;
+    this.tokens[slot] = token;
+    this.repeated[slot] = isRepeated ? 1 : 0;
   }
 }
 
+const NO_SLOTS = new Slots(0);
+
 export class RemotePublishes {
   private readonly queue: Queue;
-  /** By sequence: the first has `firstSequence`. */
-  private readonly pending = new RingQueue<Pending>();
+  private slots = NO_SLOTS;
+  /** The oldest unanswered publish; `nextSequence` if there is none. */
   private firstSequence = 1;
+  private nextSequence = 1;
   private bytes = 0;
 
   constructor(queue: Queue) {
@@ -44,14 +62,20 @@ export class RemotePublishes {
   }
 
   get isFull(): boolean {
-    return this.bytes > PENDING_BYTES_MAX || this.pending.length > PENDING_COUNT_MAX;
+    return this.bytes > PENDING_BYTES_MAX || this.span > PENDING_COUNT_MAX;
+  }
+
+  /** Slots in use, gaps included. */
+  private get span(): number {
+    return this.nextSequence - this.firstSequence;
   }
 
   /** Keeps and sends a publish. @param writer null while there is no link */
   add(message: Message, sink: PublishSink, token: number, writer: QueueRequests | null): void {
-    const sequence = this.firstSequence + this.pending.length;
+    if (this.span > this.slots.mask) this.grow();
+    const sequence = this.nextSequence++;
     message.lentParts = NO_PARTS; // it may be sent again after its consumer had it
-    this.pending.push(new Pending(message, sink, token));
+    this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
     if (writer === null) message.own();
     else writer.publish(this.queue.id, sequence, false, unplaced(message, message.isRepeated), message);
@@ -59,40 +83,50 @@ export class RemotePublishes {
 
   /** Passes on the leader's answer to `count` publishes, except for those that were already answered. */
   answer(outcome: PublishOutcome, firstSequence: number, count: number): void {
-    for (let sequence = firstSequence; sequence < firstSequence + count; sequence++) {
-      const index = sequence - this.firstSequence;
-      if (index < 0 || index >= this.pending.length) continue;
-      const pending = this.pending.at(index);
-      if (pending.isAnswered) continue;
-      this.tell(pending, outcome);
-    }
-    while (this.pending.length > 0 && this.pending.at(0).isAnswered) {
-      this.pending.shift();
-      this.firstSequence++;
-    }
+    for (let sequence = firstSequence; sequence < firstSequence + count; sequence++) this.tell(sequence, outcome);
   }
 
   /** Answers all pending publishes with `outcome`. */
   endAll(outcome: PublishOutcome): void {
-    for (let pending = this.pending.shift(); pending !== null; pending = this.pending.shift()) {
-      this.firstSequence++;
-      if (!pending.isAnswered) this.tell(pending, outcome);
-    }
+    while (this.span > 0) this.tell(this.firstSequence, outcome);
   }
 
   /** Sends all pending publishes again, in order. The leader detects duplicates by their sequence. */
   repeat(writer: QueueRequests): void {
-    for (let i = 0; i < this.pending.length; i++) {
-      const { message, isAnswered, isSecond } = this.pending.at(i);
-      if (!isAnswered)
-        writer.publish(this.queue.id, this.firstSequence + i, true, unplaced(message, isSecond), message);
+    for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
+      const message = this.unanswered(sequence);
+      if (message === null) continue;
+      const isSecond = this.slots.repeated[sequence & this.slots.mask] === 1;
+      writer.publish(this.queue.id, sequence, true, unplaced(message, isSecond), message);
     }
   }
 
-  private tell(pending: Pending, outcome: PublishOutcome): void {
-    pending.isAnswered = true;
-    this.bytes -= pending.message.memoryBytes;
-    pending.sink.onPublished(this.queue, pending.token, outcome);
+  private unanswered(sequence: number): Message | null {
+    if (sequence < this.firstSequence || sequence >= this.nextSequence) return null;
+    return this.slots.messages[sequence & this.slots.mask] ?? null;
+  }
+
+  private tell(sequence: number, outcome: PublishOutcome): void {
+    const message = this.unanswered(sequence);
+    if (message === null) return;
+    const { mask, messages, sinks, tokens } = this.slots;
+    const slot = sequence & mask;
+    const sink = sinks[slot]!;
+    messages[slot] = null;
+    sinks[slot] = null;
+    this.bytes -= message.memoryBytes;
+    while (this.span > 0 && messages[this.firstSequence & mask] === null) this.firstSequence++;
+    if (this.span === 0 && mask >= SLOTS_KEPT_WHEN_EMPTY) this.slots = NO_SLOTS;
+    sink.onPublished(this.queue, tokens[slot]!, outcome);
+  }
+
+  private grow(): void {
+    const { mask, messages, sinks, tokens, repeated } = this.slots;
+    this.slots = new Slots(Math.max(SLOTS_MIN, (mask + 1) * 2));
+    for (let sequence = this.firstSequence; sequence < this.nextSequence; sequence++) {
+      const slot = sequence & mask;
+      this.slots.set(sequence, messages[slot] ?? null, sinks[slot] ?? null, tokens[slot]!, repeated[slot] === 1);
+    }
   }
 }
 

@@ -51,7 +51,14 @@ function setUp() {
   const ends: (() => void)[] = [];
   const opened: boolean[] = [];
   const turn = new TurnQueue((run) => ends.push(run));
-  const session: PeerSession = new PeerSession(line, turn, 'a', 1, () => opened.push(session.isOpen));
+  const session: PeerSession = new PeerSession(
+    line,
+    turn,
+    'a',
+    1,
+    () => opened.push(session.isOpen),
+    () => true,
+  );
   const endTurns = (): void => {
     for (let end = ends.shift(); end !== undefined; end = ends.shift()) end();
   };

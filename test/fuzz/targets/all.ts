@@ -17,6 +17,7 @@ import { patterns, topics } from './patterns.ts';
 import { linkMessages, peerStreams, relayFrames } from './peer.ts';
 import { properties } from './properties.ts';
 import { proxyHeaders } from './proxy-headers.ts';
+import { queueRequests } from './queue-frames.ts';
 import { replicaReports, replicationFrames } from './replication.ts';
 import { numbers, pages, queueStates, raftRows } from './storage.ts';
 import { tables } from './tables.ts';
@@ -54,6 +55,7 @@ export const targets: readonly Target[] = [
   linkMessages,
   peerStreams,
   relayFrames,
+  queueRequests,
   replicationFrames,
   replicaReports,
 ];

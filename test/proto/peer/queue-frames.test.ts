@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { INLINE_BODY_BYTES_MAX } from '../../../proto/entry/entry-codec.ts';
-import type { Message } from '../../../proto/entry/message.ts';
+import { IDEMPOTENT_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
@@ -19,6 +19,7 @@ import {
   type QueueAnswerHandler,
   QueueQuestion,
   type QueueRequestHandler,
+  RequestType,
 } from '../../../proto/peer/queue-frames.ts';
 import { message } from '../../broker/support/messages.ts';
 
@@ -362,4 +363,64 @@ test('ten thousand answers of one turn are read as they were written, across the
     calls,
     bodies.map((text, i) => ['onReply', i, text, null]),
   );
+});
+
+test('queues share a message until its redelivered flag or its idempotent identity changes', () => {
+  const frames = new Frames();
+  const writer = new QueueRequestWriter(KIND, frames, () => true);
+  const m = message('x', 'k');
+  const publishes = [
+    [false, 0, 0],
+    [false, 0, 0],
+    [true, 0, 0],
+    [true, IDEMPOTENT_ID_MIN, 1],
+    [true, IDEMPOTENT_ID_MIN, 1],
+    [true, IDEMPOTENT_ID_MIN, 2],
+    [true, 0, 0],
+  ] as const;
+  for (const [index, [isRedelivered, publisherId, sequence]] of publishes.entries()) {
+    Object.assign(m, { publisherId, sequence });
+    writer.publish(index + 1, 1, false, itemOf(m, 0, 0, isRedelivered), m);
+  }
+  writer.flush();
+  const read: unknown[] = [];
+  const objects = new Set<Message>();
+  const onPublish: QueueRequestHandler['onPublish'] = (_queueId, _sequence, _isRepeated, got) => {
+    read.push([got.isRepeated, got.publisherId, got.sequence]);
+    objects.add(got);
+    got.isRepeated = true; // as by rule 22
+  };
+  new QueueRequestReader({ onPublish } as QueueRequestHandler).read(frames.all[0]!);
+  assert.deepEqual([read, objects.size], [publishes, 5]);
+});
+
+test('a copy is refused before the first publish, and after a large message was forgotten', () => {
+  const frames = new Frames();
+  const writer = new QueueRequestWriter(KIND, frames, () => true);
+  const large = message('', 'q', { body: 'x'.repeat(INLINE_BODY_BYTES_MAX + 1) });
+  for (const queueId of [1, 2]) {
+    writer.publish(queueId, 1, false, itemOf(large, 0, 0), large);
+    writer.forget();
+  }
+  writer.flush();
+  const copy = Buffer.from([KIND, QUEUE_FRAME_VERSION, RequestType.copy, ...Buffer.alloc(17)]);
+  const reader = new QueueRequestReader(recorder<QueueRequestHandler>([]));
+  assert.throws(() => reader.read(copy), /a copy of no message/);
+  for (const frame of frames.all) reader.read(frame);
+  assert.throws(() => reader.read(copy), /a copy of no message/);
+});
+
+test('alternating answers of queues share one record per queue, and no other answer overtakes them', () => {
+  const frames = new Frames();
+  const writer = new QueueAnswerWriter(KIND, frames);
+  const queueIds = Array.from({ length: 5000 }, (_, i) => i + 1);
+  for (const sequence of [1, 2, 3]) for (const queueId of queueIds) writer.published(queueId, 1, sequence);
+  writer.flow(1, false);
+  writer.published(1, 1, 4);
+  writer.flush();
+  const calls: Call[] = [];
+  const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls));
+  for (const frame of frames.all) reader.read(frame);
+  const runs = queueIds.map((queueId) => ['onPublished', queueId, 1, 1, 3]);
+  assert.deepEqual(calls, [...runs, ['onFlow', 1, false], ['onPublished', 1, 1, 4, 1]]);
 });

@@ -1,0 +1,63 @@
+/** Requests of another node's clients to the queues of this node. */
+import assert from 'node:assert/strict';
+import { unplaced } from '../../../node/broker/remote/remote-publishes.ts';
+import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
+import { QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
+import { QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
+import { type FrameSink, RequestType } from '../../../proto/peer/queue-frames.ts';
+import { message } from '../../broker/support/messages.ts';
+import { isTaken, REFUSED, type Target } from '../core/target.ts';
+
+function sampleFrames(): Buffer[] {
+  const frames: Buffer[] = [];
+  const sink: FrameSink = { onFrame: (frame) => frames.push(frame), onBody: () => assert.fail('a large sample') };
+  const writer = new QueueRequestWriter(FrameKind.queueRequest, sink, () => true);
+  for (const queueIds of [[1], [1, 2, 3]]) {
+    for (const sequence of [1, 2]) {
+      const content = message('x', 'k', { body: 'hello' });
+      for (const queueId of queueIds) writer.publish(queueId, sequence, false, unplaced(content, false), content);
+    }
+    writer.attach(1, 2, [{ epoch: 1, position: 2 }]);
+    writer.settle(1, 2, 3, 4, 5, 0, 6);
+    writer.flush();
+  }
+  return frames;
+}
+
+/** Returns the number of requests. */
+function check(input: Buffer): number {
+  let count = 0;
+  const onRequest = (): void => {
+    count++;
+  };
+  const reader = new QueueRequestReader({
+    onPublish: (_queueId, _sequence, _isRepeated, content) => {
+      assert.equal(content.body().length, content.bodyBytes);
+      onRequest();
+    },
+    onSubscribe: onRequest,
+    onAttach: onRequest,
+    onCancel: onRequest,
+    onFlow: onRequest,
+    onGet: onRequest,
+    onSettle: onRequest,
+    onRelease: onRequest,
+    onQuestion: onRequest,
+    onLead: onRequest,
+  });
+  const isRefusal = (error: unknown): boolean =>
+    error instanceof RangeError && !(error.cause instanceof assert.AssertionError);
+  return isTaken(() => reader.read(input), isRefusal) ? count : REFUSED;
+}
+
+export const queueRequests: Target = {
+  name: 'queue-requests',
+  claim: 'a frame of queue requests gives complete messages or is refused',
+  casesInTests: 10_000,
+  generate: null,
+  corpus: sampleFrames(),
+  dictionary: [RequestType.copy, RequestType.forget, RequestType.part].map((type) => Buffer.from([type])),
+  bytesMax: 4096,
+  growth: { factor: 1, constant: 0 },
+  check,
+};
