@@ -87,7 +87,7 @@ test('a large message waits for its permission, too', async () => {
   await client.close();
 });
 
-test('what the server denies is refused, and so is everything without a valid answer', async () => {
+test('access is refused if the server denies it or gives no valid answer', async () => {
   for (const answer of ['deny', '', 'allowed', 'error']) {
     server.answer = () => answer;
     await assert.rejects(connect(broker.address, { user: `denied ${answer}`, password: 'x' }), answer);

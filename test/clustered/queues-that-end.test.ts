@@ -34,7 +34,7 @@ async function openChannels(context: TestContext, nodes: readonly LocalNode[]): 
   return clients.map(({ channel }) => channel);
 }
 
-test('who hears that a queue is gone can declare it again at once, on every node', async (context) => {
+test('a queue that is reported as gone can be declared again at once on any node', async (context) => {
   const cluster = new LocalCluster(context);
   const nodes = await cluster.start();
   const channels = await openChannels(context, nodes);

@@ -1,10 +1,10 @@
 /**
- * Goal: accepting damage costs what is damaged, once. LevelDB repairs a database
- * whose list of files is gone and writes compressed tables then; no later start
- * may take them for damaged, and none may lose anything more.
+ * Goal: accepting damage loses only the damaged data. LevelDB writes compressed
+ * tables when it repairs a database whose list of files is missing. Later starts
+ * must accept these tables and lose nothing more.
  *
- * Method: a node with many queues and messages; a file goes that holds none of
- * them; a start with the permission, then starts without it, and one with it again.
+ * Method: a node with many queues loses a file that contains no messages. It is
+ * started with `--accept-damage`, then without it, and then with it again.
  */
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';

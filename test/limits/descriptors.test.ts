@@ -1,7 +1,7 @@
 /**
- * Goal: file descriptors have a limit, and a node that is near it serves on. A
- * real process with few of them meets more connections than it can have: some
- * that never log in, then some that do.
+ * Goal: a node keeps serving near its limit of file descriptors. A real process
+ * with a low limit gets too many connections: first some that never log in,
+ * then some that do.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

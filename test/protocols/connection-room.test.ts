@@ -51,7 +51,7 @@ class Sockets {
   }
 }
 
-test('whoever connects and says nothing makes place, and descriptors stay below the limit', () => {
+test('silent connections are closed for new ones, and descriptors stay below the limit', () => {
   const sockets = new Sockets(100, Infinity);
   for (let count = 0; count < 1000; count++) {
     assert.equal(sockets.connect(true), true);
