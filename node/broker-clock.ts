@@ -1,12 +1,11 @@
 /**
- * Wakes the broker when something in it is due: the one timer behind all
- * deadlines of queues and publishers. The domain has no timers of its own, it
- * says when it wants to be called next.
+ * The single timer for all deadlines of queues and publishers. `node/broker` has
+ * no timers of its own: it reports its next deadline, and this clock calls it then.
  */
 import type { Clock } from '../proto/base/clock.ts';
 
 export interface Advancing {
-  /** Runs what is due. @returns the monotonic moment to call again at, Infinity for none. */
+  /** Runs the work that is due. @returns the next deadline in monotonic time, or Infinity if there is none */
   advance(monotonicMs: number): number;
 }
 
@@ -31,7 +30,7 @@ export class BrokerClock {
     this.timer = null;
   }
 
-  /** Call again at this moment at the latest. */
+  /** Schedules a call of the broker for this time, unless an earlier one is scheduled. */
   readonly wake = (atMonotonicMs: number): void => {
     if (this.broker === null || atMonotonicMs >= this.timerAtMs) return;
     this.arm(atMonotonicMs);

@@ -146,7 +146,7 @@ export class FrontEnds {
     return this.watch.status(this.room);
   }
 
-  /** No new connections, those that exist are closed in good order; resolves when they are gone or their time is over. */
+  /** Stops listening and closes all connections gracefully. Resolves when they have closed, or after a time-out. */
   async close(): Promise<void> {
     this.stopWatch();
     for (const listener of this.listeners) listener.close();
@@ -250,7 +250,7 @@ function certificatesOnDemand({ config: { values }, plugins }: NodeOptions, tls:
   };
 }
 
-/** Returns the fault of a default port. @throws StartError for a port that was set and can't be opened */
+/** Returns the fault of a default port. @throws StartError if a configured port can't be opened */
 async function openListener(
   address: ListenAddress,
   tls: ListenerTls | null,

@@ -1,12 +1,12 @@
 /**
- * A broker inside another program, for tests above all:
+ * Runs a broker inside another program, mainly for tests:
  *
  *   const broker = await startNode();
  *   ... amqp://guest:guest@localhost:${broker.ports.amqp}
  *   await broker.stop();
  *
- * Loads as little as it can: no log, no admin service, no gRPC unless asked
- * for. Ready in under 300 ms, the import included.
+ * The log, the admin service and gRPC are loaded only if the options require
+ * them, so that import and start together take less than 300 ms.
  */
 import { hostname } from 'node:os';
 import { SystemClock } from '../proto/base/clock.ts';
@@ -26,15 +26,15 @@ export type { Log } from './log.ts';
 export { type NodePorts, StartError } from './node-options.ts';
 
 export interface StartNodeOptions {
-  /** Where everything durable is kept. Without it nothing is kept. */
+  /** The data directory. By default, the node stores nothing on disk. */
   readonly dataDir?: string;
-  /** Default 0: any free one. */
+  /** The default, 0, selects a free port. */
   readonly port?: number;
   /** Default 127.0.0.1. */
   readonly host?: string;
-  /** True serves warrenctl too. Default false. */
+  /** Whether to start the admin service for warrenctl. Default false. */
   readonly admin?: boolean;
-  /** True also serves MQTT and MQTT over WebSocket, on free ports unless `config` sets them. Default false. */
+  /** Whether to serve MQTT and MQTT over WebSocket, on free ports unless `config` sets them. Default false. */
   readonly mqtt?: boolean;
   /** Default silent. */
   readonly log?: LogLevel | Log;
@@ -44,7 +44,7 @@ export interface StartNodeOptions {
   readonly plugins?: readonly string[];
   /** For our own tests. */
   readonly testing?: NodeTesting;
-  /** A fault after the start, after which the node confirms nothing more. Default: thrown as an uncaught exception. */
+  /** Called if the running node fails and stops confirming. By default, the error becomes an uncaught exception. */
   onFatal?(error: Error): void;
 }
 
@@ -92,7 +92,7 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     await host.start();
     if (started === null) throw new StartError('the start was given up');
   } catch (error) {
-    await host.stop(); // operators may reach it already
+    await host.stop(); // the admin service may already be listening
     throw error;
   }
   const { name, ports }: RunningNode = started;
@@ -123,7 +123,7 @@ async function outputOf(log: LogLevel | Log | undefined): Promise<LogOutput | nu
   return { log: await createLog({ level: 'debug', format: null, stream }), level: log, location: '<stderr>' };
 }
 
-/** Nobody listens: the program has to hear of it some way. */
+/** Throws the fault as an uncaught exception, because the program has set no handler. */
 function throwLater(error: Error): void {
   setImmediate(() => {
     throw error;

@@ -3,8 +3,8 @@
  *
  * In: a text and fields, from the control plane only (nothing logs per
  * message). Out: lines on a stream. Passwords, secrets and message bodies
- * never leave here, whoever passes them. pino is loaded when a log that is not
- * silent is made, so that an embedded broker does not pay for it.
+ * are hidden. A silent log does not load pino, so that an embedded broker
+ * starts faster.
  */
 import { hideCredentials, Secret } from './config/secret.ts';
 import type { LogLevel } from './config/settings/log.ts';

@@ -27,7 +27,7 @@ export function parseWarrenLine(words: readonly string[]): WarrenLine {
   try {
     values = parseArgs({ args: [...words], options: declaredFlags(), strict: true }).values;
   } catch (error) {
-    // A refusal: parseArgs says which word and why.
+    // A refusal: the message of parseArgs names the invalid argument.
     return { type: 'mistake', text: error instanceof Error ? error.message.split('. ')[0]! : String(error) };
   }
   if (values['help'] === true) return { type: 'help' };

@@ -1,5 +1,5 @@
 /**
- * What a node is started with and what it gives back: the contract between the
+ * The options and the result of starting a node. They are shared by the
  * process (`main`), the embedding program (`index`) and the wiring (`node`).
  */
 import type { Clock } from '../proto/base/clock.ts';
@@ -13,13 +13,13 @@ import type { ResolvedConfig } from './config/config.ts';
 import type { Log } from './log.ts';
 import type { Plugins } from './plugins/plugins.ts';
 
-/** What tests ask of a node beside what everybody may. */
+/** Additional options for Warren's own tests. */
 export interface NodeTesting {
-  /** Other live queues than those of the registry: stand-ins between clients and queues. */
+  /** Replaces the queue implementations of the registry, for example with wrappers that delay answers. */
   readonly createQueue?: QueueFactory;
-  /** Puts something between the message store and its database: counts, faults. */
+  /** Wraps the database of the message store, to count calls or inject faults. */
   wrapDatabase?(database: KeyValueDatabase): KeyValueDatabase;
-  /** Called once the node serves: what an operator could do, without a connection. */
+  /** Called when the node accepts clients. Lets a test control the node without a connection. */
   onOperable?(operable: Operable): void;
 }
 
@@ -36,18 +36,18 @@ export interface NodeOptions {
   readonly recentLog: RecentLog;
   /** The outputs of `log`, for `status`. */
   readonly logFiles: readonly string[];
-  /** This machine's name, short: the default node name is rabbit@ and this. */
+  /** The short host name. The default node name is `rabbit@HOST`. */
   readonly hostName: string;
-  /** By which operators reach this node and its process; null leaves the admin service (and grpc-js) out. */
+  /** The admin service of the process. With null, the node has none and does not load grpc-js for it. */
   readonly adminEndpoint: AdminEndpoint | null;
-  /** Aborted: a start that waits for other nodes is given up. */
+  /** Cancels a start that is waiting for other nodes. */
   readonly giveUp: AbortSignal | null;
   /** Configuration files that were read, for `status`. */
   readonly configFiles: readonly string[];
   readonly plugins: Plugins;
   /** Null outside tests. */
   readonly testing: NodeTesting | null;
-  /** The node cannot go on (disk, database). Nothing more is confirmed; the owner ends the process. */
+  /** Called after a fatal fault of the disk or database. The node stops confirming, and its owner ends the process. */
   onFatal(error: Error): void;
 }
 
@@ -81,7 +81,7 @@ export interface RunningNode {
   stop(): Promise<void>;
 }
 
-/** A fault at the start that the operator can do something about; the text says what. */
+/** A failed start that the operator can fix. The message says how. */
 export class StartError extends Error {
   constructor(reason: string, cause: unknown = null) {
     super(reason, { cause });

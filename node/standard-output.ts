@@ -1,5 +1,5 @@
 /**
- * Writing to standard output and standard error so that the process goes on
+ * Writes to standard output and standard error without ending the process
  * when a write fails: the reader has exited (EPIPE), the file's disk is full, or
  * the terminal is gone. Node.js ends the process if such an error has no listener.
  */
@@ -15,16 +15,16 @@ export interface TextStream {
 
 const ignore = (): void => {};
 
-/** @param onWritten null: it is written; otherwise why it is lost */
+/** @param onWritten gets null on success, otherwise the error */
 export function writeText(stream: TextStream, text: string, onWritten: (error: Error | null) => void = ignore): void {
   stream.write(text, (error) => {
-    // The stream emits the error after this callback; a listener of the program's own is left to deal with it.
+    // The stream emits the error after this callback. If the program has its own listener, that one handles it.
     if (error && stream.listenerCount?.('error') === 0) stream.once?.('error', ignore);
     onWritten(error ?? null);
   });
 }
 
-/** True: the reader did not want more, as in `warrenctl list_queues | head`. */
+/** Returns whether the reader has closed the pipe, as in `warrenctl list_queues | head`. */
 export function isReaderGone(error: Error): boolean {
   return 'code' in error && error.code === 'EPIPE';
 }

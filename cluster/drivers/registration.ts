@@ -3,7 +3,7 @@
  * had applied. If this node leads an empty log, it founds the cluster first. The node serves clients only
  * after its registration was applied here (rule 17).
  *
- *   waiting -> [founding] -> saves that it tries -> registering -> done
+ *   waiting -> [founding] -> saving this start -> registering -> done
  *
  * Attempts without an answer (no majority yet, leader lost) are repeated without a limit. Only a refusal ends
  * the start.
@@ -125,8 +125,8 @@ export class Registration {
   }
 
   /**
-   * Saves this start before the first attempt: the node may become registered although this process never
-   * learns it.
+   * Saves this start before the first attempt, because a registration can succeed even if its answer
+   * never arrives.
    */
   private saveStart(): void {
     const starts = startsToKeep(this.starts.all, this.state.get('nodes', this.node.nodeId));

@@ -22,7 +22,7 @@ export function membersOf({ replication, leader }: Pick<QueueDefinition, 'replic
   return replication === null ? [leader] : replication.replicas.map(({ nodeId }) => nodeId);
 }
 
-/** Returns the next command, or null. @param wish the replicas that the queue should have had until now */
+/** Returns the next command, or null. @param wish the queue's target replicas before this change */
 export function memberStep(
   queue: QueueDefinition,
   { nodeId, isMember }: MemberChange,
@@ -41,7 +41,7 @@ export function memberStep(
   }
   const replicas = isMember ? [...members, nodeId] : members.filter((member) => member !== nodeId);
   if (replicas.length === 0) return null;
-  // One more or one less than the wanted number. A replica that is just being added elsewhere does not count.
+  // Change the target number by one. The actual number may include a replica that is being added on another node.
   const size = Math.max(1, Math.min(wish.count, members.length) + (isMember ? 1 : -1));
   const minInSync = floorOf(wish, replicas, nodes);
   return { type: 'set-replicas', queue: ref, version, replicas, minInSync, promoteOnFailure, size };

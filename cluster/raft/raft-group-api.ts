@@ -10,7 +10,7 @@ export type { Message as RaftMessage } from './port.ts';
 export type CommittedEntry =
   | { readonly type: 'command'; readonly index: number; readonly term: number; readonly data: string }
   /**
-   * Raft's own entry, the first of every term. A leader that sees the one of its own term has all entries of
+   * Raft's own entry, the first of every term. Once a leader has applied it, it has applied all entries of
    * former terms.
    */
   | { readonly type: 'empty'; readonly index: number; readonly term: number }

@@ -108,7 +108,7 @@ export class RaftGroup implements Flushable {
 
   /**
    * Accepts `data` (not empty) for the log. Returns null if it was accepted, otherwise the reason. Accepted
-   * data is later committed, or `refused` is called. After a change of leader, neither may happen.
+   * data is later committed, or `refused` is called. After a change of leader, there may be no result at all.
    *
    * @param isShortLived true if the entry need not survive this process. A single voter then does not wait
    *   for the disk

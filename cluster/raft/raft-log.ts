@@ -169,7 +169,7 @@ export class RaftLog implements Storage {
   }
 }
 
-/** Returns the size of an entry for the limits of the log: its text, and about what the port counts for the rest. */
+/** Returns the size of an entry for the limits of the log: the length of its text plus an estimated overhead. */
 function entryChars(entry: Entry): number {
   return 64 + (typeof entry.data === 'string' ? entry.data.length : 0);
 }

@@ -38,7 +38,7 @@ const ASK_EVERY_MS = 100;
 const TELL_EVERY_MS = 1000;
 /** How long the controller waits for missing voters if the known clocks do not agree. */
 const PATIENCE_MS = 2000;
-/** Readings of another clock before it is used: a busy node may have received the first ones late. */
+/** Number of readings required before another clock is used. A busy node may have received the first ones late. */
 const RELIABLE_READINGS = 3;
 
 interface PeerClock {
@@ -133,7 +133,7 @@ export class ClusterTime implements PeerListener, FrameHandler {
     peer.isAgreed = isAgreed;
     peer.isInUse = isInUse;
     if (!this.time.isAgreed) this.tick();
-    // A member with the agreed time answers at once, so a node that starts soon has enough readings.
+    // A member with the agreed time answers at once, so that a starting node quickly gets enough readings.
     if (this.time.isAgreed !== isAgreed && this.isUsed) this.tell(nodeId);
   }
 

@@ -73,7 +73,7 @@ export class RunningTime implements MessageTime {
     else this.offsetMs -= Math.max(-FORWARD_MS, Math.min(aheadMs, BACK_MS));
   }
 
-  /** There are no other members: the own time is the agreed one. */
+  /** Marks this node's time as agreed. Call it if there are no other members. */
   followNone(): void {
     this.hasAgreed = true;
   }

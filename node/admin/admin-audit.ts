@@ -17,7 +17,7 @@ export function describeCall(method: string, request: Fields): string {
   return parts.join(' ');
 }
 
-/** @param error what a change threw; a bug has its own line in the log */
+/** @param error thrown by the operation. The details of a bug are logged separately */
 export function resultOf(error: unknown): string {
   return error instanceof AdminRefusal ? error.message : 'internal error';
 }

@@ -62,7 +62,7 @@ export class AdminAuth {
     return { instanceId: this.instanceId, serverNonce, serverProof: serverProof!, secondaryProof };
   }
 
-  /** A token, or null when the proof is wrong, the challenge unknown, used, too old or another peer's. */
+  /** Returns a token, or null if the proof is wrong or this peer has no such unused, unexpired challenge. */
   authenticate(peer: string, clientNonce: Buffer, serverNonce: Buffer, clientProof: Buffer): string | null {
     const { challenges, tokens } = this.givenTo(peer);
     if (!this.isGood(challenges, noncesKey(clientNonce, serverNonce))) return null;

@@ -84,8 +84,8 @@ export class AdminListener {
   }
 
   /**
-   * @param standbyPort a port that already leads to this service, or null
-   * @throws StartError for an unusable cookie or a port that was set and is taken
+   * @param standbyPort a port whose listener already forwards connections to this service, or null
+   * @throws StartError if the cookie is unusable, or a configured port is in use
    */
   static async start(
     options: Pick<NodeOptions, 'config' | 'clock' | 'log'>,

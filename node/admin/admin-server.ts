@@ -80,7 +80,7 @@ export class AdminServer {
     this.credentials = credentials;
   }
 
-  /** @throws Error when a port that was set is taken. */
+  /** @throws Error if a configured port is in use */
   static async start(
     options: AdminServerOptions,
     auth: AdminAuth,
@@ -238,7 +238,7 @@ async function audited(
     audit.record({ ...entry, result: 'ok' });
     return reply;
   } catch (error) {
-    // Refusals and bugs alike: both go on to the client's answer.
+    // The client gets an error response for both refusals and bugs.
     audit.record({ ...entry, result: resultOf(error) });
     throw error;
   }

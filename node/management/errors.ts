@@ -48,7 +48,7 @@ export function answerOfError(error: unknown): Answer {
   return json({ error: 'internal_error', reason: 'an error of the node; its log says more' }, 500);
 }
 
-/** Of errors that the HTTP server found in the request: a body that is too large, a path that cannot be decoded. */
+/** Returns the status for a request that the HTTP server refused, such as one with an invalid path. */
 function statusOfHttpError(error: unknown): number | null {
   if (typeof error !== 'object' || error === null || !('statusCode' in error)) return null;
   const { statusCode } = error;

@@ -32,7 +32,7 @@ export class TlsClientSocket extends TcpClientSocket {
 /** The results of a TLS handshake. */
 export class TlsSession {
   private readonly tlsSocket: TLSSocket;
-  /** Of the first handshake. A certificate that is sent in a renegotiation has not been verified. */
+  /** The certificate of the first handshake. A certificate that is sent in a renegotiation has not been verified. */
   private readonly peer: PeerCertificate | null;
 
   constructor(secured: TLSSocket) {

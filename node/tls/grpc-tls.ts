@@ -96,6 +96,6 @@ function describeFile(prefix: string, use: CertificateFile['use'], file: string,
     return [statusOf({ key: `${prefix}.${use}`, file, use, certificates: certificatesIn(pem, file) })];
   } catch (error) {
     if (!(error instanceof TlsFault)) throw error;
-    return []; // must not prevent the start: OpenSSL uses the authorities that precede a damaged one
+    return []; // the node can start anyway: OpenSSL reads a CA file up to its first damaged certificate
   }
 }

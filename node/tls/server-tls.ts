@@ -17,7 +17,7 @@ export interface CertificateStatus {
   /** The setting that names the file: `ssl_options.certfile`. */
   readonly key: string;
   readonly file: string;
-  /** Of the certificate that decides when the file expires. */
+  /** Subject of the certificate that decides when the file expires. */
   readonly subject: string;
   readonly issuer: string;
   /** Milliseconds since 1970. */
@@ -129,7 +129,7 @@ function intermediateCount(ofClient: DetailedPeerCertificate): number {
   return Math.max(0, count);
 }
 
-/** A chain expires with its earliest certificate. Authorities expire with the latest: it may be the successor. */
+/** A chain uses its earliest expiry. A CA file uses its latest, because it may contain an old CA and its successor. */
 export function statusOf({ key, file, use, certificates }: CertificateFile): CertificateStatus {
   const byExpiry = [...certificates].sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
   const { subject, issuer, validTo } = byExpiry.at(use === 'certfile' ? 0 : -1)!;

@@ -75,7 +75,7 @@ export async function loadTls(settings: TlsSettings, prefix: string): Promise<Lo
   const common: SecureContextOptions = {
     ...protocolOptions(settings, names),
     ...(dhFile === null ? {} : { dhparam: await readPem(dhFile) }),
-    // Also if it is empty: without this option, Node.js would accept certificates of all public authorities.
+    // Set even if the list is empty: without this option, Node.js would accept certificates of all public authorities.
     ca: authorities.map(String),
   };
   const main = await loadIdentity(settings, prefix, common);

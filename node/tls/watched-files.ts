@@ -12,9 +12,9 @@ export class WatchedFiles<Content> {
   readonly warningName: string;
   private readonly paths: readonly string[];
   private loaded: Content;
-  /** Of the files in use. */
+  /** The stamp of the files in use. */
   private stamp: string;
-  /** Of files that could not be used. Only a second failure is reported: the first may occur during a replacement. */
+  /** The stamp of unusable files. Only a second failure is reported: the first may occur during a replacement. */
   private failedStamp = '';
 
   private constructor(prefix: string, paths: readonly string[], loaded: Content, stamp: string) {

@@ -22,8 +22,8 @@ export type Instruction =
   | { readonly op: 'back'; readonly bytes: number }
   | { readonly op: 'assert'; readonly assertion: Assertion }
   /**
-   * Runs the part up to its `end`, then continues at `to`: at the same offset for look-around, or where the
-   * part ended.
+   * Matches a sub-pattern up to its `end` instruction, then continues at `to`. A look-around consumes no input;
+   * an atomic group consumes the bytes that it matched.
    */
   | { readonly op: 'part'; readonly kind: 'look' | 'not' | 'atomic'; to: number }
   | { readonly op: 'reference'; readonly groups: readonly number[]; readonly ignoresCase: boolean }

@@ -58,7 +58,7 @@ export class QueuedMessage {
    * into one range.
    */
   previousGap: number;
-  /** Who is told when the message is safe. Owned by the queue; null if nobody is waiting. */
+  /** Notified when the message is safe. Owned by the queue; null if no publisher is waiting. */
   sink: object | null;
   token: number;
 

@@ -4,7 +4,7 @@
  * that can't continue without its answer ends the delay by `hurry` (decision 0024).
  *
  *   begin -> true: delay -> onEnd, after the pause or at the first `hurry`
- *         -> false: a client is waiting, or was until now: commit
+ *         -> false: commit at once, because a client is waiting or has waited recently
  */
 
 /** Measures time. Tests control it. */

@@ -1,6 +1,6 @@
 /**
- * Remembers which commits still have a trace in the database. It is read and checked when the database is
- * opened, and updated by every commit.
+ * Remembers which commits still have a trace in the database (see commit-record.ts). The history is checked when the
+ * database is opened, and updated by every commit.
  *
  *   numbers   [ oldestKept .................... next )
  *   weights     bytes written before each commit. A trace is deleted after two write buffers were written since
@@ -99,7 +99,7 @@ export class CommitHistory {
     if (isSync) this.syncedThrough = (this.unsure[0] ?? this.next) - 1;
   }
 
-  /** Returns whether a commit is on disk, or has no trace that could be missing. */
+  /** Returns true if LevelDB must have written the commit to a table, or if its trace is too old to be checked. */
   private isSureOf(number: number): boolean {
     if (number < this.oldestKept) return true;
     if (number === this.next - 1) return false;

@@ -6,7 +6,7 @@
  *   disk-id        128 random bits. Both databases contain them too, so that mixed-up directories are noticed
  *   incarnation    number of starts. Synced before anything else happens
  *   node-name      the node's name, written by node/node-name. Members are identified by disk id, so a name may change
- *   membership     how a node continues that was told to join a cluster, see reset-data-dir.ts. Not part of the data
+ *   membership     the cluster that the node joins at its next start, see reset-data-dir.ts. Not part of the data
  *   message-time   message time and wall clock of the same moment, see time-notes.ts
  *   reserve        64 MiB that are released when the disk is full
  *   lock/          an empty LevelDB. Its lock excludes a second process before anything is read or changed
@@ -183,7 +183,7 @@ async function openDatabase(
   await mkdir(path, { recursive: true, mode: 0o700 });
   const isRaft = path.endsWith('raft');
   const levelOptions = { writeBufferBytes, isSmall: isRaft, createIfMissing: isNew };
-  const remedy = isRaft ? 'try' : 'accept'; // some of the metadata can't be lost, which is known only later
+  const remedy = isRaft ? 'try' : 'accept'; // the start fails later if essential metadata is lost
   const damagedTables: DamagedTable[] = [];
   const damage = isNew ? [] : await checkLevelFiles(path, isRaft || policy.acceptDamage, damagedTables);
   if (damage.length > 0) {

@@ -13,11 +13,11 @@ import { bytesFreedByOpening } from '../level-files/orphans.ts';
 export const RESERVE_BYTES = 64 * 1024 * 1024;
 const RESERVE_NAME = 'reserve';
 const LOOK_EVERY_MS = 1000;
-/** The reserve is written and synced in pieces of this size. So the sync of another file never waits for more. */
+/** The reserve is written and synced in pieces of this size, so that it delays other syncs only briefly. */
 const ZEROS = Buffer.alloc(2 * 1024 * 1024);
 
 /**
- * Free space for writing the kept batch, in addition to the released files. Writes that follow are mostly
+ * Free space that is required to retry the failed batch, in addition to the released files. Later writes are mostly
  * deletes, until a compaction makes space.
  */
 const REOPEN_BYTES_MIN = 2 * 1024 * 1024;

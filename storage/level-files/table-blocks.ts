@@ -5,7 +5,8 @@
  *   block    entries ... [restart u32 ...][restarts u32], perhaps compressed, then [compression u8][masked crc u32]
  *   entry    [shared][unshared][value bytes] as varints, [unshared bytes of the key][value]
  *   key      as written, then [sequence number and type u64]
- *   index    one entry per data block: a key from the block's last one to before the next block's first; its offset and size
+ *   index    one entry per data block: a separator key, and the offset and size of the block
+ *            (last key of the block <= separator < first key of the next block)
  *   footer   offset and size of metaindex and index, zeros, magic
  *
  * Source: LevelDB doc/table_format.md, table/format.cc, table/block_builder.cc.

@@ -2,7 +2,7 @@
  * Cuts an incomplete write off the end of a MANIFEST. A power failure may leave any part of a write. LevelDB
  * accepts one that is too short, but refuses the database if the write has its full length and wrong bytes.
  *
- * The other files prove that such an end contains nothing that was synced: a table or log is deleted only
+ * The loss of a synced edit would show in the other files. A table or log is deleted only
  * after the edit that replaced it was synced. If that edit were lost, the MANIFEST would name a file that
  * does not exist, which `check-files` reports.
  *

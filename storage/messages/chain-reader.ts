@@ -3,7 +3,7 @@
  * a time, and reads only the header of settled messages.
  *
  * Every record names the message before it. If a record is missing, this is noticed when the next record is
- * read, or at the end. If not all messages between them are settled, this is damage and throws an error.
+ * read, or at the end. The reader throws a DamageError if the gap contains a message that is not settled.
  */
 import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
@@ -81,7 +81,7 @@ export class ChainReader {
   }
 
   /**
-   * Moves to the next live message, unless the current one was neither taken nor skipped.
+   * Moves to the next live message. Stays at the current one until it is taken or skipped.
    * @throws DamageError, EntryError
    */
   advance(): ChainReaderState {

@@ -329,8 +329,8 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
 }
 
 /**
- * Tells the reclaimer which keys earlier runs deleted and may have left in files: those below the head of
- * each lane.
+ * Reports the keys below the head of each lane to the reclaimer. Earlier runs have deleted them, but they may
+ * still use disk space.
  */
 function addConsumed(reclaimer: Reclaimer, queueId: number, state: QueueState): void {
   for (const { lane, head } of state.lanes) {

@@ -15,7 +15,7 @@ export interface MessageStoreEvents {
   /** Disk or database fault. Nothing may be confirmed any more, and the node stops. */
   onFatal(error: Error): void;
   /**
-   * The disk is full. Nothing that was not synced has been confirmed. Writes wait until `onSpaceBack`; reads
+   * The disk is full. No unsynced write has been confirmed. Writes wait until `onSpaceBack`; reads
    * continue.
    */
   onNoSpace(error: Error): void;
@@ -117,8 +117,8 @@ export interface QueueLog {
 
   /**
    * Reads live messages of `lane` from position `from` (inclusive) to `until` (exclusive), at most `maxCount`
-   * and about `maxBytes`. Only one read at a time per lane. The answer contains no message that was settled
-   * before the call, and every live message that was reported as stored (onStored, onPaged) before the call.
+   * and about `maxBytes`. Only one read at a time per lane. The answer includes the live messages that were
+   * reported as stored (onStored, onPaged) before the call. It omits messages that were settled before the call.
    */
   read(lane: number, from: number, until: number, maxCount: number, maxBytes: number): void;
 

@@ -82,7 +82,7 @@ interface Edges {
   readonly below: KeyValue | null;
   /** The last record that begins in the range or before it. */
   readonly above: KeyValue | null;
-  /** The first record that begins behind the first position. */
+  /** The first record that begins after the first position. */
   readonly next: KeyValue | null;
 }
 

@@ -3,7 +3,7 @@
  * soon. Their records can then be deleted without reading them again.
  *
  *   unknown, only on disk       |   record  record  record      <- written last
- *                               ^ all records behind this are known
+ *                               ^ all records from here on are known
  *
  * All chains of a store share one limit. A chain that exceeds it forgets its oldest records.
  */

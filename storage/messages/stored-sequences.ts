@@ -1,6 +1,7 @@
 /**
- * The last sequences of the idempotent publishers of a queue without replicas. A row is written in the commit that
- * writes its message, or would have written it, and outlives the message.
+ * Stores the last sequence of each idempotent publisher, for a queue without replicas. The row is written in the same
+ * commit as its message, and stays when the message is settled. A message that is settled before that commit is never
+ * written, but its row is.
  *
  *   k | queue | publisher    [version u8][crc32 u32] sequence position, as varints
  */

@@ -11,7 +11,7 @@ export interface NodeHoldings {
   /** Queues that have a copy on the node, and those of them that it leads. */
   readonly copyCount: number;
   readonly leaderCount: number;
-  /** Queues of which the node may have messages that no running disc node has. */
+  /** Queues that could lose messages, because no running disc node is known to have all of them. */
   readonly dependent: readonly QueueDefinition[];
 }
 

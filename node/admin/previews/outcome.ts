@@ -1,4 +1,4 @@
-/** The parts from which all previews are built, and their order and limit in the result. */
+/** Types and helpers that all previews share. Sorts the affected objects and limits their number. */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../management/explain/words.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';

@@ -1,5 +1,5 @@
 /**
- * What another effective policy does to one queue and its messages. Pure.
+ * Computes how a change of the effective policy affects one queue and its messages. Pure.
  * The settings come from `effectiveSettings`, which the queue itself uses, so declared arguments are respected.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';

@@ -35,7 +35,10 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   /** By position. */
   private readonly items = new LazyMap<number, QueuedMessage>();
   private readonly waiting = new RingQueue<QueuedMessage>();
-  /** Messages that wait for their commit. Otherwise, a repeated publish after a failover would die a second time. */
+  /**
+   * Messages that wait for their commit. Otherwise, a publish that is repeated after a failover would be dead-lettered
+   * twice.
+   */
   private uncommitted: QueuedMessage[] = [];
   private readonly isReplicated: boolean;
   /** By position, for messages that are not published yet. Null for a message that is requeued. */

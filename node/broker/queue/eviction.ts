@@ -1,5 +1,5 @@
 /**
- * Decides which messages leave a queue without a consumer: expired messages, and
+ * Decides which messages a queue removes undelivered: expired messages, and
  * messages that exceed a length limit.
  *
  * Consumers are served first, so a message with a TTL of 0 still reaches a

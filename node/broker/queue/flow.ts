@@ -42,7 +42,7 @@ export class QueueFlow {
     return this.fullness === 'consumers';
   }
 
-  /** True while only the queue's dead letters, which cannot leave fast enough, make it full. */
+  /** True while publishers are paused only because too many dead letters are in flight. */
   get isHeldForDeaths(): boolean {
     return this.fullness === 'deaths';
   }

@@ -69,7 +69,10 @@ export class Gap {
     this.excluded.add(position, position);
   }
 
-  /** Forgets exclusions below `position`, which the lane never reads again. Waits for half of them, to copy less. */
+  /**
+   * Forgets exclusions below `position`, which the lane never reads again. To copy less, it does nothing until half of
+   * the exclusions can be dropped.
+   */
   forgetBelow(position: number): void {
     const { excluded } = this;
     if (excluded === null || position <= excluded.last(excluded.rangeCount >> 1)) return;

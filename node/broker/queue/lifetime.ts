@@ -63,7 +63,7 @@ export class Lifetime {
     this.ask('unused');
   }
 
-  /** When `advance` is needed at the latest. */
+  /** Returns the time by which `advance` must be called. */
   deadlineMs(expiresMs: number | null): number {
     if (this.isAsked) return Number.POSITIVE_INFINITY;
     if (this.isRetrying || expiresMs === null || this.isInUse) return this.retryAtMs;

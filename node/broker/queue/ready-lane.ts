@@ -375,7 +375,7 @@ export class ReadyLane {
 
   /**
    * Copies messages with first <= position < until out of the chunks they arrived in, at most about `countMax`.
-   * @returns where to go on: `until` when all was done
+   * @returns the position at which to continue, or `until` if the work is complete
    */
   own(first: number, until: number, countMax: number): number {
     let looked = 0;

@@ -71,7 +71,8 @@ function corsHeaders(policy: BrowserPolicy, { method, headers }: Request, method
 /** Checks a request that changes something. @throws ApiError 403 */
 export function checkOrigin(policy: BrowserPolicy, request: Request): void {
   if (!isCrossOrigin(request) || isNamedOrigin(policy, request.headers.origin ?? '')) return;
-  // After a preflight with the answer `*`, a browser does not add a remembered password. A form has no preflight.
+  // The origin `*` is safe only for requests that need a preflight: the browser then sends no remembered password.
+  // The POST of a form needs no preflight.
   const hadPreflight =
     request.method !== 'POST' || /^application\/json(;[^,]*)?$/i.test(request.headers['content-type'] ?? '');
   if (hadPreflight && policy.allowedOrigins.includes('*')) return;

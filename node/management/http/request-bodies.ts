@@ -1,6 +1,6 @@
 /**
  * Reads the bodies of requests, with limits for the size and time of each one and for the memory of all together.
- * The server calls it after the login, so a client without one cannot make the node store a large body.
+ * The server calls it after the login, so an anonymous client cannot make the node store a large body.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
@@ -12,7 +12,7 @@ const UNCOUNTED_BYTES = 16 * 1024;
 export class RequestBodies {
   private readonly bodyBytesMax: number;
   private readonly limitName: string;
-  /** Of all requests in progress; at most `bodyBytesMax`. A parsed body needs several times its size. */
+  /** Total for all requests in progress, at most `bodyBytesMax`. A parsed body needs several times its size. */
   private countedBytes = 0;
 
   /** @param limitName tells a client where the limit comes from */

@@ -46,7 +46,7 @@ export interface SampledBroker {
 }
 
 export interface SamplerLimits extends SampleLimits {
-  /** Of the node and its vhosts, the shortest interval first. */
+  /** How long samples of the node and its vhosts are kept, the shortest interval first. */
   readonly retention: readonly Retention[];
 }
 

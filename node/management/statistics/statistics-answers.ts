@@ -1,5 +1,5 @@
 /**
- * What nodes tell each other about statistics. Nothing is kept between two questions:
+ * Answers the questions of other nodes about statistics. No state is kept between questions:
  *
  *   {about: 'statistics', of: 'queues' | 'exchanges' | 'vhosts', keys, times}     -> {columns, rows: [[key, measured], ...]}
  *   {about: 'statistics', of: 'connections' | 'channels', keys, after, times}     -> the same, and `after`
@@ -8,8 +8,8 @@
  *   {about: 'statistics', of: 'memory'}                                           -> {memory}
  *   {about: 'statistics', of: 'reset'}                                            -> no rows; drops all samples
  *
- * The asking node gives no more than `KEYS_MAX` keys. Clients are answered by connection: `after` is the number of the
- * last one, to go on with, and null at the end. A node of an earlier release answers nothing.
+ * A question has at most `KEYS_MAX` keys. Connections and channels are paged by connection number: `after` is the
+ * cursor for the next page, or null on the last page. A node of an earlier release answers nothing.
  */
 import type { MemoryBreakdown } from '../../admin/statistics-operations.ts';
 import type { HistoryTimes } from './history-times.ts';

@@ -15,7 +15,9 @@ import type { AlarmBoard, AlarmListener } from '../../broker/front-end.ts';
 import type { TimerHandle, Timers } from '../timers.ts';
 import type { ClientCapabilities } from './channel-host.ts';
 
-/** Interval of heartbeats to a blocked client that negotiated none. The second write after its death fails. */
+/**
+ * Interval of heartbeats to a blocked client that negotiated none. If the client has died, the second heartbeat fails.
+ */
 export const BLOCKED_PROBE_MS = 2000;
 
 /** Bytes that are read from a blocked client in search of `connection.close`. */

@@ -39,7 +39,10 @@ export interface ChannelHost {
   send(channelNumber: number, method: Method): void;
   /** Notified of publishes, so that it can pause the connection during an alarm. */
   readonly alarmHold: Pick<AlarmHold, 'onPublishing' | 'onBody'>;
-  /** Stops reading the client's socket until every reason is released. `what` is shown to operators. */
+  /**
+   * Stops reading the client's socket until `resumeReading` has been called for each `reason`. `what` is shown to
+   * operators.
+   */
   pauseReading(reason: string, what: string): void;
   resumeReading(reason: string): void;
   /** Closes the connection with this error. */

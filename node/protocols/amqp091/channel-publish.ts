@@ -51,7 +51,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   private commit: Commit | null = null;
   /** Counts the publishes of this channel. The count is the token that identifies a publish to the Publisher. */
   private lastToken = 0;
-  /** Token of the last publish before confirm.select or the last tx.commit: later ones are answered to the client. */
+  /** Only publishes after this token are answered to the client. Set by confirm.select and by each tx.commit. */
   private tokenBase = 0;
   private isConfirmHeld = false;
   /** Bytes of the message that has arrived only in part. */
@@ -71,7 +71,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
 
   // Content in frames.
 
-  /** @throws AmqpError 505 while content is due. */
+  /** @throws AmqpError 505 if a content frame was expected. */
   expectMethod(): void {
     if (this.content !== null) this.content.expectMethod();
   }
@@ -154,7 +154,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     this.publish(cached, message);
   }
 
-  /** Hot path: a publish whose method, header and at most one body frame stand in one chunk. */
+  /** Hot path: a publish whose method, header and at most one body frame are in one chunk. */
   publishUnit(
     bytes: Buffer,
     argsStart: number,

@@ -71,7 +71,7 @@ export class Channel implements QueueReplySink {
     this.consuming = new ChannelConsume(this);
   }
 
-  /** True while an answer is due or frames are kept. */
+  /** True while the channel waits for an answer or has buffered frames. */
   get isBusy(): boolean {
     return this.isWaiting || this.kept.length > 0;
   }
@@ -255,7 +255,7 @@ export class Channel implements QueueReplySink {
     }
   }
 
-  /** Null when there is none. @throws AmqpError as above. */
+  /** Returns null if the queue is missing. @throws AmqpError if it is locked or not permitted */
   queueForDeleting(name: string, methodId: number): Queue | null {
     try {
       return this.host.session.queueForDeleting(name);
@@ -429,7 +429,7 @@ export class Channel implements QueueReplySink {
     this.countKept(-this.keptBytes);
     if (this.isHeld) this.releaseHold();
     this.publishing.close();
-    if (holder !== null) this.asked?.release(holder); // nobody will take what the answer delivers
+    if (holder !== null) this.asked?.release(holder); // the channel cannot deliver the messages of a late answer
     this.asked = null;
     this.consuming.close();
     const { session } = this.host;

@@ -28,7 +28,7 @@ export class Commit implements QueueReplySink {
     });
   }
 
-  /** One publish has still to be answered: `onPublished` will follow. */
+  /** Counts a pending publish. Its result arrives through `onPublished`. */
   expectPublish(): void {
     this.outstanding++;
   }

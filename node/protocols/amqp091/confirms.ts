@@ -10,10 +10,10 @@
  *        v                        v                     v
  *   sent | accepted, unsent ..... | ring: pending/accepted/rejected/sent
  *
- * A run of equal answers from `base` on becomes one frame with `multiple`; an
- * answer beyond a pending tag is sent alone, at once: publishers wait for it.
- * So is the ack of a message that reached no queue, in any case: RabbitMQ does
- * so, and some clients count acks.
+ * Consecutive equal answers from `base` on become one frame with `multiple`.
+ * An answer after a pending tag gets its own frame, so that the publisher does
+ * not have to wait. The ack of an unroutable message always gets its own frame,
+ * as in RabbitMQ, because some clients count acks.
  *
  * Source: behaviours 107 to 109. Knows no message and no queue.
  */
@@ -61,7 +61,7 @@ export class Confirms implements Flushable {
   private sentAlone = 0;
   private ring: Uint8Array = new Uint8Array(RING_SLOTS_MIN);
   private mask = RING_SLOTS_MIN - 1;
-  /** Tags answered this turn out of order, still to be looked at by `flush`. */
+  /** Tags that got their result out of order in this turn. `flush` sends them. */
   private outOfOrder: number[] = [];
   private isClosed = false;
 
@@ -78,7 +78,7 @@ export class Confirms implements Flushable {
     return this.last - this.base + 1 - this.sentAlone;
   }
 
-  /** From the oldest unanswered tag to the newest: what the ring has to hold. */
+  /** Number of tags from the oldest unanswered one to the newest. The ring needs this capacity. */
   get span(): number {
     return this.last - this.base + 1;
   }

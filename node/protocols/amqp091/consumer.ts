@@ -76,7 +76,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     return this.currentQueue;
   }
 
-  /** Asks `queue` (this consumer's, or its new leader) for messages; the answer goes to `sink`. */
+  /** Subscribes to `queue`, also after a change of leader. The answer goes to `sink`. */
   subscribe(queue: Queue, sink: QueueReplySink, token: number): void {
     this.currentQueue = queue;
     queue.subscribe(this.request, this, sink, token);
@@ -133,7 +133,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     else this.subscribe(queue, this, ++this.resubscribeToken);
   }
 
-  /** Answers to `resubscribe` only: the first subscription is asked for by the channel. */
+  /** Handles the answer to `resubscribe`. The answer to the first subscription goes to the channel. */
   onQueueReply(_queue: Queue, token: number, reply: QueueReply): void {
     if (this.state !== 'resubscribing' || token !== this.resubscribeToken) return;
     if (reply.type === 'subscribed') this.activate();

@@ -5,8 +5,7 @@
  *                                 \---- size > 0 --> body -- complete --> method
  *
  * The body is collected in parts of at most 256 KiB. They grow as bytes arrive, so an announced size costs no memory.
- * Bodies of 1 MiB or more use parts from a pool: allocating, zeroing and collecting them took a third of the broker's
- * time for a body of 64 MiB.
+ * Bodies of 1 MiB or more use parts from a pool, because allocating, zeroing and collecting so much memory is slow.
  *
  * A body above the size limit is counted but not kept (behaviour 105). After a body that is longer than announced,
  * the channel waits for more of it forever, as in RabbitMQ (behaviour 40).
@@ -75,7 +74,7 @@ export class ContentAssembler {
     return !this.isTooLarge && this.receivedBytes <= this.bodyBytes;
   }
 
-  /** @throws AmqpError 505 when content is due instead. */
+  /** @throws AmqpError 505 if a content frame was expected. */
   expectMethod(): void {
     if (this.state !== 'method') throw this.notContent();
   }

@@ -24,7 +24,7 @@ import { LARGE_BUFFER_BYTES } from '../buffer-pool.ts';
 import type { Outbox } from '../outbox.ts';
 import { withDeliveryCount } from './delivery-count.ts';
 
-/** Class, weight and body size before the properties, and the frame around all. */
+/** Size of a header frame without its properties: framing, class, weight and body size. */
 const HEADER_FRAME_OVERHEAD_BYTES = 20;
 
 /** Hot path: one basic.deliver with its content. */

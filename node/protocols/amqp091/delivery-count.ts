@@ -1,7 +1,7 @@
 /**
  * Adds header x-delivery-count to raw property bytes without decoding them: the
  * entry is appended to the headers table, which begins after content-type and
- * content-encoding. Of two entries of one name the later wins, for us and for
+ * content-encoding. If the name occurs twice, the later entry wins in Warren and in
  * every client that reads tables into a map.
  *
  * Source: AMQP 0-9-1 §4.2.6.1 (property flags), behaviour 137.

@@ -40,7 +40,7 @@ export interface HandshakeHost {
   /** Sends connection.close before the connection is open (behaviour 9). The reason is for the log. */
   refuseLogin(text: string, reason: string): void;
   onTuned(channelMax: number, frameMax: number, heartbeatSeconds: number): void;
-  /** Throws AmqpError when the vhost cannot be entered, and Undecided. */
+  /** @throws AmqpError if the vhost is refused; Undecided if a backend has to decide first */
   onOpen(vhost: string): void;
   /** `handshake` until `onOpen` has returned or the connection ends. */
   readonly state: string;

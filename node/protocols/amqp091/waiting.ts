@@ -50,12 +50,12 @@ export type KeptKind = 'method' | 'header' | 'body' | 'publish';
 /** A frame, or a whole publish, that waits its turn. Offsets are into `bytes`. */
 export class KeptFrame {
   readonly kind: KeptKind;
-  /** Class id * 65536 + method id; of methods only. */
+  /** Class id * 65536 + method id. Set only for methods. */
   readonly methodId: number;
   readonly bytes: Buffer;
   readonly start: number;
   readonly end: number;
-  /** Of publishes only: header and body ranges. */
+  /** The ranges of header and body. Set only for publishes. */
   readonly headerStart: number;
   readonly headerEnd: number;
   readonly bodyStart: number;
@@ -84,8 +84,8 @@ export class KeptFrame {
   }
 
   /**
-   * Approximate memory of this object, its Buffer and its bytes. A channel thus keeps about 600 small methods, which
-   * take about 5 ms when it resumes.
+   * Approximate memory of this object, its Buffer and its bytes. Counting it limits a channel to about 600 small
+   * methods, so that resuming the channel takes only about 5 ms.
    */
   get keptBytes(): number {
     return 400 + (this.kind === 'publish' ? this.bodyEnd + 1 : this.end) - this.start;
@@ -98,7 +98,7 @@ export function keptRange(kind: KeptKind, methodId: number, bytes: Buffer, start
   return new KeptFrame(kind, methodId, Buffer.from(bytes.subarray(start, end)), 0, end - start);
 }
 
-/** The same for a publish unit: [argsStart, bodyEnd + 1) are its bytes. */
+/** Keeps a whole publish, whose bytes are [argsStart, bodyEnd + 1). It is copied by the same rule as a frame. */
 export function keptPublish(
   bytes: Buffer,
   argsStart: number,

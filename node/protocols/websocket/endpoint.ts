@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 
 export interface WebSocketEndpoint {
-  /** Of its settings, for messages: `web_mqtt`. */
+  /** Prefix of its settings, for messages: `web_mqtt`. */
   readonly prefix: string;
   readonly path: string;
   /** In the order of preference. The client must offer one of them. */

@@ -83,7 +83,7 @@ class LdapBackend implements Backend {
     };
     const tags: string[] = [];
     for (const [tag, query] of this.tagQueries) if (await query(question)) tags.push(tag);
-    // Searches with an outdated password fail. Logins with the current one must not share those answers.
+    // Answers are cached per password, so that failed searches with an old password do not affect newer logins.
     const who = ['ldap', user, dn, hash('sha256', searcher.password.expose(), 'base64')];
     return { type: 'accepted', user, tags, rights: new AskedRights(answers, who, this.permissionsOf(question)) };
   }

@@ -9,7 +9,7 @@ import { Matches } from '../../../broker/exchange/matches.ts';
 import { randomType } from '../../../broker/exchange/random.ts';
 import type { QueueDestination, Vhost } from '../../../broker/vhost.ts';
 
-/** Bindings that are recorded for each exchange. The number of all is counted. */
+/** Maximum number of matching bindings that are listed for each exchange. Further ones are only counted. */
 const RECORDED_MAX = 100;
 
 export interface StepBinding {
@@ -37,7 +37,7 @@ export interface RouteWalk {
   readonly queues: readonly string[];
 }
 
-/** Takes the bindings of one exchange after the other. */
+/** Collects the matching bindings, for one exchange at a time. */
 class Recorder extends Matches {
   readonly recorded: StepBinding[] = [];
   readonly queueNames = new Set<string>();
@@ -54,7 +54,7 @@ class Recorder extends Matches {
     else this.nextExchanges.push(destination);
   }
 
-  /** Called by the nameless exchange, which has no bindings. */
+  /** Called by the default exchange, which has no bindings. */
   override takeQueue({ queue }: QueueDestination): void {
     const { name } = queue.definition;
     this.record({ kind: 'queue', destination: name, routingKey: name });

@@ -64,7 +64,7 @@ export function integerOf(given: JsonValue): number | null {
   return typeof value === 'number' && Number.isSafeInteger(value) ? value : null;
 }
 
-/** An absent field is empty. So is an empty list, which is how get shows a message without properties. */
+/** Treats a missing field and `[]` as an empty object. The route `get` returns `[]` for empty properties. */
 export function objectField(fields: JsonObject, name: string): JsonObject {
   const value = fields[name] ?? {};
   if (Array.isArray(value) && value.length === 0) return {};

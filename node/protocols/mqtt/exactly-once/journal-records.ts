@@ -2,7 +2,7 @@
  * The records in the queue of a journal, and the rows that result from them (rule Q10). Pure.
  *
  *   probe    the first record of a connection. Its stamp becomes the connection's generation
- *   owner    later records of lower generations are void
+ *   owner    later records of lower generations are ignored
  *   put      sets the row `key`
  *   delete   removes it
  *
@@ -47,7 +47,7 @@ export function readRecord(epoch: number, position: number, message: Message): J
   return { kind, generation, serial, key, values, epoch, position, stamp: epoch * STAMPS_PER_EPOCH + position };
 }
 
-/** The rows that the records so far have left. */
+/** The rows that result from the records applied so far. */
 export class JournalTable {
   /** By key, in order of their stamps. */
   readonly rows = new Map<number, JournalRecord>();

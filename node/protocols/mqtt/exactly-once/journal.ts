@@ -1,5 +1,5 @@
 /**
- * The interface between the QoS 2 exchanges of a session and the place where they survive the connection: a small
+ * The interface of the journal, which stores the QoS 2 exchanges of a session across connections. It is a small
  * table of numbers with one writer. `QueueJournal` implements it. A session that ends with its connection has none.
  *
  * Changes take effect in the order of the calls, and callbacks run in that order. If the journal fails or is closed,

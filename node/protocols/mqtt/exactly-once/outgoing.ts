@@ -46,7 +46,7 @@ export class Outgoing {
   private readonly exchanges = new Map<number, Exchange>();
   /** Exchanges of earlier connections whose message may still be in the session's queue. The next one is last. */
   private readonly expected: Exchange[] = [];
-  /** Completed exchanges whose row does not say so yet. */
+  /** Completed exchanges whose journal row has not been updated yet. */
   private readonly completed = new Set<Exchange>();
   private readonly history = new SourceHistory();
   private readonly settles = new SettleWatch();

@@ -23,7 +23,7 @@ export class Quota {
 
   /**
    * Counts a record, or returns false if it does not fit. A record that needs no additional room always fits.
-   * @param position above those of all earlier records, and not above that of this one
+   * @param position a lower bound for this record's position. It must exceed the positions of all earlier records
    * @param tableBytes size of the topic's record in the table
    */
   admit(topic: string, position: number, tableBytes: number, bytes: number): boolean {

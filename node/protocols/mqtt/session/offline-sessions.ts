@@ -48,7 +48,7 @@ export class OfflineSessions {
     this.due.clear();
   }
 
-  /** Returns the record as it is without a connection. If the end of the connection is not recorded, it ends now. */
+  /** Returns the record in its disconnected state. The time of the disconnect defaults to the current time. */
   read(key: string): MqttSessionRecord | null {
     const stored = this.context.metadata.view.get('mqttSessions', key);
     if (stored === null) return null;

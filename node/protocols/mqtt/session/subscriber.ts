@@ -219,7 +219,7 @@ class QueueSource implements MessageSource {
 
   match(exchange: string, routingKey: string, isOwn: boolean): SubscriptionMatch | null {
     if (this.kind === 'shared') return this.table.matchShared(this.filter, routingKey);
-    // A message of another exchange may be in one queue only, even if its key matches subscriptions of both.
+    // A message from another exchange might reach only one of the two queues, even if its key matches both.
     const match = this.table.match(this.kind, routingKey, isOwn);
     return exchange === this.exchange ? match : (match ?? DEFAULT_MATCH[this.kind]);
   }

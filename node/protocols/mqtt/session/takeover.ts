@@ -72,7 +72,7 @@ export class Takeover {
     await new Promise<void>((onAnswered) => this.unsent.push({ claim, onAnswered }));
   }
 
-  /** Repeats all claims. A node that was considered dead has missed the claims of the others, and they its own. */
+  /** Repeats all claims. While a node is considered dead, no claims are exchanged with it. */
   announceAll(): void {
     for (const { claim } of this.holders.values()) void this.announce(claim);
   }
