@@ -26,6 +26,10 @@ export class MetadataVhostOperations implements VhostOperations {
     this.metadata = metadata;
   }
 
+  get defaultQueueType(): string {
+    return this.defaults?.queueType ?? 'classic';
+  }
+
   async add(vhost: NewVhost & VhostChanges): Promise<void> {
     if (vhost.name === '') throw new AdminRefusal('invalid', 'virtual host name cannot be empty');
     checkQueueType(vhost);

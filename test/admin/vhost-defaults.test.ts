@@ -80,6 +80,7 @@ test('default_queue_type applies to new durable queues, and existing ones can be
   await before.api.ok('PUT', '/api/queues/%2F/old', { durable: true });
   await before.node.stop();
   const { api, amqpUrl } = await startApiNode(t, { dataDir, config: { default_queue_type: 'quorum' } });
+  assert.deepEqual(await api.ok('GET', '/api/overview?columns=default_queue_type'), { default_queue_type: 'quorum' });
   const connection = await amqp.connect(amqpUrl);
   const channel = await connection.createChannel();
   for (const name of ['old', 'new', 'new', 'transient'])

@@ -234,6 +234,19 @@ test('definitions are imported after a preview, and exported', async (t) => {
   }
 });
 
+test('an import can skip unsupported types', async () => {
+  await open('#/definitions');
+  const exchanges = ['x-unknown', 'fanout'].map((type) => ({ vhost: '/', name: type, type, durable: true }));
+  const buffer = Buffer.from(JSON.stringify({ exchanges }));
+  await choose('Virtual host', 'All', region('Import'));
+  await page.getByLabel('Definitions file').setInputFiles({ name: 'plugins', mimeType: 'text/plain', buffer });
+  await sees(/nothing was imported/);
+  await page.getByLabel('Skip unsupported types').check();
+  await sees(/Skips .*x-unknown/);
+  await click('Import 1 change');
+  await eventually(200, () => statusOf('exchanges/%2F/fanout'));
+});
+
 test('feature flags show their state, and deprecated features their use', async () => {
   await open('#/feature-flags');
   await eventually((await read('feature-flags')).length, () =>

@@ -13,10 +13,12 @@ import type { NodeConfig } from '../../config/config.ts';
 import { type DefaultRules, readRules, type UserRule } from './rules.ts';
 
 export class VhostDefaults {
+  readonly queueType: string;
   private readonly rules: DefaultRules;
   private readonly hashing: NodeConfig['passwordHashing'];
 
   constructor(config: NodeConfig) {
+    this.queueType = config.defaultQueueType;
     this.rules = readRules(config);
     this.hashing = config.passwordHashing;
   }

@@ -47,6 +47,7 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
       detailed: [...statistics.retention.detailed],
     },
     exchange_types: exchangeTypeObjects(),
+    default_queue_type: operations.vhosts.defaultQueueType,
     product_version: rabbitmqVersion,
     product_name: 'RabbitMQ',
     warren_version: warrenVersion,

@@ -7,7 +7,7 @@ import { api, path, request } from '../../api/client.ts';
 import { saveFile } from '../../api/save-file.ts';
 import { selectedVhost, vhostNames } from '../../app/preferences.ts';
 import { confirmAction } from '../../components/dialog.tsx';
-import { Form, SelectField, TextField } from '../../components/form.tsx';
+import { CheckField, Form, SelectField, TextField } from '../../components/form.tsx';
 import { ErrorText, Page, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Name } from '../../components/text.tsx';
@@ -90,7 +90,8 @@ function ImportForm() {
   const vhost = useSignal(selectedVhost.value);
   const input = useRef<HTMLInputElement>(null);
   const [file, setFile] = useState<File | null>(null);
-  const target = targetOf(vhost.value);
+  const skipsUnsupported = useSignal(false);
+  const target = `${targetOf(vhost.value)}?skip_unsupported=${skipsUnsupported.value}`;
   const dryRun = useDryRun(target, file);
   const changeCount = dryRun?.preview?.changes.length ?? 0;
   const done = 'Definitions imported';
@@ -125,6 +126,11 @@ function ImportForm() {
           onChange={(event) => setFile(event.currentTarget.files?.[0] ?? null)}
         />
       </div>
+      <CheckField
+        label="Skip unsupported types"
+        value={skipsUnsupported}
+        hint="Leaves out such exchanges and queues."
+      />
       {file !== null && dryRun === null && <p class="loading">Checking the file…</p>}
       <ErrorText error={dryRun?.error ?? null} />
       {dryRun?.preview && <ImportChanges {...dryRun.preview} />}
@@ -182,7 +188,7 @@ function ScopeField({ value }: { readonly value: Signal<string> }) {
 }
 
 function previewImport(target: string, file: File): Promise<ImportPreview> {
-  return api.query(`${target}?dry_run=true`, asJson(file));
+  return api.query(`${target}&dry_run=true`, asJson(file));
 }
 
 function targetOf(vhost: string): string {

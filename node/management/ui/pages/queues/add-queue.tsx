@@ -91,5 +91,9 @@ export function AddQueue() {
 function useDefaultType(vhost: string): Queue['type'] {
   const call = 'vhosts?columns=name,default_queue_type';
   const { data } = useApi<readonly { name: string; default_queue_type?: string }[]>(call, { isPolled: false });
-  return data?.find(({ name }) => name === vhost)?.default_queue_type === 'quorum' ? 'quorum' : 'classic';
+  const node = useApi<{ default_queue_type?: Queue['type'] }>('overview?columns=default_queue_type', {
+    isPolled: false,
+  });
+  const own = data?.find(({ name }) => name === vhost)?.default_queue_type;
+  return own === 'quorum' || own === 'classic' ? own : (node.data?.default_queue_type ?? 'classic');
 }
