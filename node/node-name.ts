@@ -43,6 +43,11 @@ export function resolveNodeName(
   return { name, warning: warningOf(name, wanted, kept, host) };
 }
 
+/** Returns whether a node has been started with this data directory. */
+export function hasStoredName(dataDir: string): boolean {
+  return existsSync(join(dataDir, fileName));
+}
+
 function readKept(path: string): string | null {
   if (!existsSync(path)) return null;
   const name = readFileSync(path, 'utf8').trim();

@@ -51,6 +51,7 @@ If a setting is given in several places, the first of these wins:
 The configuration file is a \`rabbitmq.conf\` or a classic \`rabbitmq.config\` with Erlang terms. More files can follow:
 \`RABBITMQ_CONFIG_FILES\` names folders of \`.conf\` files or patterns such as \`conf.d/*.conf\`, separated by colons, and
 \`RABBITMQ_ADVANCED_CONFIG_FILE\` a single file. If two files set the same key, the later file wins.
+A line \`include conf.d/*.conf\` in \`rabbitmq.conf\` reads other files at that place. The path is relative to the file.
 
 In a classic file, settings have their classic names, such as \`rabbit.cluster_nodes\`. Other Erlang applications cause a
 warning. Files are encoded in UTF-8 or UTF-16.

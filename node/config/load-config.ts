@@ -2,7 +2,7 @@
 import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from './config.ts';
 import { withEnvFile } from './environment/env-file.ts';
 import { readErlangArguments } from './environment/erlang-arguments.ts';
-import { readSecretFiles } from './environment/secret-files.ts';
+import { readSecretFiles, tolerateSecretFiles } from './environment/secret-files.ts';
 import { unusedVariableWarnings } from './environment/unused-variables.ts';
 import { loadConfigFiles } from './load-files.ts';
 import type { Entry, Environment } from './setting.ts';
@@ -22,12 +22,13 @@ export function loadConfig(
 ): LoadedConfig {
   const { environment, warnings } = withEnvFile(processEnvironment);
   const files = loadConfigFiles(line.configFile, environment);
-  const sources = [files, ...readErlangArguments(environment), readSecretFiles(environment)];
+  const secrets = readSecretFiles(environment);
+  const sources = [files, ...readErlangArguments(environment), { ...secrets, problems: [] }];
   const config = resolveConfig(
     [...sources.flatMap((source) => source.entries), ...entriesOfEnvironment(environment), ...line.entries],
     sources.flatMap((source) => source.problems),
     [...warnings, ...sources.flatMap((source) => source.warnings), ...unusedVariableWarnings(environment)],
     environment,
   );
-  return { config, files: files.files, environment };
+  return { config: tolerateSecretFiles(config, secrets.problems), files: files.files, environment };
 }

@@ -4,7 +4,7 @@
  * (Erlang terms). A file that was named but does not exist is a mistake.
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { basename, delimiter, dirname, join } from 'node:path';
+import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { parseClassicConfig } from './classic/classic-config.ts';
 import { parseRabbitmqConf } from './rabbitmq-conf.ts';
 import type { Entry, Environment, Problem, Source } from './setting.ts';
@@ -17,29 +17,28 @@ export interface LoadedFiles extends Source {
 
 /** @param configFile the file of `--config`; null uses the environment variable. */
 export function loadConfigFiles(configFile: string | null, environment: Environment): LoadedFiles {
-  const entries: Entry[] = [];
   const problems: Problem[] = [];
   const warnings: string[] = [];
   const files: string[] = [];
-  for (const { path, origin } of namedFiles(configFile, environment)) {
-    const content = readTextFile(path);
+  const read = ({ path, origin }: NamedFile, parents: readonly string[]): readonly Entry[] => {
+    const content = parents.includes(resolve(path)) ? new Error('it includes itself') : readTextFile(path);
     if (content instanceof Error) {
       problems.push({ origin, text: `${path} cannot be read (${content.message}), expected a configuration file` });
-      continue;
+      return [];
     }
     files.push(path);
-    const name = basename(path);
-    if (isClassic(content)) {
-      const classic = parseClassicConfig(content, name);
-      append(entries, classic.entries);
-      append(problems, classic.problems);
-      append(warnings, classic.warnings);
-    } else {
-      const conf = parseRabbitmqConf(content, name);
-      append(entries, conf.entries);
-      append(problems, conf.problems);
-    }
-  }
+    const include = (place: string, line: string): readonly Entry[] =>
+      includedFiles(resolve(dirname(path), place)).flatMap((file) =>
+        read({ path: file, origin: line }, [...parents, resolve(path)]),
+      );
+    const source: Source = isClassic(content)
+      ? parseClassicConfig(content, basename(path))
+      : { ...parseRabbitmqConf(content, basename(path), include), warnings: [] };
+    append(problems, source.problems);
+    append(warnings, source.warnings);
+    return source.entries;
+  };
+  const entries = namedFiles(configFile, environment).flatMap((file) => read(file, []));
   return { entries, problems, warnings, files };
 }
 
@@ -91,6 +90,11 @@ function filesAt(place: string): readonly string[] {
     .filter((name) => names.test(name) && !/^\.[_#]/.test(name)) // not the attribute files of macOS or locks of Emacs
     .sort()
     .map((name) => join(folder, name));
+}
+
+/** The folder of an included pattern does not have to exist. */
+function includedFiles(place: string): readonly string[] {
+  return filesAt(place).filter((path) => !basename(path).includes('*') || dirname(path).includes('*'));
 }
 
 function isFolder(path: string): boolean {

@@ -9,9 +9,11 @@ import { type Entry, Layer, type Problem } from './setting.ts';
 
 const keyPattern = /^[A-Za-z0-9_$-]+(?:\.(?:[A-Za-z0-9_$@*-]|\\.)+)*$/;
 
+/** @param include returns the entries for a line `include PLACE`. Without it, such a line is a mistake. */
 export function parseRabbitmqConf(
   content: string,
   fileName: string,
+  include?: (place: string, origin: string) => readonly Entry[],
 ): { readonly entries: readonly Entry[]; readonly problems: readonly Problem[] } {
   const entries: Entry[] = [];
   const problems: Problem[] = [];
@@ -20,6 +22,11 @@ export function parseRabbitmqConf(
     const line = raw.trim();
     if (line === '' || line.startsWith('#') || line.startsWith('%')) continue;
     const origin = `${fileName}:${index + 1}`;
+    const place = bareValue(/^include\s+([^\s=#].*)/.exec(line)?.[1] ?? '');
+    if (place && include !== undefined) {
+      for (const entry of include(place, origin)) entries.push(entry);
+      continue;
+    }
     const equals = line.indexOf('=');
     const key = equals === -1 ? '' : line.slice(0, equals).trim();
     if (!keyPattern.test(key)) {

@@ -117,7 +117,7 @@ export function scalar<T, D extends T | null>(
 /**
  * Declares a setting whose value is made from several keys (`listeners.tcp.1`, `listeners.tcp.default`). Only
  * the entries of the highest layer are used; they replace those of lower layers and the default. If files set a key
- * twice, the later value is used.
+ * twice, the later value is used, but see `overrides`.
  *
  * @param add returns the value with the entry added, or null if the entry is wrong. `suffix` is the part of
  *   the key after the prefix and a dot, or '' if there is none.
@@ -153,7 +153,7 @@ export function family<T>(
       const lastByKey = new Map(entries.map((entry) => [entry.key, entry]));
       let result = declaration.empty;
       for (const entry of entries) {
-        const isOverridden = entry.layer === Layer.file && lastByKey.get(entry.key) !== entry;
+        const isOverridden = entry.layer === Layer.file && overrides(lastByKey.get(entry.key)!, entry);
         const next = declaration.add(result, suffixOf(entry.key) ?? '', entry.text);
         if (next === null) problems.push(problemOf(entry, declaration.expected, description.isSecret));
         else if (entry.layer === layerMax && !isOverridden) result = next;
@@ -161,4 +161,12 @@ export function family<T>(
       return result;
     },
   };
+}
+
+/** If one file repeats the key of a listener with another port, both ports are opened: clients may depend on either. */
+function overrides(last: Entry, entry: Entry): boolean {
+  if (last === entry) return false;
+  const fileOf = ({ origin }: Entry): string => origin.replace(/:\d+$/, '');
+  const portOf = ({ text }: Entry): string => text.slice(text.lastIndexOf(':') + 1);
+  return !entry.key.startsWith('listeners.') || fileOf(last) !== fileOf(entry) || portOf(last) === portOf(entry);
 }

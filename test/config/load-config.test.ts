@@ -117,8 +117,45 @@ test('the first user and its password can be in files, which must not be missing
     RABBITMQ_DEFAULT_PASS_FILE: file('password', ' a#b\n'),
   });
   assert.deepEqual([values.defaultUser, values.defaultPass.expose(), warnings], ['lena', ' a#b', []]);
-  assert.throws(() => load('', { RABBITMQ_DEFAULT_PASS_FILE: join(folder, 'none') }), /PASS_FILE: .* cannot be read/);
-  assert.throws(() => load('', { RABBITMQ_DEFAULT_PASS_FILE: file('empty', '\n') }), /PASS_FILE: .* is empty/);
+  const empty = `warren.data_dir = ${join(folder, 'new')}`;
+  assert.throws(
+    () => load(empty, { RABBITMQ_DEFAULT_PASS_FILE: join(folder, 'none') }),
+    /PASS_FILE: .* cannot be read/,
+  );
+  assert.throws(() => load(empty, { RABBITMQ_DEFAULT_PASS_FILE: file('empty', '\n') }), /PASS_FILE: .* is empty/);
+});
+
+test('a node with data or definitions starts without its password file, but never with the password guest', () => {
+  const dataDir = temporaryFolder('used');
+  resolveNodeName(null, dataDir, 'mq');
+  const environment = { RABBITMQ_DEFAULT_PASS_FILE: join(folder, 'none') };
+  for (const line of [`warren.data_dir = ${dataDir}`, 'load_definitions = users.json']) {
+    const { values, warnings } = load(line, environment);
+    assert.match(warnings.join(), /PASS_FILE: .* cannot be read/);
+    assert.notEqual(values.defaultPass.expose(), 'guest');
+    assert.equal(load(`${line}\ndefault_pass = own`, environment).values.defaultPass.expose(), 'own');
+  }
+});
+
+test('a listener key that one file repeats opens each of its ports once', () => {
+  const { values } = load(['1', '2', '127.0.0.1:2'].map((text) => `listeners.tcp.default = ${text}`).join('\n'));
+  assert.deepEqual(
+    values.tcpListeners.map(({ host, port }) => [host, port]),
+    [
+      [null, 1],
+      ['127.0.0.1', 2],
+    ],
+  );
+});
+
+test('include reads other files in place of its line', () => {
+  file('a.part', 'heartbeat = 2\nchannel_max = 2');
+  for (const place of ['a.part', '*.part # all', join(folder, 'a.part')]) {
+    const { values } = load(`heartbeat = 1\ninclude ${place}\ninclude none/*.conf\nchannel_max = 3`);
+    assert.deepEqual([values.heartbeatSeconds, values.channelMax], [2, 3]);
+  }
+  assert.throws(() => load('include none'), /f:1: .*none cannot be read/);
+  assert.throws(() => load('include f'), /f:1: .* includes itself/);
 });
 
 test('Erlang arguments set classic settings and override files', () => {
