@@ -20,9 +20,28 @@ fi
 if [ -z "${RABBITMQ_ADVANCED_CONFIG_FILE:-}" ] && [ -f "$folder/advanced.config" ]; then
   export RABBITMQ_ADVANCED_CONFIG_FILE="$folder/advanced.config"
 fi
-export WARREN_REMOTE_GUEST="${WARREN_REMOTE_GUEST:-true}"
 
-case " $* " in *' --ephemeral '* | *' --data-dir'[\ =]*) exec warren "$@" ;; esac
+# Accepts guest from other hosts only if the data directory $1 was created with that default, so that an upgrade does
+# not open an existing broker.
+set_guest_default() {
+  [ -z "${WARREN_REMOTE_GUEST:-}" ] || return 0
+  # The node reports a directory that is not writable.
+  has_data "$1" || { mkdir -p -m 700 "$1" && touch "$1/remote-guest"; } 2>/dev/null || true
+  if [ -e "$1/remote-guest" ]; then export WARREN_REMOTE_GUEST=true; else export WARREN_REMOTE_GUEST=false; fi
+}
+
+given=
+previous=
+for word; do
+  case $word in
+    --ephemeral) exec env WARREN_REMOTE_GUEST="${WARREN_REMOTE_GUEST:-true}" warren "$@" ;;
+    --data-dir=*) given=${word#*=} ;;
+  esac
+  if [ "$previous" = --data-dir ]; then given=$word; fi
+  previous=$word
+done
+set_guest_default "${given:-$data}"
+if [ -n "$given" ]; then exec warren "$@"; fi
 
 if ! mkdir -p -m 700 $data 2>/dev/null || [ ! -w $data ]; then
   repair="mkdir -p $data && chown -R $(id -u):$(id -g) $data"

@@ -137,3 +137,19 @@ test('existing data and the mounts decide on the data directory and the cookie',
     assert.equal(run(script, mounts), `${expected}\n`);
   }
 });
+
+test('guest is accepted from other hosts only with a data directory that this image has created', { skip }, () => {
+  // This warren prints the variable, and does not start a node.
+  const fake = `printf '#!/bin/sh\\nprintenv WARREN_REMOTE_GUEST' >/tmp/warren; chmod +x /tmp/warren; PATH=/tmp:$PATH`;
+  for (const [script, expected] of [
+    ['start-warren; mkdir raft; start-warren', 'true true'],
+    ['mkdir raft; start-warren; start-warren', 'false false'],
+    ['mkdir raft; WARREN_REMOTE_GUEST=true start-warren; start-warren --ephemeral; start-warren', 'true true false'],
+    ['WARREN_REMOTE_GUEST=false start-warren; mkdir raft; start-warren', 'false false'],
+    ['mkdir -p old/raft; start-warren --data-dir old; start-warren --data-dir=old', 'false false'],
+    ['start-warren --data-dir "a b"; mkdir -p "a b/raft"; start-warren "--data-dir=a b"', 'true true'],
+  ]) {
+    const said = run(`${fake}; cd /var/lib/warren; ${script}`, { '/var/lib/warren': volumeOf(1000) });
+    assert.equal(said.trim().replaceAll('\n', ' '), expected, script);
+  }
+});
