@@ -36,6 +36,20 @@ const leftOut = {
   },
 };
 
+// `import` evaluates all exports of a built-in module. Since Node.js 22, those of node:http load a WebSocket client,
+// which takes several megabytes. `require` does not evaluate them.
+const requiredHttp = {
+  name: 'required-http',
+  setup(build) {
+    build.onResolve({ filter: /^node:http$/ }, ({ path, kind }) =>
+      kind === 'import-statement' ? { path, namespace: 'required' } : null,
+    );
+    build.onLoad({ filter: /.*/, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = require('${path}');`,
+    }));
+  },
+};
+
 const startedAt = new Date();
 rmSync(dist, { recursive: true, force: true });
 compile();
@@ -89,7 +103,7 @@ async function bundle() {
     banner: {
       js: "import { createRequire as bundleRequire } from 'node:module'; const require = bundleRequire(import.meta.url);",
     },
-    plugins: [leftOut],
+    plugins: [leftOut, requiredHttp],
   });
   return Object.keys(metafile.inputs);
 }
@@ -107,7 +121,6 @@ async function bundleUi() {
       emptyOutDir: true,
       // The first versions with the CSS function light-dark() and alternative text for `content`.
       target: ['chrome123', 'firefox128', 'safari17.5'],
-      assetsInlineLimit: 0,
       modulePreload: false,
       rollupOptions: { output: { entryFileNames: 'assets/[name].js', assetFileNames: 'assets/[name][extname]' } },
     },

@@ -14,6 +14,8 @@
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
+/** V8's own growth factor. */
+export const DEFAULT_GROWTH = 2;
 /** Longest acceptable pause. Doubling the young generation is expected to double the pause. */
 const PAUSE_MS_MAX = 8;
 /** Decay of the longest recorded pause per collection. It halves after 34 collections, within a second under load. */
@@ -54,7 +56,8 @@ export function setGrowthFactor(factor: number): void {
 /** Starts the tuning. It affects the whole process, so an embedded broker must not call it. */
 export function keepCollectionsShort(unwrittenBytes: () => number): void {
   const rule = new GrowthRule();
-  let factor = 2;
+  let factor = DEFAULT_GROWTH;
+  setGrowthFactor(factor);
   const observer = new PerformanceObserver((list) => {
     for (const entry of list.getEntries()) {
       const { kind } = (entry as CollectionEntry).detail;
