@@ -1,5 +1,5 @@
 /**
- * Authenticates clients of the admin service by the cookie, without sending it. `challenge` proves that the server
+ * Authenticates clients of the admin service by the cookie, without sending it. `proofs` shows that the server
  * knows the cookie. `authenticate` checks the client's proof and returns a token that is valid for ten minutes, on
  * the same connection (peer) only. Limits apply per connection, so that one client can't evict the challenge of
  * another.
@@ -30,6 +30,9 @@ interface Given {
 interface ServerChallenge {
   readonly instanceId: string;
   readonly serverNonce: Buffer;
+}
+
+interface ServerProofs {
   readonly serverProof: Buffer;
   /** Empty without a secondary cookie. */
   readonly secondaryProof: Buffer;
@@ -57,9 +60,14 @@ export class AdminAuth {
     const serverNonce = this.random(NONCE_BYTES);
     const { challenges } = this.givenTo(peer);
     this.remember(challenges, noncesKey(clientNonce, serverNonce), challengeLifetimeMs, challengesMax);
+    return { instanceId: this.instanceId, serverNonce };
+  }
+
+  /** The receiver of a proof can test guesses of the cookie offline. */
+  proofs(clientNonce: Buffer, serverNonce: Buffer): ServerProofs {
     const both = adminChallenge(clientNonce, serverNonce);
     const [serverProof, secondaryProof = Buffer.alloc(0)] = this.keys.map((key) => makeProof(key, 'server', both));
-    return { instanceId: this.instanceId, serverNonce, serverProof: serverProof!, secondaryProof };
+    return { serverProof: serverProof!, secondaryProof };
   }
 
   /** Returns a token, or null if the proof is wrong or this peer has no such unused, unexpired challenge. */

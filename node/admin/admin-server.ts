@@ -63,6 +63,7 @@ export interface AdminTls {
 }
 
 interface Context {
+  readonly isEncrypted: boolean;
   readonly audit: AuditLog;
   readonly auth: AdminAuth;
   readonly operations: AdminOperations;
@@ -88,8 +89,9 @@ export class AdminServer {
     log: Log,
   ): Promise<AdminServer> {
     const definitions = loadAdminMethods();
-    const grpc = newServer(definitions, { auth, operations, log, audit: new AuditLog(log) });
     const { tls } = options;
+    const isEncrypted = tls !== null;
+    const grpc = newServer(definitions, { isEncrypted, auth, operations, log, audit: new AuditLog(log) });
     const credentials = new ListenerCredentials(tls === null ? null : { cert: tls.cert, key: tls.key });
     const injector = grpc.createConnectionInjector(credentials);
     const listener = await listen(options, log);
@@ -99,7 +101,7 @@ export class AdminServer {
       openPaths: new Set(open.map(([, { path }]) => path)),
       auth,
       operations,
-      isEncrypted: tls !== null,
+      isEncrypted,
       log,
     });
     gateStreams(grpc, gate.decide);
@@ -201,7 +203,9 @@ function handlerOf(name: string, method: AdminMethod, context: Context): Untyped
   switch (method.kind) {
     case 'open':
       return (call: ServerUnaryCall<Fields, Fields>, callback: sendUnaryData<Fields>) => {
-        answer(callback, context.log, () => method.handle(context.auth, call.getPeer(), call.request));
+        answer(callback, context.log, () =>
+          method.handle(context.auth, call.getPeer(), call.request, context.isEncrypted),
+        );
       };
     case 'unary':
       return (call: ServerUnaryCall<Fields, Fields>, callback: sendUnaryData<Fields>) => {

@@ -165,12 +165,17 @@ export class GrpcLink implements AdminLink {
     const serverNonce = bytesOf(challenge, 'serverNonce');
     const key = deriveKey(this.options.cookie);
     const both = adminChallenge(clientNonce, serverNonce);
-    const proofs = [bytesOf(challenge, 'serverProof'), bytesOf(challenge, 'secondaryProof')];
-    if (!proofs.some((proof) => isProofOf(key, 'server', both, proof))) {
-      throw new LinkFault('wrong-cookie', `the node at ${this.options.address} has another cookie`);
-    }
+    const checkServer = (fields: Fields): void => {
+      const proofs = [bytesOf(fields, 'serverProof'), bytesOf(fields, 'secondaryProof')];
+      if (proofs.some((proof) => isProofOf(key, 'server', both, proof))) return;
+      throw new LinkFault('wrong-cookie', `the node at ${address} has another cookie`);
+    };
+    // A node on another host sends its proof last. One that was found by its record is on this host.
+    const isServerFirst = Boolean(instanceId) || bytesOf(challenge, 'serverProof').length > 0;
+    if (isServerFirst) checkServer(challenge);
     const clientProof = makeProof(key, 'client', both);
     const reply = await this.callOnce('Authenticate', { clientNonce, serverNonce, clientProof });
+    if (!isServerFirst) checkServer(reply);
     this.metadata.set(tokenKey, textOf(reply, 'token'));
   }
 

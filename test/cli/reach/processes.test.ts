@@ -1,11 +1,15 @@
 /** warrenctl with real processes: waiting for a start, stale files, the first join, and a rotation of the cookie. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createConnection } from 'node:net';
+import { createConnection, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { after, afterEach, test } from 'node:test';
 import { connect } from 'amqplib';
+import { bytesOf } from '../../../node/admin/admin-codec.ts';
+import { GrpcLink } from '../../../node/cli/grpc-link.ts';
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/cli/warrenctl.ts';
 import { freePort } from '../../support/broker/ports.ts';
@@ -98,6 +102,30 @@ test('single nodes form a cluster by commands on their cluster ports, and lose n
   await eventually('0 kept\t1\n', () => control(`-n ${b} list_queues`));
   for (const line of ['stop_app', 'reset', 'start_app', 'list_queues']) {
     assert.equal(await control(`-n ${b} ${line}`), '0 ', line);
+  }
+});
+
+test('a client on another host must prove the cookie before the node does', {
+  skip: process.platform !== 'linux' && 'needs 127.0.0.2',
+}, async (context) => {
+  const [port, proxyPort] = [await freePort(), await freePort()];
+  await start('far', { 'warren.cookie': 'new', 'warren.secondary_cookie': 'old', 'cluster.join_port': String(port) });
+  const proxy = createServer((socket) =>
+    pipeline(socket, createConnection({ port, host: '127.0.0.1', localAddress: '127.0.0.2' }), socket, () => {}),
+  );
+  context.after(() => proxy.close());
+  await once(proxy.listen(proxyPort, '127.0.0.1'), 'listening');
+
+  for (const [target, proofBytes] of [
+    [port, 32],
+    [proxyPort, 0],
+  ]) {
+    const address = `127.0.0.1:${target}`;
+    const link = await GrpcLink.open({ address, cookie: 'new', timeoutMs: 30_000 });
+    const reply = await link.call('Challenge', { clientNonce: Buffer.alloc(32) }).finally(() => link.close());
+    for (const field of ['serverProof', 'secondaryProof']) assert.equal(bytesOf(reply, field).length, proofBytes);
+    assert.equal(await control(`--address ${address} list_vhosts`, 'old'), '0 /\n');
+    assert.match(await control(`--address ${address} stop_app`, 'wrong'), /^77 /);
   }
 });
 
