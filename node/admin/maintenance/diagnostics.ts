@@ -10,6 +10,19 @@ import { AdminRefusal, noVhost } from '../operations.ts';
 import { criticalQueues } from './critical-queues.ts';
 import { EventTail } from './event-tail.ts';
 
+/** A part of `MetadataDriver`. Naming that class would make the published types depend on the raft library. */
+export interface MetadataProgress {
+  readonly appliedIndex: number;
+  readonly status: {
+    readonly nodeId: string;
+    readonly isLeader: boolean;
+    readonly membership: { readonly voters: readonly string[] };
+    readonly lastIndex: number;
+    readonly committedIndex: number;
+    readonly term: number;
+  } | null;
+}
+
 export interface MetadataStoreStatus {
   readonly role: 'leader' | 'follower';
   readonly isVoter: boolean;
