@@ -19,7 +19,7 @@ export async function requestLinks(address: PeerAddress, cookie: string): Promis
     await link.call('AcceptMembers', { name: address.name ?? '' });
   } catch (error) {
     if (!(error instanceof NodeRefusal || error instanceof LinkFault)) throw error;
-    // After other faults, the attempt to link decides: a member of an older release has no admin service on this port.
+    // Try to link anyway: the node may run an older release, which has no admin service on this port.
     if (error instanceof LinkFault && error.kind !== 'wrong-cookie') return;
     const why =
       error instanceof NodeRefusal ? error.message : 'the nodes have different cookies: give both the same one';

@@ -12,7 +12,7 @@ export class RepliesOut implements DistantReplies {
   readonly nodeId: string;
   private readonly sessionTo: (nodeId: string) => QueueSession | null;
   private sequence = 0;
-  /** Written since each link was found full. */
+  /** For each link, the bytes that were written to it since it became full. */
   private readonly excessBytes = new WeakMap<QueueSession, number>();
 
   /** @param nodeId of this node. @param sessionTo null: no link */
