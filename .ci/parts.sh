@@ -1,8 +1,9 @@
-# For the scripts beside it: parts that count what passed and failed, and their sum.
+# Functions for the scripts in this folder. They run the parts of a CI job and add up passed and failed tests.
 passed=0
 failed=0
 
-# part NAME SECONDS COMMAND...: runs it within its time and adds its last "N passed, N failed".
+# part NAME SECONDS COMMAND...: runs the command with a time limit, and adds its last "N passed, N failed" to the
+# totals.
 part() {
   local name=$1 seconds=$2 output sum status
   shift 2
@@ -22,7 +23,7 @@ part() {
   failed=$((failed + part_failed))
 }
 
-# For `npm run chaos`, which leaves out faults that drop some packets of a link where nftables is not installed.
+# Installs nftables. Without it, `npm run chaos` skips the faults that drop only some packets of a link.
 install_nftables() {
   if command -v nft >/dev/null || [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then return; fi
   export DEBIAN_FRONTEND=noninteractive
@@ -30,7 +31,7 @@ install_nftables() {
     echo 'nftables could not be installed'
 }
 
-# The last line of everything; fails when a part did.
+# Prints the totals. Fails if any part has failed.
 sum_up() {
   echo "$passed passed, $failed failed"
   [ "$failed" -eq 0 ]

@@ -1,6 +1,6 @@
-// Measures how clients of the other nodes notice the loss of a cluster node, and what its return costs:
-// `node bench/failover.mjs`, after `npm run build`. Queues have a replica on every node (ha-mode all). Prints
-// a Markdown table on standard output, and progress on standard error.
+// Measures how the loss of a node affects the clients of the other nodes, and the cost of its return:
+// `node bench/failover.mjs`, after `npm run build`. Queues have a replica on every node (ha-mode all). Prints a
+// Markdown table on standard output, and progress on standard error.
 //
 //   killed    kill -9 of the leader's node under load; also for RabbitMQ, if installed
 //   balanced  the same with clients on all nodes, as behind a load balancer; those of the dead node reconnect

@@ -7,8 +7,8 @@
 //                           [--uri amqp://... [--pid PID] [--mqtt-port PORT]]
 //                           [--program FILE] [--profile FOLDER] [--node-flags '...'] [--list]
 //
-// `--real-time` (root, Linux) gives broker and witness real-time priority, so that other programs hardly
-// affect the figures. The misbehaving client gets the remaining time, before all other programs (nice -15).
+// `--real-time` (root, Linux) gives broker and witness real-time priority, so that other programs hardly affect the
+// figures. The misbehaving client has the next highest priority (nice -15).
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { runAlarms } from './hardness/alarms.mjs';

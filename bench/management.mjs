@@ -1,7 +1,7 @@
-// Measures the management API of one node with many queues: `node bench/management.mjs`, after `npm run build`.
-// Every queue has a message, so every queue has counters and samples. The first table shows how long requests take
-// that share no response, and how long they block the event loop. The second one shows the processor time of the node
-// while dashboards ask for the overview and a page of queues every 5 s. Needs Linux.
+// Measures the management API of one node with many queues: `node bench/management.mjs`, after `npm run build`. Every
+// queue has a message, so every queue has counters and samples. The first table shows how long uncached requests take,
+// and how long they block the event loop. The second one shows the processor time of the node while dashboards ask for
+// the overview and a page of queues every 5 s. Needs Linux.
 import { readFileSync } from 'node:fs';
 import { Agent, get } from 'node:http';
 import { join } from 'node:path';

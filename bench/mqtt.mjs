@@ -1,7 +1,7 @@
-// Measures MQTT on Warren, and on RabbitMQ and mosquitto if they are installed. The brokers run at the same time and get
-// the load in turns, so that a change of the machine's speed affects all of them. In a cluster of three, publishers use
-// the first node and subscribers the second. Prints Markdown tables of medians. The exit code is 1 if a run on Warren
-// failed, or lost, repeated or reordered a message.
+// Measures MQTT on Warren, and on RabbitMQ and mosquitto if they are installed. The brokers run at the same time and
+// get the load alternately, so that a change of the machine's speed affects all of them. In a cluster of three,
+// publishers use the first node and subscribers the second. Prints Markdown tables of medians. The exit code is 1 if a
+// run on Warren failed, or lost, repeated or reordered a message.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';

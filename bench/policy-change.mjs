@@ -121,7 +121,7 @@ async function fill(publisher) {
   say(`${number(messageCount)} messages are in the queue`);
 }
 
-/** Publishes and consumes at the requested rate. Delays of the broker are made up for. */
+/** Publishes and consumes at the requested rate. After a delay of the broker, it catches up. */
 function startUse(publisher, consumer) {
   const startedAtMs = performance.now();
   let done = 0;

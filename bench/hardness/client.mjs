@@ -111,8 +111,8 @@ export class Client {
   }
 
   /**
-   * Sends bytes and waits until the system has accepted them. Returns false if it has not by `untilMs`, or
-   * never will.
+   * Sends bytes and waits until the system has accepted them. Returns false if `untilMs` is reached or the connection
+   * ends first.
    */
   async send(bytes, untilMs) {
     if (this.isClosed) return false;
@@ -171,7 +171,7 @@ export class Client {
     return this.#socket.writableLength;
   }
 
-  /** Closes the connection without a goodbye, like a crash. */
+  /** Destroys the connection without the closing handshake, like a crash. */
   cut() {
     this.#socket.resetAndDestroy();
   }

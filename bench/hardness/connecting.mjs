@@ -104,7 +104,7 @@ export const connecting = {
   },
 };
 
-/** Opens connections without end, `atATime` of them at once. `once` gets a function that keeps the error texts. */
+/** Opens connections endlessly, `atATime` in parallel. `once` is called with a function that records error texts. */
 export async function openWithoutEnd(world, once) {
   await world.begin();
   let count = 0;

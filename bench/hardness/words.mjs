@@ -7,7 +7,7 @@ export function megabytes(bytes) {
   return `${counted(bytes / 1e6)} MB`;
 }
 
-/** Returns for how long the broker did not read from the client, i.e. its back-pressure. */
+/** Returns a text that says how long the broker applied back-pressure to the client. */
 export function heldText(client, { seconds }) {
   const said = client.toldText();
   const held = client.heldMs < 1 ? '' : `held back ${(client.heldMs / 1000).toFixed(1)} of ${seconds} s`;

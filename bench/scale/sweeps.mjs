@@ -97,7 +97,7 @@ function oneQueueEach(count) {
 async function runLoad(step, options) {
   if (step.node.pid === 0) await step.node.start();
   const { node, load, seconds } = step;
-  // A broker that pauses has lost nothing, so wait longer. The queues are deleted with the node.
+  // A pause of the broker must not count as a loss, so wait longer. The queues are deleted with the node.
   const times = [...timesOf(seconds), '--drain-timeout', 30, '--keep'];
   const work = () => load.run(node, [...times, ...options], { withinMs: seconds * 2000 + marginMs });
   const { result, peak } = await withPeakMemory(node.pid, work);

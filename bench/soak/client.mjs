@@ -10,7 +10,7 @@ const heartbeatSeconds = 60;
 const openAttemptsMax = 5;
 const unconfirmedMax = 2000;
 const waitingMax = 30_000;
-/** Maximum delay that a publisher makes up for. */
+/** The longest delay after which a publisher still catches up with its rate. */
 const catchUpMsMax = 500;
 
 /** The shared state of all loads: address, findings, counters, and functions to call at the end. */

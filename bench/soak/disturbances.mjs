@@ -68,8 +68,8 @@ export async function pausing(world, perSecond) {
   await channel.assertQueue(track.name, { durable: false });
   await consume(world, channel, track.name, track, { noAck: true });
   const { stream } = connection.connection;
-  // amqplib reads when the stream reports that it is readable. If the stream returns nothing, nobody reads
-  // the socket.
+  // amqplib reads when the stream reports that it is readable. While the stream returns nothing, the socket is not
+  // read.
   const resume = () => {
     delete stream.read;
     stream.emit('readable');

@@ -1,10 +1,8 @@
 // Decides whether a sampled figure keeps growing. Pure.
 //
-// Memory in use rises until the work has what it needs, so the first third is ignored. Garbage and the
-// backlog come and go, so only the lowest value of each cycle counts. The result is the median of the slopes
-// between all pairs of cycles (Theil-Sen estimator). An outlier or a temporary step does not change it, but a
-// leak does.
-// again, does not move it, and a leak moves all of them.
+// Memory in use rises during the warm-up, so the first third is ignored. Garbage and the backlog come and go, so only
+// the lowest value of each cycle counts. The result is the median of the slopes between all pairs of cycles (Theil-Sen
+// estimator). An outlier or a temporary step does not change it, but a leak does.
 import { percentile } from './sampler.mjs';
 
 export const warmUpShare = 1 / 3;

@@ -5,16 +5,12 @@ import { percentile } from './sampler.mjs';
 
 /** Shorter runs are not judged for growth. */
 const judgedMinutesMin = 10;
-/**
- * Shorter runs are not judged for growth of memory per minute, because it rises for about ten minutes until
- * the work has what it needs.
- */
+/** Shorter runs are not judged for growth of memory per minute, because it rises for about ten minutes of warm-up. */
 const memoryJudgedMinutesMin = 30;
 
-// A figure has grown if it is larger by the factor and by the amount, because small figures vary. Memory in
-// use is judged by its growth per minute. What the process holds rises for longer, up to what its worst
-// moments needed, so it is judged by the factor (decision 0015). RSS includes mapped files, which come and go
-// with the backlog.
+// A figure has grown if it exceeds both the factor and the amount; the amount is needed because small figures vary.
+// Memory in use is judged by its growth per minute. Resident memory keeps rising until it covers the peak demand, so it
+// is judged by the factor (decision 0015). RSS includes mapped files, which vary with the backlog.
 const measures = [
   { name: 'memory in use', unit: 'MB', of: 'inUse', isJudgedByMinute: true },
   { name: 'RSS', unit: 'MB', of: 'rss', factor: 1.3, amount: 64 },

@@ -154,9 +154,8 @@ export class RabbitNode extends BrokerNode {
       ERL_EPMD_ADDRESS: '127.0.0.1',
       ERL_EPMD_PORT: String(epmdPort),
     };
-    // Start epmd here, so that this script can end it. A node would leave one running. If there is no such
-    // program, an `error` event follows, and the node starts its own.
-    // Its `error` (no such program) only means that the node has to do that.
+    // Start epmd here, so that this script can end it. An epmd that a node starts would keep running. If the program is
+    // missing, the `error` event is ignored and the node starts its own.
     this.#nameServer = this.workshop.start('epmd', ['-port', String(epmdPort), '-address', '127.0.0.1']);
   }
 

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const header = Buffer.from('AMQP\0\0\x09\x01', 'latin1');
 const retryMs = 3;
 
-/** Returns a free port. For brokers that must use the same port after a restart, so port 0 is no solution. */
+/** Returns a free port, for a broker that must keep its port after a restart and therefore can't use port 0. */
 export function findFreePort() {
   return new Promise((resolve, reject) => {
     const server = createServer();

@@ -15,7 +15,7 @@ const steady = (key, title, options, more = {}) => ({
   title,
   async run({ node, load, seconds }) {
     const times = ['--duration', seconds + (more.extraSeconds ?? 0), '--warmup', Math.min(warmupSeconds, seconds)];
-    // A broker that pauses has lost nothing, so wait longer.
+    // A pause of the broker must not count as a loss, so wait longer.
     const patience = ['--drain-timeout', 20];
     const work = () =>
       load.run(node, [...times, ...patience, ...options.split(' ')], { withinMs: seconds * 2000 + marginMs });

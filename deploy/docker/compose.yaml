@@ -33,7 +33,7 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
   restart: unless-stopped
-  # A node that stops hands its queues over first.
+  # The stop timeout gives a node time to hand its queues over.
   stop_grace_period: 1m
   healthcheck:
     test: [CMD, warrenctl, -t, '10', check_port_connectivity]

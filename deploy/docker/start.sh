@@ -1,7 +1,6 @@
 #!/bin/sh
-# Starts the container's node with the configuration that is mounted where
-# RabbitMQ's image has it; a variable that is set wins. Arguments are warren's,
-# or another command, such as rabbitmq-server or bash.
+# Starts the container's node. It reads the configuration from the paths of RabbitMQ's image, unless variables name
+# other paths. The arguments are options of warren, or another command, such as rabbitmq-server or bash.
 set -eu
 case "${1:--}" in
   perf | -h | --help | --version) exec warren "$@" ;;

@@ -24,7 +24,7 @@ spec:
       serviceAccountName: warren
       # The environment variables that Kubernetes derives from service names could collide with RABBITMQ_* settings.
       enableServiceLinks: false
-      # The time of the preStop hook, and 30 s for the stop after it.
+      # Covers the preStop hook, plus 30 s for the stop that follows.
       terminationGracePeriodSeconds: 600
       securityContext:
         runAsNonRoot: true
