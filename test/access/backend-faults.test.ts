@@ -1,4 +1,4 @@
-/** Faults of backends and of their connections affect only the request that meets them. */
+/** A fault of a backend or of its connection affects only one request. */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

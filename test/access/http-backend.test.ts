@@ -100,7 +100,7 @@ test('access is refused if the server denies it or gives no valid answer', async
   await client.close();
 });
 
-test('a vhost that the server denies cannot be entered', async () => {
+test('a client cannot connect to a vhost that the server denies', async () => {
   server.answer = (question) => (question.includes('/vhost') ? 'deny' : 'allow');
   await assert.rejects(connect(broker.address, { user: 'outside', password: 'x' }));
 });

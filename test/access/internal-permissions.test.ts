@@ -11,7 +11,7 @@ function world(): { view: TestView; access: InternalPermissions; notes: string[]
   return { view, access: new InternalPermissions(view, (note) => notes.push(note)), notes };
 }
 
-test('a vhost is entered with any permission there', () => {
+test('any permission in a vhost allows a user to connect to it', () => {
   const { view, access } = world();
   view.addUser('anna', '');
   assert.equal(access.mayEnterVhost('anna', '/'), false);
@@ -38,7 +38,7 @@ test('permissions are unanchored patterns by kind, and the empty one allows the 
   assert.equal(access.isAllowed('bert', '/', 'write', 'x'), false);
 });
 
-test('verdicts last until users, permissions or vhosts change', () => {
+test('cached verdicts are valid until users, permissions or vhosts change', () => {
   const { view, access } = world();
   const changed = (table: 'permissions' | 'topicPermissions' | 'users' | 'vhosts' | 'queues'): Change[] => [
     { table, key: '', before: null, after: null },
@@ -55,7 +55,7 @@ test('verdicts last until users, permissions or vhosts change', () => {
   }
 });
 
-test('the number of kept verdicts is bounded however many names clients ask for', () => {
+test('the number of cached verdicts is bounded for any number of names', () => {
   const { view, access } = world();
   view.permit('anna', '/', '.*', '.*', '.*');
   let most = 0;
@@ -66,7 +66,7 @@ test('the number of kept verdicts is bounded however many names clients ask for'
   assert.equal(most, 20_000);
 });
 
-test('a pattern that is invalid or takes too many steps allows nothing, and is noted', () => {
+test('a pattern that is invalid or takes too many steps allows nothing, and is reported', () => {
   const { view, access, notes } = world();
   view.permit('anna', '/', '(', '^(a+)+\\1$', '.*');
   assert.equal(access.isAllowed('anna', '/', 'configure', 'q'), false);
@@ -79,7 +79,7 @@ test('a pattern that is invalid or takes too many steps allows nothing, and is n
   assert.match(notes[1]!, /write permission of user 'anna'.*takes too many steps/);
 });
 
-test('topic permissions restrict where there are some, with variables that match themselves only', () => {
+test('topic permissions apply only if some exist, and the values of variables match literally', () => {
   const { view, access } = world();
   assert.equal(access.isTopicAllowed('anna', '/', 'amq.topic', 'write', 'x', null), true, 'no row, no restriction');
   const rows: readonly (readonly [user: string, pattern: string, key: string, verdict: boolean])[] = [

@@ -1,4 +1,4 @@
-/** Logins of internal users: who gets in, and from where. */
+/** Logins of internal users: which users are accepted, and from which addresses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isLoopbackAddress } from '../../node/access/loopback.ts';
@@ -56,7 +56,7 @@ test('a client that has proven its name needs no password, but must be a user wh
   assert.equal((await access.authenticateProven('guest', '::1')).type, 'accepted');
 });
 
-test('loopback users log in from this machine only, and a wrong password says the same from anywhere', async () => {
+test('loopback users log in from this machine only, and the refusal of a wrong password is the same for all addresses', async () => {
   const { view, access } = await world();
   view.addUser('guest', hashPassword('guest'));
   for (const address of ['127.0.0.1', '127.9.9.9', '::1', '::ffff:127.0.0.1', '::ffff:7f00:1']) {
@@ -71,7 +71,7 @@ test('loopback users log in from this machine only, and a wrong password says th
   assert.ok(wrong.type === 'refused' && /wrong password/.test(wrong.reason));
 });
 
-test('the name of a backend is one that RabbitMQ accepts, else the error has the expected names', async () => {
+test("backends have RabbitMQ's names, and the error for another name lists the valid ones", async () => {
   const view = new TestView();
   const wrong = openTestAccess(view, { 'auth_backends.1': 'kerberos' });
   await assert.rejects(wrong, /auth_backends\.1 = 'kerberos': expected .*one of internal, http/);

@@ -1,6 +1,7 @@
 /**
- * Goal: no password, token, key or credential of a URI appears in any output. Method: a real process gets secrets by every
- * way that it accepts them, and uses them rightly and wrongly. Each contains the same mark, for which all output is searched.
+ * Goal: no password, token, key or credential of a URI appears in any output. Method: a real process gets secrets
+ * through every input that accepts them, in valid and invalid requests. All secrets contain the same marker, and the
+ * test searches all output for it.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

@@ -1,4 +1,4 @@
-/** What the audit log has of changes that arrive over gRPC. */
+/** The audit log entries for changes that arrive over gRPC. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
@@ -31,7 +31,7 @@ async function serve(tls: { cert: Buffer; key: Buffer } | null): Promise<AdminSe
   return server;
 }
 
-/** The entries since the last call, without the address, which is checked. */
+/** Returns the entries since the last call. It checks their address and removes it. */
 function taken(): unknown[] {
   return entries.splice(0).map(({ address, ...others }) => {
     assert.match(String(address), /^127\.0\.0\.1:\d+$/);

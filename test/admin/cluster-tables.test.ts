@@ -75,7 +75,7 @@ class TwoNodes {
       rows: () => nodes.values(),
       get: (table: string, key: string) =>
         table === 'nodes' ? (nodes.find(({ nodeId }) => nodeId === key) ?? null) : (queues[0] ?? null),
-    } as unknown as MetadataView; // what the lists ask of it
+    } as unknown as MetadataView; // only the members that the lists call
     const local: LocalTables = {
       list: () => ({ columns: [], rows: [['own connection']], notes: [] }),
       columnsOf: (_kind, columns) => columns,
@@ -96,7 +96,7 @@ class TwoNodes {
 }
 
 function queue(id: number, leader: string): QueueDefinition {
-  return { id, name: `q${id}`, vhost: '/', leader } as QueueDefinition; // what the lists read of it
+  return { id, name: `q${id}`, vhost: '/', leader } as QueueDefinition; // only the members that the lists read
 }
 
 /** Returns an answer that is truncated after `max` queues. */

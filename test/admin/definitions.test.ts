@@ -61,7 +61,7 @@ test('an export of RabbitMQ is read in dependency order', () => {
   ]);
 });
 
-test("a vhost's own export gives its items that vhost", () => {
+test("the items of a single vhost's export are assigned to that vhost", () => {
   const { items } = runAtOnce(readDefinitions(JSON.stringify({ vhost: 'v', queues: [{ name: 'q' }] }), NODE));
   assert.ok(items[0]?.command.type === 'declare-queue' && items[0].command.queue.vhost === 'v');
 });
@@ -105,7 +105,7 @@ test('a password in the file is hashed, unless there is a hash', () => {
   for (const text of ['{"users":5}', '{"users":[5,{}]}']) assert.deepEqual(usersIn(text), []);
 });
 
-test('a byte order mark and comments are passed over', () => {
+test('a byte order mark and comments are ignored', () => {
   const vhost = { name: '// no /* comment', description: '\\"//' };
   const texts = [
     `\uFEFF${JSON.stringify({ vhosts: [vhost] })}`,

@@ -1,4 +1,4 @@
-/** Questions of another node whose answer fails. */
+/** Questions from another node that can't be answered because of an error. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FrameHandler, PeerNetwork } from '../../cluster/peer-network.ts';

@@ -1,6 +1,6 @@
 /**
- * Goal: what would be accepted and then not work is refused when definitions are
- * imported, with the item and the reason; nothing of the file takes effect.
+ * Goal: an import refuses definitions that would not work, and names the item and the reason. A refused file changes
+ * nothing.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';

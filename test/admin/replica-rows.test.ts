@@ -25,7 +25,7 @@ function rowOf({ type = 'classic', policy = {}, replicas, isSyncStopped = false 
   }));
   const known: QueueReplicas = { rows, minInSync: Math.floor(rows.length / 2) + 1, isSyncStopped };
   return {
-    definition: { id: 7, type, owner: null } as QueueDefinition, // what the columns read
+    definition: { id: 7, type, owner: null } as QueueDefinition, // only the members that the columns read
     queue: null,
     status: { state: 'idle', ready: 9, unsettled: 1 } as QueueStatus,
     nodeName: 'a',
@@ -91,7 +91,7 @@ test('the condition names the most serious problem of consumers and replicas', (
     const live = {
       definition: { ...row.definition, arguments: [] },
       status: { ...row.status!, consumers: consumers.length },
-      queue: { consumers: () => consumers } as unknown as QueueRow['queue'], // what the column reads
+      queue: { consumers: () => consumers } as unknown as QueueRow['queue'], // only the members that the column reads
     };
     assert.deepEqual(shown({ ...row, ...live }, 'condition'), [expected], JSON.stringify([replicas, consumers]));
   }

@@ -84,7 +84,7 @@ test("V8's heap near its own limit raises the memory alarm however small the pro
   assert.deepEqual(alarms.events, ['memory true', 'memory false']);
 });
 
-test('memory that the allocator keeps for later raises no alarm below the ceiling', async () => {
+test('free memory that the allocator retains raises no alarm below the ceiling', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();
   monitor.start();
   for (const residentBytes of [15_000, 20_000, 20_001, 19_500, 16_000, 15_000]) {
@@ -131,7 +131,7 @@ test('memory is critical above 90% of the heap limit, or when the memory in use 
   }
 });
 
-test('collecting takes a twentieth of the time at most', async () => {
+test('garbage collection takes at most a twentieth of the time', async () => {
   const { readings, repeater, monitor } = memoryWorld();
   monitor.start();
   readings.inUseBytes = 11_000;
@@ -164,7 +164,7 @@ test('a stopped monitor has no timer', () => {
   assert.equal(repeater.isRunning, false);
 });
 
-test('a watermark of 0 raises the alarm for good; the ceiling lies half-way from the watermark to all memory', () => {
+test('a watermark of 0 raises a permanent alarm; the ceiling is half-way between the watermark and the total memory', () => {
   const relative = (fraction: number) => memoryLimits({ type: 'relative', fraction }, 1e9);
   assert.deepEqual(relative(0), { limitBytes: 0, ceilingBytes: 5e8 });
   assert.deepEqual(relative(0.4), { limitBytes: 4e8, ceilingBytes: 7e8 });
@@ -185,7 +185,7 @@ test('the disk alarm follows the free space', async () => {
   assert.deepEqual(alarms.events, ['disk true', 'disk false']);
 });
 
-test('a disk that cannot be read leaves the alarm as it is, and is asked again', async () => {
+test('a failed reading of free space leaves the alarm unchanged, and is retried', async () => {
   let answer: () => Promise<number> = async () => 1;
   const repeater = new ManualRepeater();
   const alarms = recorder();

@@ -1,4 +1,4 @@
-/** Claims about the warnings for replicas that need an operator. */
+/** The warnings about replicas that need an operator. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueueReplication } from '../../cluster/metadata/definitions.ts';
@@ -18,7 +18,7 @@ const replication: QueueReplication = {
 };
 const replicated = (name: string): ReplicatedDefinition => ({ ...queue({ name }), replication });
 
-test('a warning names queues that wait for replicas and the nodes to start, another one messages that leaders lack; both end', () => {
+test('warnings for queues that wait for replicas, and for messages that leaders lack, are raised and cleared', () => {
   const view = new MetadataState();
   view.put('nodes', node({ nodeId: 'A', name: 'rabbit@a' }));
   view.put('nodes', { ...node({ nodeId: 'B', name: 'rabbit@b' }), isUp: false });

@@ -1,4 +1,4 @@
-/** Warnings: what `status` shows of them, and what the log has. */
+/** Warnings in `status` and in the log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Warnings } from '../../node/alarms/warnings.ts';

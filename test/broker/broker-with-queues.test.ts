@@ -136,7 +136,7 @@ test('behaviour 128 and 132: a full queue hands its oldest messages to the dead-
   );
 });
 
-test('behaviour 109: a full queue that rejects makes the publish end as rejected', async () => {
+test('behaviour 109: a publish to a full queue with reject-publish is rejected', async () => {
   const client = new Client();
   await client.declare('short', [
     ['x-max-length', { t: 'I', v: 1 }],

@@ -1,6 +1,6 @@
 /**
- * Sessions and their limits, connections closed with their user or vhost, loading from
- * the metadata, policies, alarms, and deletion asked for by queues.
+ * Tests of the broker: sessions and their limits, connections that close with their user or vhost, loading from the
+ * metadata, policies, alarms, and queues that request their deletion.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -44,7 +44,7 @@ test('only due items run, once each and in order', () => {
   fc.assert(property, { numRuns: 300 });
 });
 
-test('one call runs a bounded number and asks to be called at once for the rest', () => {
+test('one call runs a bounded number of items and requests another call for the rest', () => {
   const heap = new DeadlineHeap(() => {});
   const items = Array.from({ length: DUE_PER_ADVANCE_MAX + 10 }, () => new Item());
   for (const item of items) heap.set(item, 5);
@@ -54,7 +54,7 @@ test('one call runs a bounded number and asks to be called at once for the rest'
   assert.ok(items.every(({ runs }) => runs === 1));
 });
 
-test('an item may set itself again while it runs', () => {
+test('an item may set a new deadline while it runs', () => {
   const heap = new DeadlineHeap(() => {});
   const item = new Item();
   item.onRun = () => heap.set(item, 20);

@@ -89,7 +89,7 @@ test('if all queues answer immediately, publish returns the combined result', as
   }
 });
 
-test('a publish is done when the last queue has answered, rejected when any of them refused', async () => {
+test('a publish is done when the last queue has answered, and is rejected if any queue refused it', async () => {
   const cases: readonly (readonly [PublishOutcome, PublishOutcome, boolean])[] = [
     [accepted, accepted, true],
     [accepted, gone, true],
@@ -109,7 +109,7 @@ test('a publish is done when the last queue has answered, rejected when any of t
   }
 });
 
-test('one queue rejecting at once does not end a publish that another has still to answer', async () => {
+test('an immediate rejection by one queue waits for the answers of the other queues', async () => {
   const scene = new Scene();
   const [a, b] = await scene.queues('a', 'b');
   a!.outcomes = [pending];
@@ -243,7 +243,7 @@ test('an exchange counts published messages and their copies in queues', async (
   assert.deepEqual({ ...exchanges.get('amq.direct')!.counters }, { publishIn: 1, publishOut: 0 });
 });
 
-test('a queue that answers moved at once is asked again at the end of the turn, and nothing overtakes', async () => {
+test('an immediate "moved" is retried at the end of the turn, and later messages do not overtake it', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [moved, accepted];
@@ -414,7 +414,7 @@ test('behaviour 126: an answer to a reply address goes to the consumer, without 
   const answer = message('', consumer.address, { body: 'pong' });
   assert.equal(scene.publisher.publish(route, answer, 1), PublishResult.accepted);
   consumer.close();
-  // The same route, kept: the consumer is gone without a change of the topology (behaviour 127).
+  // The route is still cached, because the end of the consumer does not change the topology (behaviour 127).
   assert.ok(scene.publisher.isCurrent(route));
   assert.equal(scene.publisher.publish(route, answer, 2), PublishResult.unroutable);
   assert.deepEqual(delivered, ['pong']);

@@ -1,6 +1,4 @@
-/**
- * The book of `npm run chaos` notices each kind of fault.
- */
+/** The `Book` of `npm run chaos` detects each kind of flaw. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Book, type Flaw } from './book.ts';

@@ -31,7 +31,7 @@ abstract class Client {
   readonly name: string;
   protected readonly plan: QueuePlan;
   protected readonly book: Book;
-  /** Nodes that are used by clients which must not share one. */
+  /** The nodes that these clients use, for clients that must be on different nodes. */
   private readonly taken: Set<string>;
   protected isStopping = false;
   private readonly urls: readonly string[];

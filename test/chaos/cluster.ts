@@ -14,7 +14,7 @@ import type { NodePlace, Wires } from './wires.ts';
 
 const SURROUNDINGS = fileURLToPath(new URL('./surroundings.js', import.meta.url));
 const STOP_MS = 30_000;
-/** File descriptors for a node: the ones that it needs itself are about two thirds. */
+/** The limit of file descriptors for a node. Without clients, a node uses about two thirds of them. */
 export const DESCRIPTORS_OF_NODE = 300;
 const LOOK_MS = 50;
 const COMMAND_SECONDS = 30;

@@ -1,6 +1,6 @@
 /**
- * Backups that replace a disk although the cluster has continued. No node may serve clients with such a
- * backup, because the messages that it confirms would be lost.
+ * Faults that restore an outdated backup on one node. The node must not serve clients with it, because messages that it
+ * confirms would be lost.
  */
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

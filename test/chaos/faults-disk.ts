@@ -14,7 +14,7 @@ export const diskFaults: readonly Fault[] = [
     outage: 'all nodes are killed',
     run: async (world) => {
       const node = world.random.pick(world.nodes);
-      // One disk of each queue may fail: first all replicas have to be complete.
+      // Only one disk of each queue may fail, so wait until all replicas are complete.
       await patiently(READY_MS, async () => {
         const states = await node.control('list_queues', 'name', 'state');
         if (/unsynchronised|syncing|down/.test(states)) throw new Error(`replicas lack messages: ${states}`);

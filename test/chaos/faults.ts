@@ -255,8 +255,7 @@ const membership: readonly Fault[] = [
       rmSync(node.dataFolder, { recursive: true });
       cpSync(copy, node.dataFolder, { recursive: true });
       rmSync(copy, { recursive: true });
-      // Its confirmed messages since then would be lost. So it is refused, also if it is started again and
-      // again.
+      // This disk lacks the messages that were confirmed after the copy. The node must refuse it at every start.
       let why: string | null = null;
       for (let start = 1; start <= OLDER_STARTS; start++) {
         node.start();

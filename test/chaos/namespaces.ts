@@ -17,7 +17,7 @@ const HOSTS_FOLDER = '/etc/netns';
 const RULE_PREFERENCE = 10;
 const run = promisify(execFile);
 
-/** A rule of the router's firewall, and the directions that remove it when they are joined. */
+/** A rule of the router's firewall, and the directions whose `join` removes the rule. */
 interface DropRule {
   readonly text: string;
   readonly directions: readonly string[];

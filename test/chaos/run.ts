@@ -42,7 +42,7 @@ export interface RunOptions {
 
 export interface Outcome {
   readonly book: Book;
-  /** By fault, for each time: the longest time without a confirm from a queue, in ms. */
+  /** For each run of each fault: the longest time without a confirm from a queue, in ms. */
   readonly pauses: ReadonlyMap<string, readonly number[]>;
   /** Empty if there were no failures. */
   readonly failures: readonly string[];

@@ -6,7 +6,7 @@
  * loopback addresses of Linux for other users.
  */
 
-/** The number of the clients, in the place of a node's number. */
+/** Stands for the clients wherever a node's number is expected. */
 export const CLIENTS = 0;
 /** Packets above this size are dropped by `dropLarge`. */
 export const SMALL_PACKET_BYTES = 1000;
@@ -16,7 +16,7 @@ export interface NodePlace {
   readonly host: string;
   /** The address on which it listens for nodes and clients. */
   readonly address: string;
-  /** Words before the program in its command line. */
+  /** The command that launches the node's program, as a list of words. */
   readonly launcher: readonly string[];
   /** Addresses by host, if its own system does not know them. */
   readonly hosts: Readonly<Record<string, string>>;

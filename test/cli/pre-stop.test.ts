@@ -13,7 +13,7 @@ import { type Outcome, type RunOptions, run } from './support/run-line.ts';
 
 const USUAL = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-test('a node leaves only if its pod is not wanted while others are', () => {
+test('a node leaves only if the StatefulSet no longer includes its pod but has other pods', () => {
   const wanted = (changes: Partial<WantedPods>): WantedPods => ({
     type: 'known',
     replicas: 3,

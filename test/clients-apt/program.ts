@@ -10,7 +10,7 @@ import { packageRoot } from '../support/broker/package-root.ts';
 import { Inbox } from '../support/raw-client/inbox.ts';
 
 const WITHIN_MS = 60_000;
-/** The interpreter the distribution's packages are installed for: another one may come first in PATH. */
+/** The system's interpreter, which has the distribution's packages. PATH may find another one first. */
 export const PYTHON = '/usr/bin/python3';
 const SCRIPTS = join(packageRoot(), 'test', 'clients-apt', 'python');
 

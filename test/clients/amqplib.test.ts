@@ -83,7 +83,7 @@ describe('amqplib', { concurrency: true }, () => {
     assert.equal(message.fields.replyText, 'NO_ROUTE');
   });
 
-  test('a refused method is an error of its channel; the connection lives on', async (t) => {
+  test('a refused method closes its channel, and the connection stays open', async (t) => {
     const connection = await open(t);
     const channel = await connection.createChannel();
     channel.on('error', () => {}); // the same error as the rejection below
@@ -126,7 +126,7 @@ describe('amqplib', { concurrency: true }, () => {
   test('after a restart of the broker a client connects again and finds its messages', async (t) => {
     const address = { hostname: restartable.address.host, port: restartable.address.port };
     const before = await connect(address);
-    before.on('error', () => {}); // 320: the broker goes
+    before.on('error', () => {}); // 320: the broker shuts down
     const channel = await before.createConfirmChannel();
     const queue = uniqueName('kept');
     await channel.assertQueue(queue, { durable: true });

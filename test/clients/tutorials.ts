@@ -35,7 +35,7 @@ export async function newTask(connection: ChannelModel, queue: string, task: str
   await channel.close();
 }
 
-/** Each task is done when the test says so: the tutorial waits a second per dot. */
+/** The test decides when each task is done. The original tutorial waits one second per dot. */
 export async function worker(
   connection: ChannelModel,
   queue: string,

@@ -54,8 +54,8 @@ export class SimDisk {
   }
 
   /**
-   * Simulates a power failure, in which the first part of the unsynced commits survives.
-   * @param kept 0 to 1: the size of that part
+   * Simulates a power failure that keeps the oldest of the unsynced commits.
+   * @param kept the share of them that survives, from 0 to 1
    */
   losePower(kept: number): void {
     this.settle(Math.floor(kept * (this.unsynced.length + 1)));

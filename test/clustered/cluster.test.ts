@@ -1,6 +1,6 @@
 /**
- * Three real nodes as `npm run cluster` starts them, and amqplib: whichever node
- * a client is connected to, it sees the same queues; nodes die by kill -9.
+ * Three real nodes from `npm run cluster`, used with amqplib. A client sees the same queues on every node, also after
+ * nodes are killed.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,7 +14,7 @@ test('a queue declared on one node is used from the two others, in order, and su
   const onSecond = await clientOf(context, second!);
   const onThird = await clientOf(context, third!);
   await onFirst.channel.assertQueue('orders', { durable: true });
-  // Declare-ok means that every node has it.
+  // After declare-ok, every node has the queue.
   await publish(onSecond.channel, 'orders', bodies(200));
   const taken = await take(onThird.channel, 'orders', 200);
   assert.deepEqual(
@@ -30,7 +30,7 @@ test('a queue declared on one node is used from the two others, in order, and su
     bodies(200).map((body) => [body, true]),
   );
 
-  // Two of three go on together.
+  // The two remaining nodes continue.
   await onSecond.channel.assertQueue('later', { durable: true });
   await publish(onFirst.channel, 'later', bodies(10));
 

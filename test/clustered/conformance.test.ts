@@ -1,7 +1,6 @@
 /**
- * Goal: a client can't tell a cluster from a node alone. Method: the conformance
- * suite through one of three real nodes. Every queue has a replica on each, and
- * two of three are led elsewhere.
+ * Goal: a client can't distinguish a cluster from a single node. Method: the conformance suite runs through one of
+ * three real nodes. Every queue has a replica on each node, and two of three queues are led by another node.
  */
 import { after, before } from 'node:test';
 import { runSuite } from '../conformance/stand-ins/suite.ts';

@@ -1,7 +1,6 @@
 /**
- * Three real nodes that are killed together. One disk has lost its last writes,
- * as after a power failure with a disk cache that lied: the write-ahead log of its
- * messages is truncated.
+ * Three real nodes that are killed together. One disk has lost its last writes, as after a power failure with a disk
+ * cache that ignores syncs: the write-ahead log of its messages is truncated.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
@@ -47,7 +46,7 @@ test('no confirmed message is lost when all nodes are killed and one disk lacks 
   assert.doesNotMatch(await control(again!, 'cluster_status'), /that the leader lacks/);
 });
 
-/** A program that waits as long as `held` exists where it is the third node. */
+/** A wrapper for bin/warren. It delays the start of the third node while the file `held` exists. */
 function patientProgram(folder: string, held: string): string {
   const path = join(folder, 'patient.mjs');
   const warren = pathToFileURL(join(repositoryRoot, 'bin/warren')).href;
@@ -60,7 +59,7 @@ await import(${JSON.stringify(warren)});
   return path;
 }
 
-test('messages that only a replica has which comes late stay there, cluster_status says so, and recover_messages brings them back', async (context) => {
+test('a late replica keeps messages that its leader lacks, cluster_status reports them, and recover_messages restores them', async (context) => {
   const folder = temporaryFolder('patient');
   const held = join(folder, 'held');
   const cluster = new LocalCluster(context, patientProgram(folder, held));

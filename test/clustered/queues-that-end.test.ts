@@ -1,6 +1,6 @@
 /**
- * Queues that end by themselves, on three real nodes and with amqplib: a client
- * that hears that one is gone can declare it again at once, on any node.
+ * Queues that are deleted automatically, on three real nodes with amqplib. As soon as a client learns of the deletion,
+ * it can declare the queue again on any node.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -29,7 +29,7 @@ async function openChannels(context: TestContext, nodes: readonly LocalNode[]): 
   const clients = await Promise.all(nodes.map((node) => clientOf(context, node)));
   for (const { channel } of clients) {
     channel.on('return', () => assert.fail('a message was returned'));
-    channel.on('error', () => {}); // the call that caused it says so
+    channel.on('error', () => {}); // the failing call reports the error
   }
   return clients.map(({ channel }) => channel);
 }

@@ -116,7 +116,7 @@ test('a policy adds replicas to a queue with messages, sync_queue fills them, an
   const places = (queue: string) => () => placesOf(second!, queue, '-p', 'host1');
   assert.equal(await places('ha.q')(), 'warren1> running');
 
-  // As they stand in RabbitMQ's documentation.
+  // These arguments are from RabbitMQ's documentation.
   await control(first!, 'set_policy', '-p', 'host1', 'ha-all', '^ha\\.', '{"ha-mode":"all"}');
   await control(second!, 'set_policy', '-p', 'host1', 'ha-two', '^two\\.', '{"ha-mode":"exactly","ha-params":2}');
   const byName = '{"ha-mode":"nodes","ha-params":["rabbit@node-b"]}';

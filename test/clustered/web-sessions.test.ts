@@ -6,7 +6,7 @@ import { ApiClient } from '../management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { control, LocalCluster } from './support/local-cluster.ts';
 
-test('a session is valid and ends on every node, and a node without a majority accepts logins', async (t) => {
+test('a login and a logout take effect on every node, and a node without a majority accepts logins', async (t) => {
   const [first, second, third] = await new LocalCluster(t).start();
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
   const [a, b, c] = [first.ports.management, second.ports.management, third.ports.management];

@@ -1,7 +1,7 @@
 /**
- * Goal: a large backlog does not slow down a restart. A node with a million persistent messages in a queue is
- * killed and started again. It reports the exact count and returns the first message, earlier than it could
- * have read every message. The test prints the duration, which is well below a second on an idle machine.
+ * Goal: a large backlog does not slow down a restart. A node with a million persistent messages in a queue is killed
+ * and started again. It reports the exact count and returns the first message, in less time than a scan of all messages
+ * would take. The test prints the duration, which is well below a second on an idle machine.
  *
  * Messages: WARREN_TEST_BACKLOG (1,000,000); time limit: WARREN_TEST_START_WITHIN_MS (10,000).
  */

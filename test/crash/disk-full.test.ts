@@ -111,8 +111,8 @@ for (const { name, diskMib, settings, isPurged } of [
 }
 
 /**
- * Waits for the reserve file, which a node writes in the second second after its start. If the disk is full
- * before, the node has no reserve to free.
+ * Waits for the reserve file, which a node writes one to two seconds after its start. If the disk is full before, the
+ * node has no reserve to free.
  */
 async function reserveMade(file: string): Promise<void> {
   const until = performance.now() + RESERVE_WITHIN_MS;

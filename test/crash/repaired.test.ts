@@ -25,7 +25,7 @@ const DATABASES = ['messages', 'raft'];
 const whyNot = process.env['WARREN_ORACLE'] === '1' ? 'the files of the original are not ours to damage' : false;
 const folder = mkdtempSync(join(tmpdir(), 'warren-repaired-'));
 const original = join(folder, 'original');
-/** By database: what can be lost without a loss. */
+/** For each database: the files that can be lost without losing data. */
 const unusedTables = new Map<string, string>();
 after(() => rmSync(folder, { recursive: true }));
 
@@ -56,7 +56,7 @@ async function channelOf(warren: WarrenProcess): Promise<RawChannel> {
   return (await connect(warren.address)).openChannel();
 }
 
-/** Writes a table of its own for something that nobody asks for. @returns its path */
+/** Writes a table that contains only an unused key. @returns its path */
 async function addUnusedTable(path: string): Promise<string> {
   const database = await LevelDatabase.open(path, { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: false });
   const before = readdirSync(path);
@@ -78,7 +78,7 @@ const MISSING: readonly { readonly what: string; readonly nameIn: (path: string,
 
 for (const database of DATABASES) {
   for (const { what, nameIn } of MISSING) {
-    test(`${database}/ without ${what}: nothing is lost by accepting it, nor at any later start`, {
+    test(`${database}/ without ${what}: no data is lost with --accept-damage or at any later start`, {
       skip: whyNot,
     }, async () => {
       const data = mkdtempSync(join(folder, 'data-'));

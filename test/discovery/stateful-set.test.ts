@@ -72,7 +72,7 @@ describe('a StatefulSet', { concurrency: true, skip: process.platform !== 'linux
     assert.match(await empty.control('list_vhosts'), /of-pod-1\nof-pod-2/);
   });
 
-  test('with endpoints only, pods start in order; a pod 0 that could not know of their cluster is ended', async (context) => {
+  test('with endpoints only, pods start in order; a new pod 0 that founded a second cluster is stopped', async (context) => {
     const { api, startPod } = await startSet(context);
     api.answer = FORBIDDEN;
     const pods: ReturnType<typeof startPod>[] = [];

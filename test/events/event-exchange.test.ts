@@ -13,7 +13,7 @@ import { TABLE_VALUES_MAX } from '../../proto/amqp091/field-table-codec.ts';
 import { startApiNode } from '../management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 
-/** Headers of each event in RabbitMQ, without those that it sends for its own internals. */
+/** Headers of each event in RabbitMQ, without those about its internals. */
 const recorded: Readonly<Record<string, readonly string[]>> = {
   'user.authentication.success': [
     'auth_mechanism',
@@ -158,7 +158,9 @@ async function start(context: TestContext, options: StartNodeOptions): Promise<S
   return { admin, channel, client, setAlarm: (isRaised) => alarms.set('memory', isRaised) };
 }
 
-/** Binds a queue to the exchange. Resolves `until` with all messages when one with that routing key has come. */
+/**
+ * Binds a queue to the exchange. `until` resolves with all messages so far when one with the given routing key arrives.
+ */
 async function listen(channel: Channel, exchange: string) {
   const { queue } = await channel.assertQueue('', { exclusive: true });
   await channel.bindQueue(queue, exchange, '#');

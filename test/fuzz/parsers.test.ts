@@ -24,7 +24,7 @@ describe('parsers', () => {
         accepted += outcome.accepted;
         cases += outcome.cases;
       }
-      // Inputs that are all taken or all refused would say nothing about the parser.
+      // If all inputs were accepted, or all refused, they would not test the parser.
       assert.ok(accepted > cases / 200 && accepted < cases, `${accepted} of ${cases} inputs were taken`);
     });
   }

@@ -1,8 +1,7 @@
 /**
- * Goal: no client can bring the node down or hurt another one with wrong frames.
- * Method: sessions with frames changed at random, one after the other, against
- * a node with a disk; a well-behaved client visits in between.
- * WARREN_FUZZ_SEED adds a seed, WARREN_FUZZ_CASES multiplies the sessions.
+ * Goal: invalid frames of one client neither crash the node nor disturb other clients. Method: randomly mutated
+ * sessions run one after the other against a node with a disk. A well-behaved client checks the node in between.
+ * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES multiplies the number of sessions.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

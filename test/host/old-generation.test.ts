@@ -25,7 +25,7 @@ test('a higher growth percentage delays the next full collection', () => {
       isFull ||= list.getEntries().some(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR);
     };
     new PerformanceObserver(look).observe({ entryTypes: ['gc'] });
-    /** After a full collection: how many objects are made and stay before the next one. */
+    /** Returns how many objects are allocated and retained between two full collections. */
     const growth = async (percentage) => {
       setGrowthPercentage(percentage);
       gc();

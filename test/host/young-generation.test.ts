@@ -18,7 +18,7 @@ test('the young generation doubles only while recent collections were short', ()
   factorAfter(16);
   let count = 1;
   while (factorAfter(1) === 1) count++;
-  assert.equal(count, 69); // 16 ms count for 4 after two halvings
+  assert.equal(count, 69); // after two halvings, 16 ms count as 4
 });
 
 test('a small young generation grows eightfold while messages wait for the disk, regardless of pauses', () => {

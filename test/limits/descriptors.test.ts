@@ -56,7 +56,7 @@ test('connection_max closes further connections at once', { skip }, async (t) =>
   await untilConnected(warren);
 });
 
-/** The node hears of a closed connection a moment after its client. */
+/** The node notices a closed connection a moment after its client. */
 async function untilConnected(warren: LimitedWarren): Promise<void> {
   let connection = await connectOrNull(warren);
   for (const giveUpAt = performance.now() + DEFAULT_WAIT_MS; connection === null; ) {
@@ -66,7 +66,7 @@ async function untilConnected(warren: LimitedWarren): Promise<void> {
   connection.destroy();
 }
 
-/** Null: closed before it was open. */
+/** Null if the connection was closed during the handshake. */
 async function connectOrNull({ address }: LimitedWarren): Promise<RawConnection | null> {
   try {
     return await connect(address);

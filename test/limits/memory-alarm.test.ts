@@ -16,7 +16,7 @@ import { Taker } from './support/taker.ts';
 
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 const WATERMARK_BYTES = 128 * MIB;
-/** Data that arrives between two checks, and memory that the process has in addition to the accounted part. */
+/** Allows for data that arrives between two checks, and for memory that the alarm does not count. */
 const OVERSHOOT_BYTES_MAX = 200 * MIB;
 const HELD_MESSAGES = 20_000;
 /** About two seconds on an idle machine. Time in which the broker waits for a processor is not counted. */

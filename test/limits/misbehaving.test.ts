@@ -16,7 +16,7 @@ import { Taker } from './support/taker.ts';
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 /** All keys are different, because the broker caches routing results. */
 const KEYS = 60_000;
-/** Valid on a busy machine, too. Without merging of equivalent wildcards, the trie would need minutes. */
+/** This limit also holds on a busy machine. If the trie did not merge equivalent wildcards, it would need minutes. */
 const WILD_BEAT_MS_MAX = 5000;
 
 test('routing keys of 127 words for 2,000 topic bindings of # and * do not block other clients', {

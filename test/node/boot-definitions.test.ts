@@ -19,7 +19,7 @@ const OWN_ADMIN = { vhosts: [{ name: '/' }], users: [{ name: 'lena', password: '
 
 interface Booted extends Operable {
   readonly node: StartedNode;
-  /** Whether this login is an administrator's. */
+  /** Returns whether this login is accepted as an administrator. */
   mayLogIn(user: string, password: string): Promise<boolean>;
 }
 
@@ -103,7 +103,7 @@ test('a default user beside imported users causes a warning until it is deleted 
   await node.stop();
 });
 
-test('a new node does not start with definitions that could not be used, and starts with better ones', async (t) => {
+test('a new node refuses to start with unusable definitions, and starts after they are corrected', async (t) => {
   const place = await placeOf(t);
   const exchanges = [{ name: 'later', vhost: '/', type: 'x-delayed-message' }];
   await assert.rejects(

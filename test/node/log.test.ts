@@ -1,4 +1,4 @@
-/** A log whose lines cannot be written, or are not read. */
+/** The log when its output fails or is not read. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createLog } from '../../node/log.ts';

@@ -1,7 +1,4 @@
-/**
- * The `warren` process itself: its one line, its ready file, its exit codes,
- * and warrenctl against it.
- */
+/** The `warren` process: its ready message, ready file and exit codes, and warrenctl against it. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -57,7 +54,7 @@ function serve(context: TestContext, folder: string, ...args: readonly string[])
   return running;
 }
 
-test('it says in one line that it serves, writes the ready file, and ends with 0 on SIGTERM', async (context) => {
+test('the process prints one line when it serves, writes the ready file, and exits with 0 on SIGTERM', async (context) => {
   const folder = temporaryFolder('process');
   const node = serve(context, folder, '--ready-file', 'ready.json', '--node-name', 'hare@here');
   const line = await node.firstLine;
@@ -177,7 +174,7 @@ test('a configured port in use fails the start with exit code 1 and names the po
   assert.match(err, new RegExp(`^warren: .*${address.port}`, 'm'));
 });
 
-test('wrong usage ends with 64, wrong configuration with 78 and all mistakes', async () => {
+test('a usage error exits with 64; a configuration error exits with 78 and lists all mistakes', async () => {
   const folder = temporaryFolder('process');
   assert.equal((await start(warren, ['--nope'], folder).ended).code, 64);
   writeFileSync(join(folder, 'rabbitmq.conf'), 'heartbeat = x\nnope = 1\n');

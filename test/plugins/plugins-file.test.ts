@@ -27,7 +27,7 @@ function stoppedNode(content: string | null) {
   };
 }
 
-/** Permissions don't stop root. A folder in the place of the temporary file stops everybody. */
+/** File permissions don't stop root, so a folder takes the place of the temporary file. */
 function makeUnwritable(path: string): void {
   mkdirSync(`${path}.new`, { recursive: true });
 }

@@ -177,7 +177,7 @@ test('no-wait methods are silent when they succeed and close the channel when th
   assert.equal((await client.one('channel.close')).replyText, "NOT_FOUND - no queue 'none' in vhost '/'");
 });
 
-test('the empty queue name means the last declared one, as routing key too', async () => {
+test('an empty queue name means the last declared queue, also as a routing key', async () => {
   const client = await openClient();
   client.send(1, { name: 'queue.purge', queue: '', noWait: false });
   assert.equal((await client.one('channel.close')).replyText, 'NOT_FOUND - no previously declared queue');

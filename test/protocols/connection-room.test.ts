@@ -1,11 +1,14 @@
-/** Goal: connections never take what the node needs itself, and those that say nothing keep nobody out. */
+/**
+ * Goal: connections never use the file descriptors that the node needs, and silent connections do not lock out other
+ * clients.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { descriptorLimits, parseDescriptorsMax } from '../../cluster/drivers/peer/descriptors.ts';
 import { type DescriptorReaders, RoomWatch } from '../../node/alarms/room-watch.ts';
 import { ConnectionRoom, type Shortage } from '../../node/protocols/connection-room.ts';
 
-/** The system's table of descriptors, and a crowd of connections of which the oldest can be given up. */
+/** A fake table of file descriptors, with silent connections of which the oldest can be closed. */
 class Sockets {
   readonly room: ConnectionRoom;
   readonly shortages: Shortage[] = [];
@@ -75,7 +78,7 @@ test('connection_max counts open connections, whatever their descriptors', () =>
   assert.equal(sockets.connect(false), true);
 });
 
-test('a warning lasts until there has been room for ten looks in a row', () => {
+test('a warning lasts until ten consecutive checks have found enough descriptors', () => {
   const raised: string[] = [];
   const warnings = {
     raise: (name: string) => void raised.push(`+${name}`),
@@ -102,7 +105,7 @@ test('a warning lasts until there has been room for ten looks in a row', () => {
   assert.deepEqual(raised, ['+no-room-descriptors', '-no-room-descriptors']);
 });
 
-test('a part of the descriptors is for files, links and operators; without a limit everybody has enough', () => {
+test('some descriptors are reserved for files, links and operators, unless there is no limit', () => {
   const line = 'Max open files            1024                 4096                 files     \n';
   assert.equal(parseDescriptorsMax(`Max processes  7  7  processes\n${line}`), 1024);
   assert.equal(

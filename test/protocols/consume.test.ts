@@ -95,7 +95,7 @@ test('bodies are cut at frame_max - 8, also across the parts of a large message'
   assert.equal(Math.max(...sizes(seen)), 4088);
 });
 
-test('settles name queue positions; multiple takes all up to the tag, 0 takes everything', async () => {
+test('settles carry queue positions; multiple covers all deliveries up to the tag, and tag 0 covers all', async () => {
   const cases = [
     [{ name: 'basic.ack', deliveryTag: 2, multiple: false }, [[12, accept]]],
     [
@@ -322,7 +322,7 @@ test('basic.get: tag, count and content, empty, and its tag can be settled', asy
   );
 });
 
-test('tx: acks count at commit, and a rollback gives the tags back', async () => {
+test('tx: acks take effect at the commit, and a rollback makes the deliveries unsettled again', async () => {
   const { client, queue } = await consuming();
   client.send(1, { name: 'tx.select' });
   for (const position of [11, 12, 13]) queue.deliver(position, message('x'));

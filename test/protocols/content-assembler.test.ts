@@ -41,7 +41,7 @@ test('a body cut into any pieces comes out whole, in parts of at most 256 KiB', 
       let isWhole = false;
       for (let at = 0, turn = 0; at < body.length; turn++) {
         const end = Math.min(body.length, at + pieces[turn % pieces.length]!);
-        // A chunk of its own, as from a socket, and something before the piece.
+        // The piece lies inside a separate chunk, as if it came from a socket.
         const chunk = Buffer.concat([Buffer.alloc(7), body.subarray(at, end)]);
         isWhole = content.onBody(chunk, 7, chunk.length);
         assert.equal(isWhole, end === body.length);

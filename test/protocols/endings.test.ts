@@ -148,7 +148,7 @@ test('connection.close of very many channels is answered when all is released an
   assert.equal(client.session.isClosed, true);
 });
 
-test('while a connection ends its channels take and send nothing', async () => {
+test('while a connection closes, its channels neither process nor send frames', async () => {
   const channels = 200;
   const client = await withConsumers(channels);
   const [first] = queuesOf(client, channels);

@@ -30,7 +30,7 @@ async function slowGets(getMs: number): Promise<{ client: TestClient; queue: Fak
   return { client, queue };
 }
 
-test('requests of one chunk that take long are spread over turns, and all are answered in order', async () => {
+test('slow requests in one chunk are spread over turns, and all are answered in order', async () => {
   for (const { getMs, perTurnMax } of [
     { getMs: 1, perTurnMax: INPUT_MS_PER_TURN + 1 },
     { getMs: 50, perTurnMax: 2 },
@@ -52,7 +52,7 @@ test('requests of one chunk that take long are spread over turns, and all are an
   }
 });
 
-test('requests that take no time are all handled at once, however long ago the last one was', async () => {
+test('fast requests are all handled at once, however long the connection was idle', async () => {
   const { client, queue } = await slowGets(0.001);
   for (let round = 1; round <= 3; round++) {
     client.raw(Buffer.concat(Array.from({ length: 1000 }, () => methodFrame(1, get))));
@@ -78,7 +78,7 @@ test('a large multiple ack is settled over several turns, in order and before th
   assert.ok((await client.names()).includes('1 basic.get-empty'));
 });
 
-test('recover of very many deliveries is answered when the last of them is back', async () => {
+test('a recover of very many deliveries is answered after the last one is requeued', async () => {
   const { client, queue } = await holding(SETTLES_PER_TURN + 1);
   await client.look();
   client.send(1, { name: 'basic.recover', requeue: true });

@@ -159,7 +159,7 @@ test('AMQPLAIN takes a table with LOGIN and PASSWORD; an empty response drops th
   }
 });
 
-test('an unknown vhost is refused with 530, blamed on connection.open', async () => {
+test('an unknown vhost is refused with 530 and the ids of connection.open', async () => {
   const client = await atTune();
   client.send(0, { name: 'connection.tune-ok', channelMax: 2047, frameMax: 131_072, heartbeat: 0 });
   client.send(0, { name: 'connection.open', virtualHost: 'nope' });
@@ -168,7 +168,7 @@ test('an unknown vhost is refused with 530, blamed on connection.open', async ()
   assert.equal(client.broker.open.size, 0);
 });
 
-test('a heartbeat goes out every half interval of silence; a silent client is dropped after three', async () => {
+test('an idle connection sends a heartbeat every half interval, and drops a client that is silent for three intervals', async () => {
   const client = await new TestClient().open(1);
   client.timers.advance(500);
   assert.deepEqual(await client.names(), [], 'open-ok was sent in the first half');
@@ -195,7 +195,7 @@ test('a client stays connected if it sends heartbeats or has disabled them', asy
   assert.equal(none.socket.isDestroyed, false);
 });
 
-test('connection.close: channels and session end first, then close-ok, and the socket after five seconds', async () => {
+test('connection.close ends the channels and the session, sends close-ok, and closes the socket after five seconds', async () => {
   const client = await (await new TestClient().open()).openChannel();
   client.send(0, { name: 'connection.close', replyCode: 200, replyText: 'bye', classId: 0, methodId: 0 });
   assert.deepEqual(await client.names(), ['0 connection.close-ok']);
@@ -208,7 +208,7 @@ test('connection.close: channels and session end first, then close-ok, and the s
   assert.equal(client.socket.isEnded, true);
 });
 
-test('a connection that is forced to close says 320 and gives up after five seconds without close-ok', async () => {
+test('a forced close sends 320, and closes the socket after five seconds without close-ok', async () => {
   const client = await new TestClient().open();
   const [connection] = client.broker.open;
   connection!.close("broker forced connection closure with reason 'shutdown'");
@@ -221,7 +221,7 @@ test('a connection that is forced to close says 320 and gives up after five seco
   assert.equal(client.socket.isDestroyed, true);
 });
 
-test('update-secret is answered; a second open is 504 with its ids', async () => {
+test('update-secret is answered, and a second connection.open is refused with 504', async () => {
   const client = await new TestClient().open();
   client.send(0, { name: 'connection.update-secret', newSecret: Buffer.from('x'), reason: '' });
   await client.one('connection.update-secret-ok');

@@ -59,7 +59,7 @@ class Greedy {
   }
 }
 
-test('all connections together have a bounded time in each turn, and each has its turn', () => {
+test('all connections share a bounded time per turn, and none starves', () => {
   const turns = new FakeTurns();
   const clock = new Clock();
   const inputTurn = new InputTurn(turns.turn, clock);
@@ -103,7 +103,7 @@ test('a connection that sends little is never paused because of other connection
   }
 });
 
-test('one connection alone has its whole share in every turn', () => {
+test('a single connection gets its whole share in every turn', () => {
   const turns = new FakeTurns();
   const clock = new Clock();
   const alone = new Greedy(turns.turn, clock, new InputTurn(turns.turn, clock));

@@ -105,7 +105,7 @@ test('idle connections take small buffers, busier ones larger ones', () => {
   }
 });
 
-test('flow closes once above the high-water mark and opens at half of it', () => {
+test('deliveries pause once above the high-water mark, and resume at half of it', () => {
   const { turns, socket, outbox, said } = outboxWith();
   socket.isRead = false;
   const piece = Buffer.alloc(BORROWED_PIECE_BYTES_MIN);
@@ -152,7 +152,7 @@ test('unread answers pause requests once, and requests resume when the socket dr
   assert.deepEqual(answers, ['answers closed', 'answers open']);
 });
 
-test('many small writes that are not read become one, and leave in order', () => {
+test('many small unread writes are merged, and are sent in order', () => {
   const { turns, socket, outbox } = outboxWith();
   socket.isRead = false;
   for (let i = 0; i < 10_000; i++) {

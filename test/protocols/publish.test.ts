@@ -212,7 +212,7 @@ test('a mandatory message without a queue comes back whole, before its ack', asy
   assert.ok(ack !== undefined && 'method' in ack && ack.method.name === 'basic.ack');
 });
 
-test('tx: nothing is published before commit, all of it then, and commit-ok waits for the answers', async () => {
+test('tx: all messages are published at the commit and not before, and commit-ok waits for the queues', async () => {
   const client = await openClient();
   client.send(1, { name: 'tx.select' });
   client.publish(1, 'a');
@@ -292,7 +292,7 @@ test('tx: a refused publish makes the commit partial; modes exclude each other',
   }
 });
 
-test('during an alarm a publisher is blocked from its next publish on, is told, and goes on afterwards', async () => {
+test('during an alarm, a publisher is blocked and notified at its next publish, and continues after the alarm', async () => {
   const client = await openClient();
   client.broker.alarms.raise('low on memory');
   assert.deepEqual(await client.names(), [], 'nothing to those who do not publish');

@@ -60,7 +60,7 @@ test('at the limit, the connection with the most bytes is closed and its bytes s
   assert.deepEqual([contents.bytes, told.length], [100, 1]);
 });
 
-test('messages that never end: the connection ends with 506, which names bytes and limit', async () => {
+test('incomplete messages above the limit close the connection with 506, and the error has the size and the limit', async () => {
   const client = await withChannels();
   const { unfinished } = client.context;
   for (let channel = 1; channel <= channels; channel++) client.raw(begun(channel, messageBytesMax));

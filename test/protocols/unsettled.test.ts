@@ -78,7 +78,7 @@ function behavesAsMap(steps: readonly Operation[]): void {
   }
 }
 
-test('one delivery held for ever does not make the ring grow with every later one', () => {
+test('one delivery that is never settled does not make the ring grow with later deliveries', () => {
   const unsettled = new ChannelUnsettled();
   unsettled.add(holding, 1, 10);
   for (let i = 0; i < 200_000; i++) unsettled.take(unsettled.add(holding, 1, i));

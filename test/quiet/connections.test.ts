@@ -45,7 +45,7 @@ test(`${DAWDLERS} clients that send a byte a second and never log in`, { skip: r
   });
 });
 
-test(`${CHANNELS} channels that wait, each with 200 KB behind it, on a connection that does not read`, {
+test(`${CHANNELS} waiting channels with 200 KB of buffered input each, on a connection that does not read`, {
   skip: reasonToSkip(),
 }, async (t) => {
   const warren = await LimitedWarren.start(t);

@@ -72,7 +72,7 @@ test(`basic.nack of ${REJECTED} messages at once into a queue with room for ${RO
     await taken.until('all deliveries', () => taken.messages === REJECTED);
     consumer.nack(taken.lastDeliveryTag, { multiple: true, requeue: false });
     await untilCount(channel, target, ROOM);
-    // Whoever is still on its way counts as in use: deleting waits for an empty queue.
+    // The deletion waits for an empty queue, and dead letters in flight still count as its messages.
     await channel.call('queue.purge', { queue: source });
   });
   rejecting.destroy();

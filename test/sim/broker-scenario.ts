@@ -1,6 +1,6 @@
 /**
- * Lives of a cluster of brokers, each from one seed. There are queues of all kinds, clients on every node,
- * and many faults. At the end, all faults are repaired, and the queues must contain what the clients were
+ * Simulated runs ("lives") of a cluster of brokers, each from one seed. There are queues of all kinds, clients on every
+ * node, and many faults. At the end, all faults are repaired, and the queues must contain what the clients were
  * promised.
  *
  * In calm lives, processes die, lose power or stop normally, but no links are cut. There, clients that keep
@@ -232,7 +232,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
     'disk lost',
     (world, nodes) => {
       const node = pick(world, nodes);
-      // Messages that only this disk has would be lost for good, and queues with one replica with it.
+      // Otherwise, messages and single-replica queues that only this disk has would be lost permanently.
       if (nodes.filter(({ kind }) => kind === 'disc').length < 3 || !world.isAtRest(nodes) || world.isNeeded(node))
         return;
       world.tally('disk replaced');
@@ -245,7 +245,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
   [
     'wall clock jumps',
     (world, nodes) => {
-      // In large steps. Messages must not expire by this clock, which the ledger checks.
+      // The clock jumps in large steps. The ledger checks that no message expires because of it.
       pick(world, nodes).wallOffsetMs = (world.random.below(13) - 6) * STEP_MS;
     },
   ],
@@ -255,7 +255,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
       const node = leaderOfSome(world) ?? pick(world, nodes);
       node.diskDelayMs = 5000;
       node.post(50, () => {
-        node.diskDelayMs = 1; // writes that were begun meanwhile take their time
+        node.diskDelayMs = 1; // writes that began meanwhile still need their normal time
       });
     },
   ],

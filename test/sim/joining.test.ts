@@ -108,7 +108,7 @@ test('one of two nodes is lost: the other continues by force, and has everything
     const [a, b] = joined(world, 2) as [SimNode, SimNode];
     declare(world, b, 'kept');
     b.kill();
-    // Only one log contains what it had begun alone.
+    // The changes that it began alone exist only in its log.
     world.partOf(a)!.member.metadata.submit(declareQueue({ name: 'open' }), false, { resolve() {}, reject() {} });
     world.run(world.random.below(3000));
     a.kill();

@@ -1,6 +1,6 @@
 /**
- * Lives in which all nodes lose power and one disk had reported writes that it had not made. Its replicas
- * return without their last messages. Time is simulated.
+ * Lives in which all nodes lose power, and one disk loses writes that it had reported as synced. Its replicas return
+ * without their last messages. Time is simulated.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -61,7 +61,7 @@ test('after a power failure of all nodes, the most complete replica leads, which
   }
 });
 
-test('a queue that is led without its only complete replica keeps the messages there until an operator decides', () => {
+test('if a queue gets a leader without its only complete replica, that replica keeps the messages until an operator decides', () => {
   const { world, nodes, incomplete } = powerLoss(1, 2, { minInSync: 1 });
   const complete = nodes.find((node, i) => i < 2 && node !== incomplete)!;
   for (const node of nodes) if (node !== complete) world.start(node, nodes);

@@ -4,9 +4,9 @@
  * single node, and in one in twenty consumers cancel all the time. After the given time, no new life begins,
  * so a slow machine runs fewer.
  *
- * It fails if a check has failed, or if the lives did not include the events that they exist for: every
- * fault, elections, changes of in-sync sets, both answers to a returning replica, a lease that was not held,
- * and at least half of the confirms during some fault. The last line has the totals.
+ * It fails if a check has failed, or if the lives lacked one of the required events: every fault, elections, changes of
+ * in-sync sets, both answers to a returning replica, a lease that was not held, and at least half of the confirms
+ * during some fault. The last line has the totals.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';

@@ -74,8 +74,8 @@ test('an older copy of a disk is refused however often it is started, and joins 
   }
 });
 
-// Only a and the real c have what a majority agreed on. b was away, and would agree with the older copy of c.
-test('an older copy forms no majority with a node that lags, if another node knows better', () => {
+// Only a and the real c have the latest committed entries. b was away, and would accept the older copy of c.
+test('an older copy forms no majority with a lagging node if another node has newer metadata', () => {
   for (let seed = 1; seed <= 40; seed++) {
     const { world, nodes } = cluster(seed);
     const [a, b, c] = nodes;

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /**
- * Creates a folder that exists until the process ends. The clean-up functions of a test run in the order in which they
- * were registered, so a folder that is removed by one of them can still be in use by a broker that a later one stops.
+ * Creates a folder that is removed when the process ends. Removing it at the end of a test would be too early: clean-up
+ * functions run in the order of their registration, so the broker that uses the folder may still be running.
  */
 export function temporaryFolder(name: string): string {
   const folder = mkdtempSync(join(tmpdir(), `warren-${name}-`));

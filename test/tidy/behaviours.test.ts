@@ -41,7 +41,7 @@ function allTitles(): readonly string[] {
     .flatMap((name) => titlesOf(readFileSync(join(folder, name), 'utf8')));
 }
 
-test('every behaviour has a test that bears its number', () => {
+test('every behaviour has a test with its number in the title', () => {
   const titles = allTitles();
   assert.ok(titles.length >= titlesMin, `${titles.length} titles, at least ${titlesMin}`);
   const found = new Set(titles.flatMap(numbersOf));
@@ -52,7 +52,7 @@ test('every behaviour has a test that bears its number', () => {
   assert.deepEqual(missing, []);
 });
 
-test('numbers are read from titles and the rows they name, and from nothing else', () => {
+test('behaviour numbers are read only from titles and from the table rows that titles refer to', () => {
   const sources: readonly (readonly [source: string, numbers: readonly number[]])[] = [
     ["test('[12] one', () => {});", [12]],
     ["test('[12, 13] two', () => {});", [12, 13]],
@@ -64,6 +64,6 @@ test('numbers are read from titles and the rows they name, and from nothing else
   for (const [source, numbers] of sources) assert.deepEqual(titlesOf(source).flatMap(numbersOf), numbers, source);
 });
 
-test('the exceptions are behaviours', () => {
+test('every exception is the number of an existing behaviour', () => {
   for (const number of exceptions) assert.ok(number >= 1 && number <= last, `${number}`);
 });

@@ -41,7 +41,7 @@ test('every link leads to a file', () => {
   check(/\]\(([^)#:\s]+)(?:#[^)]*)?\)/g, 10, (page) => [dirname(page.path)]);
 });
 
-test('every file that is named is there', () => {
+test('every file that the documentation names exists', () => {
   const named = /`((?:node|proto|storage|cluster|test|bench|deploy|docs|bin)\/[\w./-]+\.(?:ts|mjs|md|proto))`/g;
   check(named, 5, () => ['', 'test']);
 });

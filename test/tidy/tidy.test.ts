@@ -68,7 +68,7 @@ function check(checked: readonly SourceFile[], findFault: (file: SourceFile) => 
   assert.deepEqual(faults, []);
 }
 
-test('every room has files, so that the other rules check something', () => {
+test('every top-level folder has files, so that the other rules check something', () => {
   for (const room of rooms) {
     const count = production.filter((file) => file.path.startsWith(`${room}/`)).length;
     assert.ok(count >= 3, `${room} has ${count} files`);
@@ -76,7 +76,7 @@ test('every room has files, so that the other rules check something', () => {
   assert.ok(production.length >= 60, `${production.length} files`);
 });
 
-test('proto <- storage <- cluster <- node: nothing is imported from a later room', () => {
+test('proto <- storage <- cluster <- node: nothing is imported from a later folder', () => {
   let checked = 0;
   check(production, (file) => {
     for (const target of file.imports.filter((name) => name.startsWith('.'))) {
@@ -116,7 +116,7 @@ test('nothing that is shipped imports a test', () => {
   check(production, (file) => (file.imports.some((name) => /(^|\/)test\//.test(name)) ? 'imports a test' : null));
 });
 
-test('packages are used where they belong', () => {
+test('each package is imported only by the files that may use it', () => {
   const places: readonly (readonly [name: RegExp, places: RegExp])[] = [
     [/^@coaty\//, /^cluster\/raft\/port(-prefill)?\.ts$/],
     [/^(level|classic-level)$/, /^storage\//],
@@ -144,7 +144,7 @@ test('packages are used where they belong', () => {
   });
 });
 
-test('pure folders have no input and output, clock, chance, timer, promise or console', () => {
+test('pure folders use no I/O, clock, randomness, timer, promise or console', () => {
   const allowed = new Set(['node:crypto', 'node:zlib', 'node:buffer']);
   const forbidden: readonly (readonly [words: RegExp, except: RegExp])[] = [
     [/\b(Date\.now|new Date\(\)|performance\.now|process\.hrtime)\b/, /^proto\/base\/clock\.ts$/],
@@ -169,7 +169,7 @@ test('pure folders have no input and output, clock, chance, timer, promise or co
   });
 });
 
-test('the simulator plays what is shipped: nothing of a cluster asks whether it is simulated', () => {
+test('the simulator runs the shipped code: cluster code never checks whether it is simulated', () => {
   const clustered = production.filter(({ path }) => /^(cluster|node\/broker)\//.test(path));
   check(clustered, (file) => {
     if (file.imports.some((name) => /\/sim-[a-z-]+\.ts$/.test(name))) return 'imports a part of the simulator';
@@ -197,7 +197,7 @@ test('no file is longer than 500 lines', () => {
   });
 });
 
-test('every file begins by saying what it is', () => {
+test('every file begins with a header comment', () => {
   check(files, (file) => {
     const head = /^\/\*\*([\s\S]*?)\*\//.exec(file.text)?.[1] ?? '';
     const letters = head.replace(/[^A-Za-z]/g, '').length;
@@ -218,7 +218,7 @@ test('imports of our own files have the extension of the source', () => {
   });
 });
 
-test('nothing shipped is unfinished, any, or exported by default', () => {
+test('shipped code has no TODO, no `any` and no default export', () => {
   const words: readonly (readonly [pattern: RegExp, what: string])[] = [
     [/\bTODO\b|\bFIXME\b|\bXXX\b/, 'is unfinished'],
     [/:\s*any\b|<any>|\bas any\b/, 'uses any'],

@@ -102,7 +102,7 @@ test('a chain that is longer than the depth is refused', async () => {
   }
 });
 
-test('only the configured versions are spoken', async () => {
+test('only the configured TLS versions are accepted', async () => {
   const { port } = await start({ 'ssl_options.versions.1': 'tlsv1.3' });
   await assert.rejects(connect(`amqps://localhost:${port}`, { ...clientOptions(null), maxVersion: 'TLSv1.2' }));
   await (await connect(`amqps://localhost:${port}`, clientOptions(null))).close();

@@ -1,4 +1,4 @@
-/** A node of a cluster that keeps its place while its program is replaced. */
+/** A cluster node that keeps its name, ports and data while its program is replaced. */
 import { join } from 'node:path';
 import { control } from '../clustered/support/local-cluster.ts';
 import { freePort } from '../support/broker/ports.ts';
@@ -60,7 +60,7 @@ export class UpgradedNode {
     });
   }
 
-  /** In good order. */
+  /** Stops the node normally. */
   async stop(): Promise<void> {
     await this.running?.stop();
     this.running = null;

@@ -1,6 +1,6 @@
 /**
- * The release that a cluster is upgraded from, out of the history of this
- * checkout, installed and built in a folder of its own.
+ * The releases from which a cluster is upgraded. Each is taken from the git history of this checkout, and is installed
+ * and built in its own folder.
  */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const RELEASES = {
-  /** The first one whose data and clusters every later release takes over. */
+  /** The first release. Every later one must be compatible with its data and its clusters. */
   first: { commit: '7f12e0a78e', variable: 'WARREN_UPGRADE_FROM' },
   /** The last one with feature level 2, which has no MQTT. */
   level2: { commit: '404f7f36f5', variable: 'WARREN_UPGRADE_FROM_LEVEL_2' },
@@ -35,7 +35,7 @@ export function oldRelease(name: keyof typeof RELEASES): string {
   return join(folder, 'bin/warren');
 }
 
-/** @throws Error with what it said when it ends with another code than 0 */
+/** @throws Error with the program's output if its exit code is not 0 */
 function run(folder: string, program: string, ...words: readonly string[]): void {
   execFileSync(program, words, { cwd: folder, stdio: 'pipe' });
 }

@@ -1,7 +1,6 @@
 /**
- * Goal: whoever upgrades a cluster replaces one node after the other, and clients
- * notice no more than a restart. Method: three nodes of the first release, clients
- * on all of them, and each node in turn started again as this release.
+ * Goal: during a rolling upgrade, clients notice no more than the restarts. Method: three nodes of the first release
+ * have clients on all of them. One node after the other is restarted with this release.
  */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -21,7 +20,7 @@ import { placesOf, UpgradedNode } from './node.ts';
 import { oldRelease } from './old-release.ts';
 
 const PER_SECOND = 50;
-/** Beside the restart itself, until clients have connected again. */
+/** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 
 /** The build takes long and would disturb the measured pauses, so all tests that need it are in this file. */
@@ -164,7 +163,7 @@ async function assertMqttStateIsRefused(node: UpgradedNode): Promise<void> {
   await client.disconnect();
 }
 
-/** Every client declares, each of them sees what the others have declared, and may use it. */
+/** Checks that each client can declare objects, and can see and use those that the other clients have declared. */
 async function declareOnAll(nodes: readonly UpgradedNode[], when: string): Promise<void> {
   const models = await Promise.all(nodes.map(({ url }) => connect(url)));
   const channels = await Promise.all(models.map((model) => model.createConfirmChannel()));
@@ -184,7 +183,7 @@ async function declareOnAll(nodes: readonly UpgradedNode[], when: string): Promi
     assert.equal(message !== false && message.content.toString(), when, name);
   }
   await channels[0]!.deleteQueue(names[1]!);
-  channels[2]!.on('error', () => {}); // it ends with the refusal
+  channels[2]!.on('error', () => {}); // the refusal closes it
   await assert.rejects(channels[2]!.checkQueue(names[1]!), /404/);
   await Promise.all(models.map((model) => model.close()));
 }

@@ -60,7 +60,7 @@ const bodiesOf = (queue: FakeQueue) => queue.taken.map((taken) => taken.message.
 const headersOf = (m: Message): FieldTable =>
   decodeProperties(m.bytes, m.propertiesStart, m.propertiesEnd).headers ?? [];
 
-test('behaviours 131, 133 and 136: the copy has new headers, no expiration, and everything else as it was', async () => {
+test('behaviours 131, 133 and 136: the copy has death headers and no expiration, and is otherwise unchanged', async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source', '', 'target');
   const target = await yard.queue('target');
@@ -168,7 +168,7 @@ test('behaviour 135: a queue that dead-letters to itself keeps rejected messages
   assert.deepEqual(yard.answered, [1, 2, 3]);
 });
 
-test('the source is told when every target has it, not before', async () => {
+test('the source queue is notified only when every target has the dead letter', async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source', 'amq.fanout');
   const [a, b] = [await yard.queue('a'), await yard.queue('b')];
@@ -183,7 +183,7 @@ test('the source is told when every target has it, not before', async () => {
   assert.deepEqual(yard.answered, [1]);
 });
 
-test('a target that refuses loses its copy, one whose leader moved is asked again', async () => {
+test("a dead letter is dropped if its target refuses it, and retried if the target's leader has moved", async () => {
   const yard = new Graveyard();
   const source = await yard.queue('source', '', 'target');
   const target = await yard.queue('target');

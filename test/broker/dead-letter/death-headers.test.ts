@@ -25,7 +25,7 @@ const death = (options: Partial<Death> = {}): Death => ({
   ...options,
 });
 
-test('behaviour 131: the first death writes x-death and the x-first-death headers, the others stay', () => {
+test('behaviour 131: the first death adds x-death and the x-first-death headers, and keeps the other headers', () => {
   assert.deepEqual(withDeath([['a', text('1')]], death({ expiration: '20' }), true), [
     ['a', text('1')],
     [
@@ -82,7 +82,7 @@ test('behaviour 132: the same queue and reason again raises the count and comes 
   assert.deepEqual(new Map(headers).get('x-first-death-reason'), text('rejected'));
 });
 
-test('behaviour 133: routing-keys lists CC; a dead-letter routing key takes CC away', () => {
+test('behaviour 133: routing-keys includes CC; a dead-letter routing key removes CC', () => {
   const cc = array(text('b'), { t: 'I', v: 3 });
   const kept = new Map(withDeath([['CC', cc]], death(), true));
   assert.deepEqual(kept.get('CC'), cc);
@@ -92,7 +92,7 @@ test('behaviour 133: routing-keys lists CC; a dead-letter routing key takes CC a
   assert.equal(new Map(withDeath([['CC', cc]], death(), false)).get('CC'), undefined);
 });
 
-test('entries of one queue and reason that a publisher sent become one, with the sum of their counts', () => {
+test('x-death entries from a publisher with the same queue and reason are merged, and their counts are added', () => {
   const entry = (queue: string, reason: string, count: FieldValue | null) =>
     table([['queue', text(queue)], ['reason', text(reason)], ...(count === null ? [] : [['count', count] as const])]);
   const sent = array(

@@ -133,7 +133,7 @@ test('behaviours 55 and 56: predeclared exchanges are not deleted, a missing one
   assert.deepEqual(world.metadata.proposed, []);
 });
 
-test('behaviour 57: if-unused spares an exchange with bindings, and deletes it without', async () => {
+test('behaviour 57: if-unused deletes an exchange only if it has no bindings', async () => {
   const world = new World();
   const session = world.session();
   await declare(world, 'px2');

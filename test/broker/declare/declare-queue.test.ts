@@ -130,7 +130,8 @@ test('behaviour 76: an exclusive queue is deleted if its connection closes durin
   const world = new World();
   const session = world.session();
   const ownName = queueDefinition('q', { isDurable: false });
-  // Another client declares the name first and deletes it again: ours is proposed once more, after the end.
+  // Another client declares the name first and deletes it again, so our declaration is proposed again after our
+  // connection has ended.
   world.metadata.beforeApply = () => {
     world.metadata.apply({ type: 'declare-queue', queue: ownName, nodeId: 'node1' });
     world.metadata.beforeApply = () => {};

@@ -54,7 +54,7 @@ test('behaviour 106: an unmatched message follows a chain of alternate exchanges
   assert.deepEqual(table.route('first', 'other', null, ['known']), ['q1']);
 });
 
-test('behaviour 106: the alternate of an exchange in the middle counts too', () => {
+test('behaviour 106: the alternate exchange of an intermediate exchange is used too', () => {
   const table = new RoutingTable();
   table.exchange('front', 'fanout');
   table.exchange('inner', 'direct', 'rest');

@@ -86,7 +86,7 @@ test('the trie agrees with a backtracking matcher, also after bindings were remo
   fc.assert(property, { numRuns: 500 });
 });
 
-// A backtracking matcher needs about 10^18 steps for this and would never come back.
+// A backtracking matcher needs about 10^18 steps for this pattern.
 test('patterns with many hashes do not take exponential time', () => {
   const table = new RoutingTable();
   table.exchange('t', 'topic');
@@ -123,7 +123,7 @@ test('wildcard-only patterns need at most two nodes per word, which are freed wi
   assert.equal(trie.nodeCount, 1);
 });
 
-test('a trie that lost its bindings holds no words and takes new ones', () => {
+test('a trie without bindings holds no words and accepts new bindings', () => {
   const table = new RoutingTable();
   table.exchange('t', 'topic');
   table.queue('q');

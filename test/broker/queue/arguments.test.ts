@@ -37,7 +37,7 @@ function check(type: QueueTypeName, table: FieldTable, properties = DURABLE): st
 
 const wrong = (name: string, term: string) => `invalid arg '${name}' for ${WHERE}: ${term}`;
 
-test('behaviours 80 to 87 and 91: a wrong argument is refused in the exact words', () => {
+test("behaviours 80 to 87 and 91: a wrong argument is refused with RabbitMQ's text", () => {
   const cases: readonly (readonly [type: QueueTypeName, name: string, value: FieldValue, term: string])[] = [
     ['classic', 'x-message-ttl', int(-1), '{value_negative,-1}'],
     ['classic', 'x-message-ttl', text('5'), '"expected integer, got longstr"'],
@@ -83,7 +83,7 @@ test('behaviour 86: dead-letter arguments of a wrong type, and a routing key wit
   );
 });
 
-test('behaviour 88: an argument of another queue type is refused by name of the type', () => {
+test('behaviour 88: an argument of another queue type is refused, and the error names the type', () => {
   const cases: readonly (readonly [type: QueueTypeName, name: string, value: FieldValue])[] = [
     ['classic', 'x-delivery-limit', int(5)],
     ['classic', 'x-quorum-initial-group-size', int(1)],

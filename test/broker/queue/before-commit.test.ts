@@ -120,7 +120,7 @@ test('a message rejected before its commit is dead-lettered after the commit', (
   assert.deepEqual([log.settled, bench.queue.status().unsettled], [[1, 0], 0]);
 });
 
-test('a limit drops the oldest at once, committed or not', () => {
+test('a length limit drops the oldest message immediately, even if it is not committed', () => {
   const { bench, log } = replicated({ arguments: { 'x-max-length': 1 } });
   bench.publishAll('a', 'b');
   assert.deepEqual([log.settled, bench.queue.status().ready], [[0], 1]);
@@ -187,7 +187,7 @@ test('if commits stall, get and counts are answered from the committed state aft
   assert.deepEqual([replies.replies.size, queue.status().ready], [2, 1], 'answered once');
 });
 
-test('a waiting purge is dropped if its caller has turned to another leader', () => {
+test('a waiting purge is dropped if its caller has switched to another leader', () => {
   const { bench, log } = replicated({ definition: { type: 'quorum' } });
   const replies: string[] = [];
   const asker = { isAway: false, onQueueReply: () => replies.push('answered') };

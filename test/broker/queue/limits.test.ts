@@ -1,4 +1,4 @@
-/** Length limits, expiry, priority and dead-lettering as far as the queue decides them. */
+/** The queue's part in length limits, expiry, priorities and dead-lettering. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
@@ -37,7 +37,7 @@ test('128: messages go to ready consumers before the length limit is applied', (
   }
 });
 
-test('128: a persistent message dropped at once is accepted at once', () => {
+test('128: a persistent message that is dropped immediately is confirmed immediately', () => {
   const bench = new TestBench({ arguments: { 'x-max-length': 0 } });
   assert.equal(bench.publish('1', { isPersistent: true }), PublishOutcome.accepted);
   bench.settle();
@@ -51,7 +51,7 @@ test('the limit drops the lowest priority first', () => {
   assert.deepEqual(bench.drain(), ['p5', 'p3']);
 });
 
-test('109, 134: reject-publish refuses without dead-lettering, reject-publish-dlx dead-letters the new one', () => {
+test('109, 134: reject-publish refuses the new message, and reject-publish-dlx also dead-letters it', () => {
   for (const [overflow, deaths] of [
     ['reject-publish', []],
     ['reject-publish-dlx', ['3 maxlen']],
@@ -120,7 +120,7 @@ test('129: a message with expiration 0 expires before a get, a count or a purge 
   assert.equal(bench.queue.counters.expired, 3);
 });
 
-test('129: expiration 0 waits for a consumer that has more to take than fits into one turn', () => {
+test('129: expiration 0 waits for a consumer whose backlog takes more than one turn', () => {
   const bench = new TestBench();
   const { consumer } = bench.subscribe({ isAutoAck: true });
   for (let i = 0; i < 5000; i++) bench.publish(String(i), { expirationMs: 0 });

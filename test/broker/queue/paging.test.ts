@@ -124,7 +124,7 @@ test('the memory of unacknowledged messages is bounded, and they are intact when
   assert.deepEqual(numbersOf(bench.drain()), upTo(199));
 });
 
-test('a length limit over a backlog on disk drops the oldest, read back for their dead-lettering', () => {
+test('a length limit drops the oldest messages of a backlog on disk, and reads them to dead-letter them', () => {
   const bench = new TestBench({ arguments: { 'x-dead-letter-exchange': '' }, limits: { windowBytesMax: WINDOW } });
   fill(bench, 100, true);
   bench.queue.onDefinition(bench.queue.definition, { 'max-length': 10 });
@@ -175,7 +175,7 @@ test('with fast consumers a queue pauses publishers instead of paging; when they
   assert.ok(bench.queue.status().memoryBytes <= WINDOW);
 });
 
-test('a message that stays longer than a moment is copied out of its chunk', () => {
+test('a message that is not delivered soon is copied out of its socket buffer', () => {
   const bench = new TestBench();
   const chunk = Buffer.alloc(65_536);
   const staying = inChunk(chunk);

@@ -103,7 +103,7 @@ test('120: a full consumer keeps its place until it is skipped, and then moves b
   }
 });
 
-test('deliveries of one queue are bounded in a turn and go on in the next', () => {
+test('a queue makes a bounded number of deliveries per turn and continues in the next turn', () => {
   const bench = new TestBench({ limits: { windowBytesMax: 100_000_000 } });
   const { consumer } = bench.subscribe({ isAutoAck: true });
   for (let i = 0; i < 10_000; i++) bench.publish('x');
@@ -114,7 +114,7 @@ test('deliveries of one queue are bounded in a turn and go on in the next', () =
   assert.equal(consumer.deliveries.length, 10_000);
 });
 
-test('hundreds of blocked consumers are not looked at for each message', () => {
+test('blocked consumers are not scanned for each message', () => {
   const sink = new FakeConsumer();
   const scheduler = new Scheduler(false);
   let looks = 0;

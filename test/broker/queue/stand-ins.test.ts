@@ -50,7 +50,7 @@ test('a late queue answers every call asynchronously, in order, and with itself 
   }
 });
 
-test('a moved queue keeps every publish and its order when the publisher asks again in order', () => {
+test('a moved queue keeps all publishes in order if the publisher retries them in order', () => {
   let moves = 0;
   for (let seed = 1; seed <= 30; seed++) {
     const bench = new TestBench();
@@ -88,7 +88,7 @@ test('a moved queue keeps every publish and its order when the publisher asks ag
   assert.ok(moves > 0, 'some did move');
 });
 
-test('a moved queue answers questions with moved now and then, and takes the repetition', () => {
+test('a moved queue answers some requests with "moved", and accepts their retries', () => {
   const bench = new TestBench();
   const moved = new MovedQueue(bench.queue, bench.context.turn, 3);
   bench.publishAll(...Array.from({ length: 100 }, (_, i) => String(i)));

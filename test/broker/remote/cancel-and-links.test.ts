@@ -6,7 +6,7 @@ import { Client } from '../support/client.ts';
 import { TwoBrokers } from '../support/two-brokers.ts';
 import { queueRequest } from '../support/world.ts';
 
-test('115: after a cancel that the leader did not hear of, the consumer gets nothing on the next link', async () => {
+test('115: after a cancel that did not reach the leader, the consumer gets nothing on the next link', async () => {
   const two = new TwoBrokers();
   const cancelled = new Client(two.b);
   await two.a.session().declareQueue(queueRequest('q', { isDurable: true }));

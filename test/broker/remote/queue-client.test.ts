@@ -33,7 +33,7 @@ describe('a queue that another node leads', () => {
     assert.equal(two.a.session().queueForReading('q') instanceof QueueClient, false);
   });
 
-  test('takes publishes of both nodes, in order of each, and confirms them when they are stored', async () => {
+  test('accepts publishes from both nodes, keeps the order of each, and confirms them when they are stored', async () => {
     const { two, onA, onB } = await setUp();
     for (const body of numbers(5)) assert.equal(onB.publish(body), PublishResult.pending);
     assert.deepEqual(onB.confirmed, []);

@@ -1,4 +1,4 @@
-/** Which node a command line means, how long it waits for the node, and habits of rabbitmqctl's users. */
+/** How a command line selects a node and waits for it, and other conventions of rabbitmqctl. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseOperatorJson } from '../../../node/admin/operator-json.ts';

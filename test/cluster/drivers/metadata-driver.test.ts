@@ -197,7 +197,7 @@ test('a batch in parts takes effect as a whole, in slices, and later changes wai
   );
 });
 
-test('the answer to a refused batch has the index of the wrong command, and listeners see nothing', async () => {
+test('the reply to a refused batch has the index of the invalid command, and listeners see no change', async () => {
   const { driver, told } = await started(new SimDisk());
   const before = told.length;
   const reply = await driver.propose({

@@ -33,7 +33,7 @@ async function nextFrames(stream: RawStream): Promise<readonly Buffer[]> {
 }
 
 test(
-  'bulk that is not taken waits, control passes it by, and the end of the waiting is told once',
+  'unread bulk data waits, control frames overtake it, and the sender is notified once when it has drained',
   withinMs,
   async (context) => {
     const { node, raw, send } = await withDeafPeer(context);

@@ -89,7 +89,7 @@ test('an older incarnation of a disk, and a second process with it, are refused'
   assert.deepEqual(a.events, ['up rabbit@b 1'], 'the link that was there stays');
 });
 
-test('a refusal ends a start only if it comes from a node with the cookie', withinMs, async (context) => {
+test('a refusal aborts a start only if it comes from a node with the cookie', withinMs, async (context) => {
   const a = new TestNode({ name: 'rabbit@a' });
   const strict = new TestNode({ name: 'rabbit@b', judge: ({ name }) => `${name} is an older copy` });
   await startNodes(context, a, strict);
@@ -186,7 +186,7 @@ function honestProofFor(honest: RawDialer, isBulk: boolean) {
 }
 
 // The thief has no cookie. When node a dials it, it sends all messages back to a, as if they were its own.
-test('the proof of a node as a dialer is no proof to the same node as a listener', withinMs, async (context) => {
+test("a node's proof as a dialer is not accepted by the same node as a listener", withinMs, async (context) => {
   const a = new TestNode({ name: 'rabbit@a' });
   await startNodes(context, a);
   const accepted = deferred<RawStream>();
@@ -229,7 +229,7 @@ function deferred<T>(): { readonly promise: Promise<T>; readonly resolve: (value
   return { promise, resolve };
 }
 
-test('a reason is logged once for each place until there is a link', () => {
+test('a refusal is logged once per address until a link is established', () => {
   const told: string[] = [];
   const log = new RefusalLog((level, text) => told.push(`${level} ${text}`));
   for (let i = 0; i < 3; i++) log.tell('warn', 'a', 'cookie');

@@ -79,7 +79,7 @@ test('an idle link is not silent', withinMs, async (context) => {
 for (const idOfA of ['1'.repeat(32), 'f'.repeat(32)]) {
   const who = idOfA < '8' ? 'smaller' : 'larger';
   test(
-    `a new life of a node ends the link with the old one first, seen by the ${who} id`,
+    `a restarted node first ends the link with its previous process, seen by the ${who} id`,
     withinMs,
     async (context) => {
       const bId = '8'.repeat(32);

@@ -13,7 +13,7 @@ import { startNodes, TEST_KIND, TestNode, untilLinked } from './support/peer-nod
 
 const withinMs = { timeout: 60_000 };
 
-test('it is enough for a link if one of both nodes knows the address of the other', withinMs, async (context) => {
+test('a link is established if one of the two nodes knows the address of the other', withinMs, async (context) => {
   const a = new TestNode({ name: 'rabbit@a', clusterId: 'one', incarnation: 3 });
   const b = new TestNode({ name: 'rabbit@b' });
   await startNodes(context, a, b);

@@ -1,7 +1,7 @@
 /**
- * What a command deletes together with its object: the contents of a vhost, the queues of a connection, an
- * exchange after its last binding, the objects of a node's earlier incarnation. Also what remains when a
- * batch or a command is refused.
+ * The objects that a command deletes along with its target: the contents of a vhost, the queues of a connection, an
+ * exchange after its last binding, the objects of a node's earlier incarnation. Also the state after a refused batch or
+ * command.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -313,7 +313,7 @@ test('parts of batches are limited, and leave nothing behind', () => {
   );
 });
 
-test('of two changes of a user or a vhost, both take effect, and neither restores something deleted meanwhile', () => {
+test('two concurrent changes of a user or a vhost both take effect, and neither restores a deleted object', () => {
   const changes: readonly Command[] = [
     { type: 'change-vhost', name: '/', changes: { isTracing: true } },
     { type: 'change-vhost', name: '/', changes: { maxQueues: 5 } },

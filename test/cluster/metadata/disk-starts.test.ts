@@ -72,7 +72,7 @@ test('a disk keeps the registered start and the later attempts', () => {
   }
 });
 
-test('of very many attempts, the registered start and the last one are kept', () => {
+test('after many attempts, the registered start and the last attempt are kept', () => {
   const many = Array.from({ length: 3 * STARTS_MAX }, (_, i) => ({ incarnation: i + 1, token: 'abc'[i % 3]! }));
   const kept = startsToKeep(many, row('a1'));
   assert.equal(kept.length, STARTS_MAX);
@@ -80,7 +80,7 @@ test('of very many attempts, the registered start and the last one are kept', ()
   assert.ok(isOlderCopy(row('z9'), { incarnation: 100, starts: kept }), 'however often it has tried');
 });
 
-test('an older copy is not registered, whatever its number of starts; a single node is', () => {
+test('an older copy is not registered, whatever its number of starts, unless it is a single node', () => {
   const state = new MetadataState();
   const other = node({ nodeId: 'disk-2', name: 'rabbit@two' });
   const register = (text: string) => {

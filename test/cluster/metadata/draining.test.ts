@@ -170,7 +170,7 @@ test('one disc node always stays, and a command about an earlier incarnation has
   assert.equal(world.drain('A', true).type, 'refused');
 });
 
-test('the node that began to leave first leaves first, also if it asks again or returns without a broker', () => {
+test('nodes leave in the order in which they began, even if one asks again or restarts without a broker', () => {
   const world = new World();
   world.drain('B', true);
   world.drain('A', true);

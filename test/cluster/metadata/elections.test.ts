@@ -42,7 +42,7 @@ describe('elections', () => {
     });
   }
 
-  test('node-down: a leader remains a member until there is another one', () => {
+  test('node-down: a leader remains a member until it has a successor', () => {
     const w = world();
     w.down('B');
     w.down('C');
@@ -92,7 +92,7 @@ describe('elections', () => {
     assert.notEqual(w.queue().leader, 'A');
   });
 
-  test('rule 19: before all members support comparing, a marked one leads if no other is alive, and loses its mark', () => {
+  test('rule 19: until all members support log comparison, a marked member leads if no other is alive, and loses its mark', () => {
     const w = world();
     w.restart('B');
     w.down('A');
@@ -137,7 +137,7 @@ describe('elections', () => {
     assert.equal(w.state.get('queues', rowKey('/', 'plain'))?.epoch, 2);
   });
 
-  test('rule 37: always vacates first, then the replica with the best report is promoted, alone in sync', () => {
+  test('rule 37: with promotion "always", the leadership is vacated, then the best replica becomes the only in-sync member', () => {
     const w = world(['A', 'B', 'C'], 1, 'always');
     alter(w, ['A']);
     w.down('A');

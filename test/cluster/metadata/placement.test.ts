@@ -1,5 +1,5 @@
 /**
- * Where the replicas of a queue are placed, and in which steps (semantics 1.12, rule 14).
+ * Where the replicas of a queue are placed, and in which steps (rule 14).
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -59,12 +59,12 @@ describe('a new queue', () => {
     });
   }
 
-  test('exactly uses the nodes with the fewest replicas', () => {
+  test('ha-mode exactly uses the nodes with the fewest replicas', () => {
     const all = nodes({ A: { replicas: 5 }, C: { replicas: 1 }, D: { replicas: 3 } });
     assert.deepEqual(placed({ 'ha-mode': 'exactly', 'ha-params': 3 }, 'B', all), ['B', 'C', 'D']);
   });
 
-  test('a node that is down gets no new replica of exactly', () => {
+  test('ha-mode exactly places no new replica on a node that is down', () => {
     assert.deepEqual(placed({ 'ha-mode': 'exactly', 'ha-params': 2 }, 'B', nodes({ A: { isUp: false } })), ['B', 'C']);
   });
 

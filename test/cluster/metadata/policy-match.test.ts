@@ -10,7 +10,7 @@ const classic = (name: string): PolicySubject => ({ kind: 'queue', type: 'classi
 const quorum = (name: string): PolicySubject => ({ kind: 'queue', type: 'quorum', name });
 const exchange = (name: string): PolicySubject => ({ kind: 'exchange', name });
 
-test('only the matching policy with the highest priority applies, with equal priorities the first by name', () => {
+test('only the matching policy with the highest priority applies; the name breaks ties', () => {
   const matcher = new PolicyMatcher(
     [
       policy({ name: 'low', pattern: '.*', definition: { a: 1, b: 1 } }),
@@ -95,7 +95,7 @@ test('a pattern that takes too many steps is ignored and reported; an invalid on
   assert.deepEqual({ name: found.policy?.name, tooComplex: found.tooComplex }, { name: 'plain', tooComplex: ['wild'] });
 });
 
-test('of two ha-modes, the one with more replicas applies, with its own parameters', () => {
+test('if two policies have an ha-mode, the one with more replicas applies, with its own parameters', () => {
   const all = { 'ha-mode': 'all' };
   const exactly = (count: number) => ({ 'ha-mode': 'exactly', 'ha-params': count });
   const nodes = (...names: readonly string[]) => ({ 'ha-mode': 'nodes', 'ha-params': names });

@@ -50,7 +50,7 @@ describe('declare', () => {
   });
 });
 
-describe('rule 10: a change names the record on which it was decided', () => {
+describe('rule 10: a change names the version of the record that it is based on', () => {
   for (const [what, changes] of [
     ['epoch', { epoch: 9 }],
     ['version', { version: 9 }],
@@ -158,7 +158,7 @@ describe('members', () => {
   });
 });
 
-test('after any changes: members have replicas, a leader is a member, versions rise, epochs never fall, a disc node stays', () => {
+test('after any changes, members have replicas, the leader is a member, versions rise, epochs never fall, and a disc node stays', () => {
   const ids = ['A', 'B', 'C', 'R'];
   const id = fc.constantFrom(...ids);
   const ids4 = fc.uniqueArray(id);

@@ -1,6 +1,4 @@
-/**
- * Places of removed rows, groups, and the text of special numbers.
- */
+/** The order of rows after removals, groups of rows, and the encoding of special numbers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fromJson, toJson } from '../../../cluster/metadata/json-text.ts';
@@ -22,7 +20,7 @@ function tableOf(...rows: readonly (readonly [string, Row])[]) {
 const row = (group: string | null, value: number): Row => ({ group, value });
 const values = (rows: Iterable<Row>): number[] => [...rows].map(({ value }) => value);
 
-test('a permanently removed row closes its place; a temporarily removed one can return to it', () => {
+test('a permanently removed row frees its slot; a temporarily removed row can return to its slot', () => {
   const make = () => tableOf(['a', row('g', 1)], ['b', row('g', 2)], ['c', row('g', 3)]);
   const closed = make();
   closed.table.remove('a', false);
@@ -42,7 +40,7 @@ test('a permanently removed row closes its place; a temporarily removed one can 
   );
 });
 
-test('empty places are closed in limited slices', () => {
+test('empty slots are compacted in limited slices', () => {
   const { table, grouping } = tableOf(['a', row('g', 1)], ['b', row(null, 2)], ['c', row('h', 3)]);
   for (const key of ['a', 'b', 'c']) table.remove(key, true);
   assert.deepEqual([...grouping.names()], ['g', 'h'], 'places are still open');

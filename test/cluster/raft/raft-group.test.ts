@@ -21,7 +21,7 @@ import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { encodeRaftMessage } from '../../../proto/peer/raft-frames.ts';
 import { SimDisk, SimRaftStore } from '../sim-raft-store.ts';
 
-/** The event loop of a process, one call at a time. */
+/** A fake event loop that runs one callback at a time. */
 class Loop {
   private calls: (() => void)[] = [];
   readonly schedule = (run: () => void): void => {

@@ -1,6 +1,4 @@
-/**
- * Replicas that need regular calls. If there are very many, each tick handles some of them in turn.
- */
+/** The replicas that need periodic calls. If there are very many, each tick handles a part of them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ActiveCopies, ADVANCED_MAX } from '../../../cluster/replicas/active-copies.ts';

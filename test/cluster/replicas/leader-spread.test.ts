@@ -16,7 +16,7 @@ class World {
   readonly metadata = new HeldMetadata();
   definition: Readonly<Record<string, unknown>> = { 'ha-mode': 'all' };
   nowMs = 0;
-  /** For each time that leaders were asked to move: their number. */
+  /** The number of leaders that were asked to move, for each request. */
   readonly asked: number[] = [];
   private readonly spread: LeaderSpread;
 

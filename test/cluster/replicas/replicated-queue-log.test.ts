@@ -35,7 +35,7 @@ class Bench implements LeaderOutput, Flushable {
   epoch = 0;
   isLeased = true;
 
-  /** Does the same as the driver. */
+  /** Does what the replication driver would do. */
   beginEpoch(): LeaderLog {
     this.leader?.stop();
     this.log?.end();
@@ -123,7 +123,7 @@ class Bench implements LeaderOutput, Flushable {
   }
 }
 
-test('a message can be delivered before it is committed, unless others have waited too long for that, or it is large', async () => {
+test('a message can be delivered before its commit, unless it is large or commits have stalled', async () => {
   const bench = new Bench();
   const log = await bench.lead();
   const leader = bench.leader!;
@@ -168,7 +168,7 @@ test('large bodies are sent in pieces; later messages keep their order, and a se
   assert.equal(bench.liveCount, 0);
 });
 
-test('pieces of a message that its leader did not complete are deleted by the next leadership, or the one after', async () => {
+test('the pieces of an incomplete message are deleted by one of the next two leaders', async () => {
   for (const isSecondCutShort of [false, true]) {
     const bench = new Bench();
     await bench.lead();
@@ -236,7 +236,7 @@ test('a purge of a lane deletes its messages with their pieces, but no delivered
   assert.equal(bench.liveCount, 0);
 });
 
-test('a large message from the time without replicas is deleted independently of earlier ones', async () => {
+test('a large message from before the queue had replicas is deleted independently of earlier messages', async () => {
   const bench = new Bench();
   const alone = bench.messages.open(QUEUE, 1, new Listener());
   const bodies = [Buffer.from('a'), Buffer.from('b'), Buffer.alloc(LARGE, 'c'), Buffer.from('d')];

@@ -1,6 +1,6 @@
 /**
- * Which operations a leader holds back while its followers store earlier ones. This needs fewer frames and
- * syncs, and no client waits longer.
+ * The operations that a leader batches while its followers store earlier ones. Batching saves frames and syncs, and
+ * delays no client.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

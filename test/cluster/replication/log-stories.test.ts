@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { ReplicationKind } from '../../../proto/peer/replication-frames.ts';
 import { ALL, ScriptedWorld, story } from './model/scripted-world.ts';
 
-/** The leader forgets immediately what is committed, so a follower that was away needs a diff sync. */
+/** The leader keeps no committed operations in memory, so a follower that was away needs a diff sync. */
 const SHORT = { tailBytesMax: 0 };
 
 /** c was away while messages were published. Now it has a link with a. */
@@ -302,7 +302,7 @@ test('rule 4: a leader without followers deletes settled messages with the commi
   world.end();
 });
 
-test('rule 25: operations that both logs have above the point of a diff sync stay', () => {
+test('rule 25: a diff sync keeps the operations above its sync point that both logs have', () => {
   const world = new ScriptedWorld(null, SHORT);
   withReturning(world, 1);
   beginSync(world);

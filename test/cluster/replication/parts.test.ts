@@ -196,7 +196,7 @@ test('the best replica is one without an open sync, then one with the latest epo
   assert.equal(bestReport([old], 5), null);
 });
 
-test('rule 42: two reports are enough without the rest of the set, a single one only if one member may serve alone', () => {
+test('rule 42: two reports suffice for a promotion; one suffices only if a member may serve alone', () => {
   const report = (nodeId: string, last: number, isSyncOpen = false): ReplicaReport => {
     return { nodeId, incarnation: 1, epoch: 5, isSyncOpen, lastEpoch: 4, last };
   };
@@ -204,7 +204,8 @@ test('rule 42: two reports are enough without the rest of the set, a single one 
   const syncing = report('b', 40, true);
   const set = ['a', 'b', 'c'];
   const table = [
-    // reports, floor, absent are down, absent are late, promoted, others whose messages count
+    // reports, floor, absent members are down, absent members are late, promoted member, other members whose messages
+    // count
     [[a, b, c], 2, false, false, 'b', []],
     [[a, b], 2, false, false, null, []],
     [[a, b], 2, true, false, 'b', []],
@@ -254,7 +255,7 @@ const role: QueueRole = {
   metadataIndex: 1,
 };
 
-test('a leader requires all replicas that its own proposals may have admitted, until a newer version is applied', () => {
+test('a leader waits for every replica that its pending proposals may have admitted, until a newer version is applied', () => {
   const { complete, lost, unknown } = ReplicaHealth;
   const set = new InSyncSet('a', role);
   assert.equal(

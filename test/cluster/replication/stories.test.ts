@@ -1,7 +1,7 @@
 /**
- * The shortest traces by which earlier versions of the protocol lost messages (F1 to F14), step by step. The
- * tests in this file are about the in-sync set and the leader. Those in log-stories are about logs and
- * clients. Faults that random walks find are in planted.test.ts.
+ * The shortest traces in which the protocol loses messages if a rule is missing (F1 to F14), step by step. The tests in
+ * this file are about the in-sync set and the leader. Those in log-stories are about logs and clients. Faults that
+ * random walks find are in planted.test.ts.
  *
  * Nodes a, b and c have replicas of the queue, and a is the first leader. x is a node with clients.
  */

@@ -1,6 +1,6 @@
 /**
- * The message time of several nodes that exchange frames, usually without delay: which node takes over the
- * time of which other one. Tests with failovers of whole clusters are in test/sim/clocks.
+ * The message time of several nodes that exchange frames, usually without delay: the tests check which node adopts
+ * which time. Tests with failovers of whole clusters are in test/sim/clocks.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -21,7 +21,7 @@ class Member implements PeerNetwork {
   readonly time: RunningTime;
   readonly clusterTime: ClusterTime;
   isServing = false;
-  /** So long its monotonic clock stood still. */
+  /** How long its monotonic clock stood still. */
   suspendedMs = 0;
   private readonly bench: Bench;
   private listener: PeerListener | null = null;
@@ -75,7 +75,7 @@ class Member implements PeerNetwork {
 
   whenDrained(): void {}
 
-  /** Its link to `nodeId` is a new one. */
+  /** Replaces its link to `nodeId` by a new one. */
   meet(nodeId: string): void {
     this.listener?.onLinkDown(nodeId, 1, false);
     const identity: PeerIdentity = {
@@ -94,7 +94,7 @@ class Member implements PeerNetwork {
 class Bench {
   nowMs = 0;
   frameCount = 0;
-  /** Of each frame that is sent from this moment on. No frame overtakes another one of the same pair of nodes. */
+  /** The delay of each frame that is sent from now on. Frames between two nodes keep their order. */
   delayMs = 0;
   readonly frames: { readonly pair: string; readonly atMs: number; readonly arrive: () => void }[] = [];
   controller = 'a';
@@ -180,7 +180,7 @@ test('nodes that start together take the time of the majority, also if the contr
   assert.ok([...bench.members.values()].every(({ isServing }) => isServing));
 });
 
-test('a node that starts takes over the time of the members that run, whatever its clock and note say', () => {
+test('a starting node adopts the time of the running members, whatever its own clock and saved time are', () => {
   const bench = new Bench(ALL, ENABLED);
   bench.start('a');
   bench.start('b');
@@ -210,7 +210,7 @@ test('message time does not jump if the first frame of a new link is late', () =
   }
 });
 
-test('message time approaches the right one by at most 1 % after the network was slow for long', () => {
+test('after a long period of slow frames, message time is corrected by at most 1 %', () => {
   const bench = new Bench(ALL, ENABLED);
   for (const nodeId of ALL) bench.start(nodeId);
   bench.delayMs = 500;
@@ -240,7 +240,7 @@ test('a node that starts does not rely on the first frame, which may be late', (
   assert.deepEqual(bench.offsets, [0, 0, 0]);
 });
 
-test('a machine that was suspended continues with the time of the others, and they do if it leads', () => {
+test('after a suspension, a member adopts the time of the others; if it is the controller, they adopt its time', () => {
   for (const [suspended, expected] of [
     ['b', 0],
     ['a', -HOUR_MS],
@@ -269,7 +269,7 @@ test('if the clocks of two nodes disagree after both were down, the time continu
   assert.ok(first <= -HOUR_MS && first > -HOUR_MS - 4000, `${first} ms`);
 });
 
-test('nodes use their own clocks until every member supports a common time, and take the earliest time then', () => {
+test('nodes use their own clocks until every member supports a common time, then adopt the earliest time', () => {
   const bench = new Bench(ALL, FIRST_FEATURE_LEVEL);
   bench.start('a', HOUR_MS);
   assert.equal(bench.members.get('a')!.isServing, true);

@@ -44,7 +44,7 @@ test('message time advances with the monotonic clock and ignores changes of the 
   }
 });
 
-test('after a restart the time that the node was down has passed, also with a clock that was wrong before', () => {
+test('a restart adds the downtime to message time, even if the clock was wrong before', () => {
   for (const changeMs of [0, HOUR_MS, -HOUR_MS]) {
     const machine = new Machine();
     const time = machine.start();

@@ -1,6 +1,6 @@
 /**
- * Three real nodes as `npm run cluster` starts them, amqplib, and warrenctl.
- * Everything waits for a condition, with a bound for a machine that is busy.
+ * Starts three real nodes with the script of `npm run cluster`, and gives tests amqplib and warrenctl for them. All
+ * helpers wait for a condition, with a time limit that suits a busy machine.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -29,14 +29,14 @@ export interface LocalNode {
 
 const READY_MS = 60_000;
 
-/** Resolves with its nodes once all serve. */
+/** Resolves with the nodes when all of them serve clients. */
 export class LocalCluster {
   readonly folder: string;
   private readonly options: readonly string[];
   private child: ChildProcess | null = null;
   private said = '';
 
-  /** @param program what runs instead of `bin/warren` */
+  /** @param program replaces `bin/warren` */
   constructor(context: { after(cleanUp: () => Promise<void>): void }, program: string | null = null) {
     this.options = program === null ? [] : ['--program', program];
     this.folder = mkdtempSync(join(tmpdir(), 'warren-cluster-'));
@@ -64,7 +64,7 @@ export class LocalCluster {
     };
     child.stdout.on('data', note);
     child.stderr.on('data', note);
-    // It says what to try when the file is there.
+    // The script prints its example commands after it has written the ready file.
     await Promise.race([
       once(child.stdout, 'data', { signal: AbortSignal.timeout(READY_MS) }),
       once(child, 'exit').then(() => assert.fail(`the cluster ended: ${this.said}`)),
@@ -73,7 +73,7 @@ export class LocalCluster {
     return nodes;
   }
 
-  /** Starts the nodes again whose processes have ended; the others go on. */
+  /** Restarts the nodes whose processes have ended. */
   startEnded(): void {
     this.child?.kill('SIGUSR2');
   }
@@ -98,7 +98,7 @@ export async function clientOf(
   return { model, channel: await model.createConfirmChannel() };
 }
 
-/** Takes `count` messages as they come, unacknowledged. */
+/** Consumes `count` messages without acknowledging them. */
 export function take(
   channel: ConfirmChannel,
   queue: string,
@@ -116,7 +116,7 @@ export function take(
   });
 }
 
-/** What warrenctl prints of that node. @throws when it ends with another code than 0 */
+/** Runs warrenctl for that node and returns its output. @throws if the exit code is not 0 */
 export async function control(node: LocalNode, ...words: readonly string[]): Promise<string> {
   const address = ['--cookie-file', node.cookieFile, '--address', `127.0.0.1:${node.ports.admin}`];
   const script = join(repositoryRoot, 'bin/warrenctl');

@@ -55,7 +55,7 @@ const HEADER_MATCHES: readonly {
     misses: [{ 'x-ignored': 1 }],
   },
   { binding: { 'x-match': 'any', 'x-ignored': 1, a: 1 }, matches: [{ a: 1 }], misses: [{ 'x-ignored': 1 }] },
-  // Numbers are equal whatever their width, and a byte array is equal to a string.
+  // Numbers of different widths can be equal, and a byte array is equal to a string.
   {
     binding: { a: 1 },
     matches: [{ a: typed('l', 1) }, { a: typed('d', 1) }, { a: typed('T', 1) }],

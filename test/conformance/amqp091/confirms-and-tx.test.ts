@@ -41,7 +41,7 @@ describe('confirms', { concurrency: true }, () => {
     for (let tag = 1; tag <= 20; tag += 1) {
       assert.deepEqual((await channel.expect('basic.ack')).fields, { deliveryTag: tag, multiple: false });
     }
-    // Among others, too: an ack of several that comes later may cover it once more.
+    // This also holds between other messages. A later ack with `multiple` may cover its tag again.
     for (let count = 0; count < 20; count += 1) {
       channel.publish({ routingKey: count % 3 === 0 ? routingKey : queue, body: String(count) });
     }
@@ -69,7 +69,7 @@ describe('confirms', { concurrency: true }, () => {
         channel.publish({ routingKey: queue, properties: { deliveryMode }, body: String(count) });
       }
       const acks = await readAcks(channel, 50);
-      // The original acks together what its timers bring together: on a busy machine now and then each alone.
+      // RabbitMQ combines acks by timers. On a busy machine, it sometimes sends each ack separately.
       assert.ok(acks < 50 || broker.kind === 'rabbit', `50 messages published at once took ${acks} acks`);
       await channel.expectSilence(queue);
       await channel.call('queue.delete', { queue });
@@ -192,7 +192,7 @@ describe('transactions', { concurrency: true }, () => {
   });
 });
 
-/** Reads acks until `last`, each covering what no earlier one did. @returns how many it took */
+/** Reads acks up to `last`, and checks that each one covers new tags. @returns the number of acks */
 async function readAcks(channel: RawChannel, last: number): Promise<number> {
   const acked = new Set<number>();
   for (let acks = 1; ; acks += 1) {

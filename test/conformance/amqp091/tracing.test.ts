@@ -1,6 +1,6 @@
 /**
- * The firehose (behaviour 155): a traced vhost sends copies of what is published
- * and delivered to amq.rabbitmq.trace, with who, where and what in their headers.
+ * The firehose (behaviour 155): a traced vhost sends copies of published and delivered messages to amq.rabbitmq.trace.
+ * The headers of a copy name the user, the route and the properties.
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -85,7 +85,7 @@ test('[155] numbers in the headers of a copy are signed 32-bit integers', async 
   );
 });
 
-test('[155] copies of messages with as many or as deep headers as may be die like any other message', async (t) => {
+test('[155] copies of messages with the largest and deepest allowed headers are dead-lettered like other messages', async (t) => {
   await broker.admin.addVhost('traced-to-death');
   const channel = await broker.channel(t, { vhost: 'traced-to-death' });
   const dead = await channel.declareQueue();
@@ -118,7 +118,7 @@ function headersOf(copy: Method): Readonly<Record<string, unknown>> {
   );
 }
 
-/** Without the field types, which are not what is looked at here. */
+/** Omits the field types, which this test does not check. */
 function plain(value: unknown): unknown {
   if (value instanceof Typed) return plain(value.value);
   if (Array.isArray(value)) return value.map(plain);

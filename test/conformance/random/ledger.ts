@@ -43,7 +43,7 @@ export class Copy {
 
 export type QueueKind = 'durable' | 'transient' | 'quorum' | 'letters';
 
-/** One queue from its declaration to its deletion; declared again under the same name it is another one. */
+/** One queue from its declaration to its deletion. A new queue with the same name is a new object. */
 export class QueueLedger {
   readonly name: string;
   readonly kind: QueueKind;
@@ -59,7 +59,7 @@ export class QueueLedger {
     this.findLetters = findLetters;
   }
 
-  /** Where rejected messages go now. */
+  /** The current target of rejected messages. */
   get deadLetters(): QueueLedger | null {
     return this.findLetters();
   }

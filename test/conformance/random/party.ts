@@ -33,7 +33,7 @@ export class Party {
   readonly held = new Map<number, Held>();
   /** Copies of publish 1, 2, ... that were not confirmed. */
   private readonly unconfirmed = new Map<number, readonly Copy[]>();
-  /** Acked or rejected since the broker last answered something sent after it. */
+  /** Acks and rejects that no later answer of the broker has confirmed yet. */
   private unsynced: Copy[] = [];
   private readonly channel: number;
   /** Separate checks, because RabbitMQ lets a get-ok overtake deliveries. */
@@ -69,7 +69,7 @@ export class Party {
     this.connection.sendMethod(this.channel, name, fields);
   }
 
-  /** Sends a method and waits for what answers it. */
+  /** Sends a method and waits for its reply. */
   call(name: string, fields: FieldInputs = {}): Promise<Method> {
     if (this.state === 'ended') return Promise.reject(new Error(`${this.name}: ${name} on a channel that has ended`));
     const answer = new Promise<Method>((resolve, reject) => this.waiting.push({ resolve, reject }));
@@ -297,7 +297,7 @@ export class Party {
     const body = method.body.split(' ')[0]!;
     if (this.state === 'recovering' && !isAutoAck) return;
     const copy = checkDelivery(queue, body, isRedelivered);
-    // Dead letters come in the order in which they died.
+    // Dead letters arrive in the order of their rejection.
     const order = consumerTag === null ? this.orders.get : this.orders.deliver;
     if (!isRedelivered && queue.kind !== 'letters') order.follow(copy);
     copy.wasSeen = true;

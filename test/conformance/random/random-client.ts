@@ -203,7 +203,7 @@ export class RandomClient {
     const queue = this.queues[index]!;
     await this.syncAll();
     await this.observer.call('queue.delete', { queue: queue.name });
-    await this.syncAll(); // what was delivered before is here
+    await this.syncAll(); // earlier deliveries have arrived
     await this.declare(this.succeed(index));
   }
 
@@ -218,7 +218,7 @@ export class RandomClient {
 
   private async restart(): Promise<void> {
     await this.syncAll();
-    for (const queue of this.queues) await this.counts(queue); // what was sent before has reached the queues
+    for (const queue of this.queues) await this.counts(queue); // earlier publishes have reached the queues
     for (const party of this.parties()) party.end();
     await this.broker.restart();
     for (const { connection } of this.links) connection.destroy();
@@ -305,13 +305,13 @@ export class RandomClient {
     return { messages: ok.number('messageCount'), consumers: ok.number('consumerCount') };
   }
 
-  /** Ready messages of a queue that nobody consumes. */
+  /** Returns the number of ready messages in a queue without consumers. */
   private async countReady(queue: QueueLedger): Promise<number> {
     const giveUpAt = performance.now() + PATIENCE_MS;
     for (;;) {
       const { messages: count, consumers } = await this.counts(queue);
       assert.equal(consumers, 0, `${queue.name}: consumers that nobody has`);
-      // Dead letters are on their way for a moment; everything else is there.
+      // Only dead letters may still be in transit.
       if (queue.kind !== 'letters' || count >= queue.readyMin || performance.now() > giveUpAt) return count;
       await nextTurn();
     }

@@ -1,4 +1,4 @@
-/** The whole suite on queues that answer `moved, ask again` now and then. */
+/** The whole suite on queues that sometimes answer "moved, ask again". */
 import { runSuiteOn } from './suite.ts';
 
 runSuiteOn('moved');

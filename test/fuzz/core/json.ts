@@ -11,7 +11,10 @@ type Json = string | number | boolean | null | readonly Json[] | { readonly [nam
 
 const NESTING_USUAL = 70;
 
-/** As text, because some of them can't be written as a value: a field called `__proto__`, nesting beyond the stack. */
+/**
+ * These values are text, because JSON.stringify can't produce all of them: a field called `__proto__`, or nesting that
+ * overflows the stack.
+ */
 const ODD_TEXTS: readonly string[] = [
   'null',
   'true',
@@ -75,7 +78,7 @@ function nested(random: Random, depth: number): string {
   return random.oneIn(2) ? '['.repeat(depth) + ']'.repeat(depth) : `${'{"a":'.repeat(depth)}1${'}'.repeat(depth)}`;
 }
 
-/** Goes down to a random place and changes something there. */
+/** Descends to a random place and changes the value there. */
 function changedValue(random: Random, value: Json, names: readonly string[]): Json {
   if (typeof value !== 'object' || value === null || random.oneIn(6)) return PLACE;
   if (isList(value)) return changedList(random, value, names);

@@ -16,7 +16,7 @@ const DUPLICATES_MAX = 8;
 
 export interface Material {
   readonly corpus: readonly Buffer[];
-  /** Words that mean something to the parser. */
+  /** Keywords of the format. */
   readonly dictionary: readonly Buffer[];
   readonly bytesMax: number;
 }
@@ -96,7 +96,7 @@ function putWord(random: Random, bytes: Buffer, at: number, word: Buffer): Buffe
   return bytes;
 }
 
-/** The head of one and the tail of another. */
+/** Joins the head of one input and the tail of another. */
 function splice(random: Random, bytes: Buffer, at: number, other: Buffer): Buffer {
   return Buffer.concat([bytes.subarray(0, at), other.subarray(random.below(other.length + 1))]);
 }

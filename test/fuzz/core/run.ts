@@ -129,7 +129,7 @@ function hex(bytes: Buffer): string {
   return text.length > HEX_CHARS_MAX ? `${text.slice(0, HEX_CHARS_MAX)}...` : text;
 }
 
-/** Runs `work` in a script that ends after BATCH_MS_MAX, in the middle of a loop if need be. @throws what it throws */
+/** Runs `work` in a script that is aborted after BATCH_MS_MAX, even inside a loop. Errors of `work` are rethrown. */
 function withinTime(work: () => void): void {
   Object.defineProperty(globalThis, 'fuzzBatch', { value: work, configurable: true });
   BATCH.runInThisContext({ timeout: BATCH_MS_MAX, displayErrors: false });

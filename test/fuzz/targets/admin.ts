@@ -1,4 +1,4 @@
-/** What warrenctl sends: requests of the admin service, decoded as gRPC does it. */
+/** Fuzzes the requests of the admin service, decoded in the same way as by gRPC. */
 import assert from 'node:assert/strict';
 import {
   bytesOf,
@@ -34,7 +34,7 @@ const REQUEST: Fields = {
   json: Buffer.from('{}'),
 };
 
-/** First byte: which method. The rest: its request. */
+/** The first byte selects the method. The rest is its request. */
 function check(input: Buffer): number {
   const method = METHODS[(input[0] ?? 0) % METHODS.length]!;
   const fields = refusedOr(

@@ -1,4 +1,4 @@
-/** Every target of the parsers, in the order of a message's way: wire, storage, metadata, configuration, admin. */
+/** The fuzz targets of all parsers, ordered by layer: wire, storage, metadata, configuration, admin. */
 import type { Target } from '../core/target.ts';
 import { adminRequests } from './admin.ts';
 import { argumentTables } from './arguments.ts';

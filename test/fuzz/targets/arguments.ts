@@ -1,4 +1,4 @@
-/** Arguments of queues, consumers and bindings: whatever table a client sends, it is taken or refused with a text. */
+/** Fuzzes the arguments of queues, consumers and bindings. Every table is accepted, or refused with an error text. */
 import assert from 'node:assert/strict';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { headersPattern, headersType, isMatch } from '../../../node/broker/exchange/headers.ts';

@@ -1,4 +1,4 @@
-/** The names in certificates of clients, which are user names. */
+/** Fuzzes the names in client certificates, which become user names. */
 import { X509Certificate } from 'node:crypto';
 import { certificateNames } from '../../../proto/x509/certificate-names.ts';
 import { MalformedDer } from '../../../proto/x509/der.ts';

@@ -1,6 +1,6 @@
 /**
- * Configuration: rabbitmq.conf, the classic file, single values, command lines.
- * Everything ends in settings or in mistakes with their places.
+ * Fuzzes the configuration: rabbitmq.conf, the classic file, single values and command lines. Every input yields
+ * settings, or errors with their positions.
  */
 import assert from 'node:assert/strict';
 import { parseLine, UsageMistake } from '../../../node/cli/options.ts';

@@ -23,7 +23,9 @@ const TAIL = Buffer.concat(Array.from({ length: 40 }, () => rawFrame(8, 0, Buffe
 /** The tail for large frames. Read at a wrong offset, its bytes look like oversized frames. */
 const LARGE_TAIL = Buffer.concat([7, 8].map((channel) => rawFrame(3, channel, Buffer.alloc(LARGE_FRAME_MAX, 0xff))));
 
-/** Frame type, channel and payload as text, or the error. A publish that came in one call counts as its frames. */
+/**
+ * Frame type, channel and payload as text, or the error. A publish from the fast path is listed as its separate frames.
+ */
 class Recorder implements FrameSink {
   readonly events: string[] = [];
   calls = 0;
@@ -125,7 +127,7 @@ function eventsOf(chunks: readonly Buffer[], frameMax: number, stops: Random | n
     attempt(recorder, () => parser.push(chunk));
     assert.ok(parser.bufferedBytes <= size, 'no more is kept than came');
   }
-  // Until nothing is left to do: every error and every stop needs one more call.
+  // Repeat until the parser is done, because each error and each pause needs another call.
   for (let before = -1; before !== recorder.calls; ) {
     before = recorder.calls;
     attempt(recorder, () => parser.resume());
@@ -145,7 +147,7 @@ function attempt(recorder: Recorder, parse: () => void): void {
   }
 }
 
-/** Cut at random, each chunk in the middle of a buffer of its own. */
+/** Splits the stream at random places. Each chunk lies in the middle of its own buffer. */
 function cut(stream: Buffer, random: Random): Buffer[] {
   const chunks: Buffer[] = [];
   for (let at = 0; at < stream.length; ) {
@@ -188,7 +190,7 @@ function textOf(events: readonly string[]): string {
   return lines.join('\n');
 }
 
-/** Empties `lines` and gives back all but the bodies at its end. */
+/** Empties `lines` and returns its contents, without the bodies at its end. */
 function withoutBodies(lines: string[]): string[] {
   const kept = lines.splice(0);
   while (kept.at(-1)?.startsWith('body ') === true) kept.pop();

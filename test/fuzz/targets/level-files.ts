@@ -1,4 +1,4 @@
-/** LevelDB's own files as we read them: logs of whole and torn records, manifests, batches. */
+/** Fuzzes our readers of LevelDB's files: logs with whole and torn records, manifests and batches. */
 import assert from 'node:assert/strict';
 import { varints } from '../../../storage/database/varint.ts';
 import { DISK_ID_KEY } from '../../../storage/directory/disk-id.ts';

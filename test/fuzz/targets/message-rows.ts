@@ -157,7 +157,7 @@ function saidDamage(events: Events, acceptDamage: boolean): null {
   return null;
 }
 
-/** Null when a fatal error came instead of an answer. */
+/** Returns null if a fatal error occurred instead of an answer. */
 async function readToEnd(log: QueueLog, listener: Listener, events: Events): Promise<QueuedMessage[] | null> {
   const all: QueuedMessage[] = [];
   for (let from = 0; ; ) {

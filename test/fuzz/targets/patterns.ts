@@ -15,7 +15,7 @@ const PIECES: readonly string[] = [
   ...['(?:', '(?=', '(?!', '(?<=', '(?<!', '(?>', '(?i)', '(?x)', '(?s)', '(?P<n>', '(?P=n)', '(?#', '(?|', '(?R)'],
   ...['[^a]', '[a-c]', '[[:alpha:]]', '[[:^digit:]]', '*+', '*?', 'é', '\\N{U+', '(*ACCEPT)', '\\p{L}', '{65535}'],
 ];
-/** The patterns that mean the same in RegExp, for subjects without line ends. */
+/** The patterns that have the same meaning in RegExp, for subjects without line ends. */
 const SHARED = /^(?:[ab^$.|]|\((?:\?:)?|\)|[ab.)][*+?]\??|\[\^a\]|\[a-c\])*$/;
 const SUBJECTS: readonly string[] = ['', 'a', 'ab', 'aab', 'ba', 'abcabc', 'aaaaaaaaaaaaaaab', 'orders', 'é\n'];
 const SHARED_CHARS_MAX = 16;
@@ -46,13 +46,13 @@ function check(input: Buffer): number {
   return text.length;
 }
 
-/** Null when RegExp may mean something else. */
+/** Returns null if the pattern may have another meaning in RegExp. */
 function regExpAnswer(text: string, subject: string): boolean | null {
   if (text.length > SHARED_CHARS_MAX || !SHARED.test(text) || subject.includes('\n')) return null;
   try {
     return new RegExp(text, 's').test(subject);
   } catch {
-    return null; // expected: RegExp refuses what PCRE takes
+    return null; // expected: RegExp refuses some patterns that PCRE accepts
   }
 }
 

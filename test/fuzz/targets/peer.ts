@@ -1,4 +1,4 @@
-/** What another node, or whoever reaches its port, sends on the streams of a link. */
+/** Fuzzes the streams of a link, which other nodes and any client of the cluster port can write to. */
 import assert from 'node:assert/strict';
 import { PeerInbox } from '../../../cluster/drivers/peer/inbox.ts';
 import { LinkCodec, type LinkMessage, type PeerCard } from '../../../cluster/drivers/peer/link-codec.ts';

@@ -1,6 +1,6 @@
 /**
- * Content properties: the scan of the publishing path against the full decoder,
- * changes of single properties, and what the message validator makes of them.
+ * Fuzzes content properties. It compares the scan of the publish path with the full decoder, changes single properties,
+ * and runs the message validator.
  */
 import assert from 'node:assert/strict';
 import { MessageValidator } from '../../../node/broker/message-validator.ts';
@@ -55,7 +55,7 @@ function textAt(bytes: Buffer, start: number, end: number): string | null {
   return start < 0 ? null : bytes.toString('utf8', start, end);
 }
 
-/** The readable version: Erlang's string:to_integer and a limit. */
+/** The reference implementation: Erlang's string:to_integer and a limit. */
 function checkExpiration(text: string | null): void {
   assert.deepEqual([scan.expirationMs, kindOf(scan.expirationProblem)], expirationOf(text));
 }
@@ -86,7 +86,7 @@ function checkRewriting(bytes: Buffer, properties: Properties): void {
   const removed = rewriteProperties(bytes, 0, bytes.length, { headers: withoutBcc });
   const left = decodeProperties(removed, 0, removed.length).headers ?? [];
   assert.ok(!left.some(([name]) => name === 'BCC'), 'a header that is removed is gone');
-  // Texts that are not UTF-8 grow when they are written again: those of 85 bytes always fit.
+  // Invalid UTF-8 grows up to threefold when it is written again, so only texts of up to 85 bytes always fit.
   if (Object.values(properties).some((value) => typeof value === 'string' && Buffer.byteLength(value) > 255)) return;
   const encoded = encodeProperties(properties);
   assert.deepEqual(decodeProperties(encoded, 0, encoded.length), properties, 'encoded again it says the same');

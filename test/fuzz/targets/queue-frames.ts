@@ -1,4 +1,4 @@
-/** Requests of another node's clients to the queues of this node. */
+/** Fuzzes the requests that another node sends to this node's queues for its clients. */
 import assert from 'node:assert/strict';
 import { unplaced } from '../../../node/broker/remote/remote-publishes.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';

@@ -1,4 +1,4 @@
-/** Frames of a queue's replicas as another node sends them, and the operations in their batches. */
+/** Fuzzes the replication frames from another node, and the operations in their batches. */
 import assert from 'node:assert/strict';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import { Operation, OperationKind, readOperations, writeOperation } from '../../../proto/entry/operation.ts';

@@ -155,7 +155,7 @@ export const PROPERTIES: readonly Buffer[] = [
   { deliveryMode: 1, priority: 255 },
   { expiration: '0', headers: COPIES },
   { expiration: '-5', userId: 'guest' },
-  { expiration: '315360000000' }, // the longest time there is
+  { expiration: '315360000000' }, // the highest possible timestamp
   { expiration: '315360000001' },
   { expiration: '+123456789012345678901234567890' },
   { headers: EVERY_FIELD, replyTo: 'amq.rabbitmq.reply-to' },
@@ -193,7 +193,7 @@ export function rawFrame(type: number, channel: number, payload: Buffer): Buffer
   return frame;
 }
 
-/** Tags, ids and names that mean something. */
+/** Tags, ids and names that are meaningful in the protocol. */
 export const AMQP_WORDS: readonly Buffer[] = [
   ...'tbBsuIilLfdDSxAFTV'.split('').map((tag) => Buffer.from(`\x01a${tag}`)),
   ...[10, 20, 30, 40, 50, 60, 85, 90].map((classId) => Buffer.from([0, classId])),

@@ -131,7 +131,7 @@ function piece(random: Random): Buffer {
   }
 }
 
-/** Reads what the node says. */
+/** Reads the node's answers. */
 class Answers implements FrameSink {
   connectionClose: number | null = null;
   isClosedInOrder = false;

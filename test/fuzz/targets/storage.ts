@@ -1,4 +1,7 @@
-/** What the stores keep beside the messages: state of queues, traces of commits, rows and entries of the metadata log. */
+/**
+ * Fuzzes the stored data other than messages: the state of queues, the traces of commits, and the rows and entries of
+ * the metadata log.
+ */
 import assert from 'node:assert/strict';
 import { isSealed, sealValue } from '../../../storage/database/checksum.ts';
 import {

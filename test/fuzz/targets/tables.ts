@@ -60,7 +60,7 @@ function credentialsOf(bytes: Buffer): void {
   if (typeof amqPlain !== 'string') assert.equal(typeof amqPlain.password, 'string');
 }
 
-/** `depth` tables or arrays, one inside the other. */
+/** Returns `depth` nested tables or arrays. */
 function nested(depth: number, tag: 'F' | 'A'): Buffer {
   let table: FieldTable = [];
   for (let level = 0; level < depth; level++) {

@@ -1,5 +1,5 @@
 /**
- * Runs most tests of this folder: an expensive client works while another client makes requests. Checks that
+ * The frame of most tests in this folder: an expensive client works while another client makes requests. Checks that
  * memory stays bounded and that the other client is served.
  */
 import assert from 'node:assert/strict';

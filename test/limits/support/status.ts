@@ -1,4 +1,4 @@
-/** What `status` says of a node with this data directory, as an operator gets it. */
+/** Returns the `status` of the node with this data directory, as an operator gets it. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Fields, numberOf, textsOf } from '../../../node/admin/admin-codec.ts';

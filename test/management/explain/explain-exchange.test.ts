@@ -1,4 +1,4 @@
-/** Unroutable keys: which ones an exchange remembers, which binding nearly matches, and who may see them. */
+/** Unroutable keys: which ones an exchange remembers, which binding nearly matches, and which users may see them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UNROUTABLE_RECENT_MS, UnroutableKeys } from '../../../node/broker/exchange/unroutable-keys.ts';

@@ -1,4 +1,6 @@
-/** `explain` over HTTP: who may ask, and the situations of a route, which are compared with real publishes. */
+/**
+ * `explain` over HTTP: the required permissions, and the situations of a route, which are compared with real publishes.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { addUser, startWithChannel } from '../messages/support.ts';

@@ -1,6 +1,4 @@
-/**
- * Situations of a queue, and what `explain queue` says first, or under its code.
- */
+/** The first finding of `explain queue`, or the finding with a given code, in each situation of a queue. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
@@ -345,7 +343,7 @@ for (const [what, change, severity, code, sentence] of situations) {
     const { findings } = explainQueue({ ...healthy, ...change });
     const finding = findings.find((candidate) => candidate.code === code);
     assert.deepEqual([finding?.severity, finding?.sentence], [severity, sentence]);
-    // What is wrong comes first, with advice; a healthy queue has nothing but notes.
+    // Problems come first and have advice. A healthy queue has only notes.
     if (severity === 'problem') assert.equal(findings[0]!.severity, 'problem');
     if (severity !== 'note') assert.notEqual(finding?.advice, '');
     if (severity === 'note')

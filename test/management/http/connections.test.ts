@@ -27,7 +27,7 @@ test('refused uploads, unfinished headers and idle connections are closed after 
   await idle.closed;
 });
 
-test('at the limit, a new connection replaces an idle one, but none with a request', async (t) => {
+test('at the limit, a new connection replaces an idle one, but never one with a request in progress', async (t) => {
   const { send } = await startServer(t);
   const idle = await send('');
   const busy = [];

@@ -15,7 +15,7 @@ function newTimeline() {
 const elected = (id: number, leader: string) =>
   ({ table: 'queues', before: { id, leader: 'a' }, after: { id, leader } }) as Change;
 
-test('leaders that move to one node at about the same time are one event, which each of the queues finds', () => {
+test('leaders that move to one node at about the same time are one event, which is listed for each of the queues', () => {
   const { world, timeline } = newTimeline();
   timeline.onChanges([elected(1, 'b'), elected(2, 'c'), elected(3, 'b'), elected(4, ''), elected(5, 'a')]);
   world.nowMs = 5000;

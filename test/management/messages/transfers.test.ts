@@ -128,7 +128,7 @@ test('a transfer needs its permissions and a request without mistakes', async (c
   assert.deepEqual([await drainTexts(channel, 'from'), await drainTexts(channel, 'to')], [['0', 'signed'], []]);
 });
 
-test('a slow move keeps its rate, is private, has no rival, and ends with its permission', async (context) => {
+test('a slow move keeps its rate, is hidden from other users, excludes a second transfer, and ends if its permission is revoked', async (context) => {
   const { api, channel } = await start(context, 2000);
   const [al, bo] = [await addUser(api, 'al', '.*', '.*'), await addUser(api, 'bo', '.*', '.*')];
   const startMs = performance.now();

@@ -1,4 +1,4 @@
-/** Who sees and closes connections, and what the closed client is told. */
+/** Which users see and close connections, and the reason that the closed client gets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually } from '../../support/wait-for.ts';

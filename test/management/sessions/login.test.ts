@@ -74,7 +74,7 @@ test('a change with a cookie needs the header of the UI and the same origin', as
   }
 });
 
-test('a session has the current tags, and ends for good with its password or user', async (t) => {
+test("a session has the user's current tags, and ends permanently if the password changes or the user is deleted", async (t) => {
   const { api } = await startApiNode(t);
   await api.ok('PUT', '/api/users/anna', ANNA);
   const { password_hash } = await api.ok('GET', '/api/users/anna');

@@ -1,4 +1,4 @@
-/** The counters that operators see are those of the work that a client did, also after it has left. */
+/** The counters that operators see match the work of a client, also after it has disconnected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from 'amqplib';

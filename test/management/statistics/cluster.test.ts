@@ -1,4 +1,4 @@
-/** Statistics of a cluster: what members count is added up, and those that do not answer are named. */
+/** Statistics of a cluster: the counts of all members are added, and members that do not answer are named. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
@@ -24,7 +24,7 @@ function clusterOf(own: Answer, peers: Readonly<Record<string, Answer>>): Cluste
   const view = {
     rows: (table: string) => (table === 'nodes' ? nodes : [{ vhost: '/', name: 'amq.direct' }]).values(),
     get: (_table: string, key: string) => ({ leader: QUEUES[key] }),
-  } as unknown as MetadataView; // what statistics read of it
+  } as unknown as MetadataView; // only the members that statistics read
   return new ClusterStatistics({
     nodeId: 'a',
     view,
@@ -54,7 +54,7 @@ function counted(columns: readonly string[], rows: readonly (readonly [string, r
   return { ...answer };
 }
 
-test('an exchange is counted by all members; the others are named', async () => {
+test('the counts of an exchange are added over the members that answer, and the other members are named', async () => {
   const columns = layouts.exchanges.columns;
   const statistics = clusterOf(() => counted(columns, [[EXCHANGE, [1, 2]]]), {
     b: () => counted(columns, [[EXCHANGE, [10, 20]]]),
@@ -90,7 +90,7 @@ test('only the leader of a queue is asked about it', async () => {
   assert.deepEqual(silentNodes, ['rabbit@down']);
 });
 
-test('all connections of a node are asked for in several questions', async () => {
+test('the connections of a node are requested in several parts', async () => {
   const pages: Readonly<Record<number, number | null>> = { [-1]: 4, 4: 9, 9: null };
   const statistics = clusterOf(
     (question) => {
@@ -104,7 +104,7 @@ test('all connections of a node are asked for in several questions', async () =>
   assert.deepEqual([...byKey.keys()], ['client -1', 'client 4', 'client 9']);
 });
 
-test('a range that makes too many samples is refused with the numbers', async () => {
+test('a range with too many samples is refused, and the error has the numbers', async () => {
   const statistics = clusterOf(() => assert.fail('nobody is asked'), {});
   const none = { lengths: null, messageRates: null, dataRates: null, nodeStats: null };
   for (const [ageSeconds, incrementSeconds] of [

@@ -42,7 +42,7 @@ export class FakeBroker {
     const definition = { id, vhost, name } as QueueDefinition; // the rest is not read
     const state = { counters: new QueueCounters(), readyCount: 0, unsettledCount: 0, consumerCount: 0, isLed: true };
     const queue = Object.assign(state, { id, definition });
-    this.topology.queuesById.set(id, { queue: queue as unknown as LiveQueue }); // as far as statistics read it
+    this.topology.queuesById.set(id, { queue: queue as unknown as LiveQueue }); // only the members that statistics read
     return queue;
   }
 
@@ -77,7 +77,7 @@ export class FakeBroker {
         channels.delete(channel.number);
         this.connections.removeChannel(connection, channel);
       },
-    } as unknown as FakeConnection; // as far as statistics read it
+    } as unknown as FakeConnection; // only the members that statistics read
     this.connections.add(connection);
     return connection;
   }

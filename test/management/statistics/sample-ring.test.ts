@@ -1,6 +1,6 @@
 /**
- * A ring answers like a list of all its samples, as far back as it reaches. Random pushes, extensions and moves between
- * stores of different sizes, compared with a simple model.
+ * Compares a ring with a list of all samples, for the period that the ring covers. The steps are random pushes,
+ * extensions, and moves between stores of different sizes.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -70,7 +70,7 @@ function check(ring: SampleRing, model: Model, nowMs: number): void {
   assert.ok(known > 0 || model.length === 0);
 }
 
-test('a store uses the memory of ended rings again', () => {
+test('a store reuses the memory of released rings', () => {
   const store = new SampleStore(WIDTH, 3);
   const rings = Array.from({ length: 50_000 }, () => new SampleRing(store));
   const { bytes } = store;

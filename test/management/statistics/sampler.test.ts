@@ -37,7 +37,7 @@ class World {
     this.broker.connections.endedCounters = this.sampler;
   }
 
-  /** One interval later, everything has been sampled. Returns the number of slices. */
+  /** Advances by one interval and samples everything. Returns the number of slices. */
   pass(isMemoryLow = false): number {
     this.nowMs += INTERVAL_MS;
     return [...this.sampler.pass(this.nowMs, isMemoryLow)].length + 1;
@@ -59,7 +59,7 @@ class World {
   }
 }
 
-test('a rate is the change between the last two samples, a value is the present one', () => {
+test('a rate is the change between the last two samples, and a value is the current one', () => {
   const world = new World();
   const queue = world.broker.addQueue('/', 'q');
   world.pass();
@@ -94,7 +94,7 @@ test('a history has the samples of the last minute, newest first, with their ave
     avgRate: 2,
   });
   assert.equal(world.queue('q', 600).messageStats!['publish']!.samples!.length, 13, 'the rest is not known');
-  // It was looked at: its history becomes longer.
+  // The request has extended its history.
   for (let i = 0; i < 10; i++) {
     queue.counters.publish += 5;
     world.pass();
@@ -102,7 +102,7 @@ test('a history has the samples of the last minute, newest first, with their ave
   assert.equal(world.queue('q', 600).messageStats!['publish']!.samples!.length, 23);
 });
 
-test('a queue that rests has the same value all the time, also after its samples were dropped', () => {
+test('an idle queue has a constant value, also after its samples were dropped', () => {
   const world = new World();
   const queue = world.broker.addQueue('/', 'q');
   world.pass();
@@ -115,7 +115,7 @@ test('a queue that rests has the same value all the time, also after its samples
   assert.equal(world.queue('q').messageStats!['publish']!.rate, 2);
 });
 
-test('totals keep what was done by channels, connections and vhosts that are gone', () => {
+test('totals include the work of channels, connections and vhosts that no longer exist', () => {
   const world = new World();
   const first = world.broker.connect('a');
   const channel = first.open();
@@ -161,7 +161,7 @@ test('ten thousand queues are sampled in many slices, and those that were never 
   assert.deepEqual([world.sampler.queues.count, world.sampler.queues.bytes], [0, 0]);
 });
 
-test('a deleted queue leaves nothing', () => {
+test('a deleted queue leaves no samples', () => {
   const world = new World();
   world.broker.addQueue('/', 'q').counters.publish = 1;
   world.pass();

@@ -77,7 +77,7 @@ class Walk extends Model {
     else this.reconnect();
   }
 
-  /** An MQTT 5 refusal ends the promise for a message, even if its PUBREC is lost. */
+  /** After an MQTT 5 refusal, the broker guarantees nothing for the message, even if its PUBREC is lost. */
   override delete(packetId: number, done: () => void): void {
     const number = this.inFlight.get(packetId);
     if (this.isVersion5 && typeof number === 'number') this.refused.add(number);

@@ -70,7 +70,7 @@ test('a journal does not open while another connection consumes it or holds one 
   assert.deepEqual((await bench.open()).rows, []);
 });
 
-test('a late record of a former connection is void, also if its successor has not seen it', async () => {
+test('a late record of a former connection is ignored, even if its successor has not seen it', async () => {
   const bench = new Bench();
   (await bench.open()).log.close();
   const { log } = await bench.open();

@@ -163,14 +163,14 @@ function within(frame: Buffer): Uint8Array {
 }
 
 for (const { name, values, encode, decode } of CODECS) {
-  test(`${name}: what is sent is what is read`, () => {
+  test(`${name}: decoding returns the message that was sent`, () => {
     fc.assert(
       fc.property(values, (value) => assert.deepEqual(decode(within(encode(value))), plain(value))),
       { numRuns: 200 },
     );
   });
 
-  test(`${name}: changed bytes are read as something, or refused with a RangeError`, () => {
+  test(`${name}: changed bytes are decoded, or refused with a RangeError`, () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(values, changes, fc.option(fc.nat()), (value, spots, cut) => {
@@ -189,7 +189,7 @@ for (const { name, values, encode, decode } of CODECS) {
   });
 }
 
-test('a snapshot in parts is the snapshot, and parts that claim too much are refused', () => {
+test('the parts of a snapshot add up to the snapshot, and parts with an excessive length are refused', () => {
   const whole = Buffer.from(Array.from({ length: 500_000 }, (_, i) => i & 255));
   const parts: Uint8Array[] = [];
   for (let at = 0; at < whole.length; at += raft.SNAPSHOT_PART_BYTES) {
@@ -212,7 +212,7 @@ test('a snapshot in parts is the snapshot, and parts that claim too much are ref
   );
 });
 
-test('a frame of a later version, a list that can not be, and bytes behind the end are named', () => {
+test('errors name a later version, an impossible list length, and trailing bytes', () => {
   const frame = members.encodeAlive({ incarnation: 1, appliedIndex: 2, number: 3, isDiskStalled: false });
   const later = Buffer.from(frame);
   later[1] = 2;

@@ -308,7 +308,7 @@ test('a frame with another version is refused with its number, and so is a body 
 });
 
 // Above 2^53, adding one returns the same number, so a loop over 2049 publishes would never end.
-test('a number that is too large to count on is refused', () => {
+test('a number that is too large to increment is refused', () => {
   const published = '03' + '0000000000000017' + '01' + '00ff000000000008' + '00000801';
   const frame = Buffer.from(`4d0${QUEUE_FRAME_VERSION}${published}`, 'hex');
   assert.throws(() => new QueueAnswerReader(recorder<QueueAnswerHandler>([])).read(frame), /^RangeError: the number/);

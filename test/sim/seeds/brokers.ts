@@ -1,6 +1,4 @@
-/**
- * Seeds that have found a bug. What a seed does changes with the scenario, so the text describes the bug.
- */
+/** Seeds that have found a bug. The effect of a seed changes with the scenario, so each entry describes the bug. */
 export const BROKER_SEEDS: readonly { readonly seed: number; readonly found: string }[] = [
   { seed: 2, found: 'a node-down of a former life ended what the next one had begun: its queues waited for ever' },
   { seed: 4, found: 'a leader asked twice whether it leads gave back what was on its way to clients' },

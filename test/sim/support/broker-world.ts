@@ -2,8 +2,8 @@
  * A world of complete brokers. Clients on every node publish to replicated queues and consume from them while
  * faults happen.
  *
- * Brokers use promises for some tasks, so this world runs asynchronously: while a promise is open, it can
- * continue between two events. The same seed still produces the same events.
+ * Brokers use promises for some tasks, so this world is asynchronous: pending promises can run between two events. The
+ * same seed still produces the same events.
  *
  * It checks, in addition to MetadataWorld and the Ledger: each queue and epoch has one leader; all confirmed
  * messages are on the disks of all in-sync replicas; settled messages do not return; at rest, the replicas of
@@ -87,7 +87,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     await this.liveUntil(() => false, forMs, null);
   }
 
-  /** @param what the error if it does not become true; null: this is no error */
+  /** @param what the error text if the condition stays false; null if that is not an error */
   async liveUntil(isDone: () => boolean, withinMs: number, what: string | null): Promise<void> {
     const untilMs = this.events.nowMs + withinMs;
     let lookAtMs = this.events.nowMs;

@@ -65,7 +65,7 @@ export class Copy {
   readonly holds = new Set<string>();
   /** The last one of `holds`. An earlier delivery may be settled after a later one. */
   lastHold = '';
-  /** A client that had it has accepted it. Later deliveries may have been in transit for a long time. */
+  /** Whether a client has accepted it. Deliveries that arrive later may have been in transit for a long time. */
   wasAccepted = false;
   /** The client that has it, or has settled it. */
   holder: SimConnection | null = null;
@@ -202,8 +202,8 @@ export class Ledger {
       const { deadLetters } = copy.plan;
       const isDying =
         copy.settled === 'rejected' || (deadLetters !== null && copy.deliveries.has(deadLetters)) || !isAtHome;
-      // The log of a full queue that refuses messages does not contain the refused ones. So a repetition is
-      // accepted, and marked.
+      // A full queue does not log the messages that it refuses. It may therefore accept a repetition, which is marked
+      // as redelivered.
       const mayRefuse = copy.plan.arguments.some(([name]) => name === 'x-overflow');
       const isExcused =
         wasAway || isDying || mayRefuse || copy.plan.mayLose === true || this.wasUnsure(copy, queueName);
@@ -237,9 +237,10 @@ export class Ledger {
   }
 
   /**
-   * Returns whether a repeated delivery is allowed: the message was delivered before it was committed, as far
-   * as its publisher knew, and then its leader ended (rule 8). Or its leader ended together with the settle
-   * of a delivery without acknowledgement, which no client can repeat.
+   * Returns whether a repeated delivery is allowed. There are two cases:
+   * - The message was delivered before its publisher got a confirm, and then its leader ended (rule 8).
+   * - The message was delivered without acknowledgement, and its leader ended before the settle was committed. No
+   *   client can repeat that settle.
    */
   private wasUnsure(copy: Copy, queueName: string): boolean {
     if (copy.plan.type !== 'classic') return false;

@@ -225,7 +225,7 @@ export class MetadataWorld implements MetadataPartEvents {
       .map(({ nodeId }) => nodeId);
   }
 
-  /** Checks that every node has the change that this node considers alive and not behind. */
+  /** Checks that the change has reached every node that this node considers alive and not behind. */
   private checkEverywhere(part: MetadataPart, name: string, isThere: boolean): void {
     const { metadata } = part.member;
     for (const row of metadata.view.rows('nodes')) {
@@ -307,10 +307,10 @@ export class MetadataWorld implements MetadataPartEvents {
     this.events.after(DIGEST_EVERY_MS, () => this.digest());
   }
 
-  /** Checks that a node that is silent according to the controller knows that it holds no lease (rule 39). */
+  /** Checks rule 39: if the controller considers a node silent, that node holds no lease. */
   private checkLeases(controller: MetadataPart): void {
     const { liveness } = controller.member;
-    // not the controller any more, without knowing it
+    // it has lost the role of controller and does not know it yet
     if (!liveness.isLeaseHeld(controller.process.clock.monotonicMs())) return;
     // It may have lost its role a moment ago. Then its opinion does not matter, and another controller grants
     // the leases.

@@ -61,7 +61,7 @@ export class ReplicaClient {
     this.random = random;
   }
 
-  /** Changes to another leader, and repeats what it may not have. */
+  /** Switches to another leader, and repeats the requests that this leader may lack. */
   attach(leadership: Leadership | null): void {
     if (this.leadership !== null) this.leadership.client = null;
     this.leadership = leadership;

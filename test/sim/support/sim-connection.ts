@@ -9,7 +9,7 @@ import type { Session } from '../../../node/broker/session.ts';
 import { FakeRights } from '../../broker/support/world.ts';
 import type { BrokerPart } from './broker-part.ts';
 
-/** The same as in channels. */
+/** The same value as in AMQP channels. */
 const MOVED_RETRY_MS = 50;
 const MOVED_RETRIES_MAX = 100;
 

@@ -59,7 +59,7 @@ export class SimDepartures {
     });
   }
 
-  /** Returns whether the node itself considers its data moved. */
+  /** Returns whether the node considers the move of its data complete. */
   private isEmpty({ process, metadata }: BrokerPart): boolean {
     const { view } = metadata.member.metadata;
     if (view.get('nodes', process.nodeId)?.drain?.isLeaving !== true) return false;

@@ -1,8 +1,7 @@
 /**
- * A Warren as a process of its own, as an operator starts it, so that it can be
- * killed: `bin/warren` with a data directory, found through its ready file. One
- * that marks its commits, and one of which a test wants the build it belongs to
- * itself, run the same `main` from the built test files.
+ * Runs Warren in a separate process, so that a test can kill it. By default, this is `bin/warren` with a data
+ * directory, and its ready file provides the ports. To mark commits, or to use the tests' own build, it runs the same
+ * `main` from the built test files.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,23 +23,23 @@ export interface WarrenProcessOptions {
   readonly dataDir: string;
   /** Keys and values as in rabbitmq.conf. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** Where it writes whether a commit is under way: `1` before each, `0` after it. Null: not asked. */
+  /** A file that contains `1` during a commit and `0` after it. Null for no such file. */
   readonly commitMarkerFile?: string;
   /** Runs the code that was built together with the test, instead of `bin/warren`. */
   readonly isOwnBuild?: boolean;
   /** `bin/warren` of another build. */
   readonly program?: string;
-  /** More of its command line. */
+  /** Additional command line arguments. */
   readonly words?: readonly string[];
-  /** Keeps nothing: `dataDir` only says where the ready file may lie beside. */
+  /** Stores no data. `dataDir` then only determines the location of the ready file. */
   readonly isEphemeral?: boolean;
-  /** For Node itself, such as a limit of its heap. */
+  /** Flags for Node.js, such as a heap limit. */
   readonly nodeFlags?: readonly string[];
-  /** Beside what this process has. */
+  /** Variables in addition to those of this process. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Where both its outputs go instead of to `output`: a file or device. */
+  /** A file or device that receives standard output and standard error instead of `output`. */
   readonly outputFile?: string;
-  /** Words before Node's own: a program that starts it within some limit. */
+  /** A command prefix that launches Node.js, for example with a resource limit. */
   readonly launcher?: readonly string[];
 }
 
@@ -67,17 +66,17 @@ export class WarrenProcess {
     return { host: '127.0.0.1', port: this.found.ports.amqp };
   }
 
-  /** Its ready file: what warrenctl needs to reach it. */
+  /** The path of its ready file, with which warrenctl can reach it. */
   get ready(): Ready {
     return this.found;
   }
 
-  /** The process that serves, whatever started it. */
+  /** The id of the node's process, which may differ from that of its launcher. */
   get pid(): number {
     return this.found.pid;
   }
 
-  /** The last of what it said on both outputs. */
+  /** The end of its standard output and standard error. */
   get output(): string {
     return this.said;
   }
@@ -123,13 +122,13 @@ export class WarrenProcess {
     }
   }
 
-  /** As if the program that reads its outputs had ended. */
+  /** Closes its output pipes, as if their reader had ended. */
   endReader(): void {
     this.child.stdout?.destroy();
     this.child.stderr?.destroy();
   }
 
-  /** `kill -9`: no good-bye, no flush. */
+  /** Sends `kill -9`, so the process can't close connections or flush data. */
   async kill(): Promise<void> {
     await this.end('SIGKILL');
   }
@@ -173,7 +172,7 @@ function builtFile(name: string): string {
   return fileURLToPath(new URL(name, import.meta.url));
 }
 
-/** Null while there is none: the file may be there and not yet complete. */
+/** Returns null if the file is missing or not completely written yet. */
 function readyOf(readyFile: string): Ready | null {
   if (!existsSync(readyFile)) return null;
   try {

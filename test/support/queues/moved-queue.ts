@@ -25,8 +25,8 @@ import { type Emit, WrappedQueue } from './wrapped-queue.ts';
 /** One in this many publishes and questions is answered with `moved`. */
 const ONE_IN = 8;
 /**
- * Number of refused questions after which the missing repetitions are given up, because a closed publisher
- * never repeats.
+ * Number of refused questions after which the queue stops waiting for repetitions, because a closed publisher never
+ * repeats.
  */
 const PATIENCE = 50;
 

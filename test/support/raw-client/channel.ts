@@ -199,8 +199,8 @@ export class RawChannel {
   }
 
   /**
-   * Checks that nothing has arrived and that nothing is on its way from this channel or the queue. It asks
-   * both a question: everything that they have sent before arrives ahead of the answers.
+   * Checks that nothing has arrived and that nothing is on its way from this channel or the queue. It sends a request
+   * to both, because their answers arrive after everything that they sent earlier.
    */
   async expectSilence(queue: string | null = null): Promise<void> {
     if (queue !== null) await this.inspect(queue);

@@ -2,8 +2,8 @@
  * A connection to a broker at the level of frames. Sends any bytes, and sorts the received ones into protocol
  * headers, heartbeats, and methods (with their content) by channel.
  *
- * It sends nothing by itself and hides nothing: heartbeats, close-ok and flow are the task of the test. Every
- * wait has a deadline. The handshake is in connect.ts, operations on a channel are in channel.ts.
+ * It does nothing automatically, so the test must handle heartbeats, close-ok and flow. Every wait has a deadline. The
+ * handshake is in connect.ts, operations on a channel are in channel.ts.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

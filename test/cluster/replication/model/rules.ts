@@ -1,7 +1,6 @@
 /**
- * The rules that a walk can disable, one at a time. A check that finds nothing without a rule proves nothing
- * with it. The names are those of the table in replication-rules. Where production code implements the rule,
- * `plant` replaces the method in the objects of this world only.
+ * The rules that a walk can disable, one at a time. If the walks pass without a rule, they do not test that rule. Where
+ * production code implements the rule, `plant` replaces the method in the objects of this world only.
  */
 import type { EpochHistory } from '../../../../cluster/replication/epoch-history.ts';
 import type { FollowerLog } from '../../../../cluster/replication/follower-log.ts';

@@ -57,8 +57,8 @@ export class Truth {
   }
 
   /**
-   * Returns whether a leader after epoch `by` began without the message at this position, so that it was
-   * never committed.
+   * Returns whether a leader after epoch `by` began without the message at this position. If so, the message was never
+   * committed.
    */
   wasLost({ epoch, position }: Place, by: number): boolean {
     for (const [leaderEpoch, has] of this.logs) if (leaderEpoch > by && !has(epoch, position)) return true;
@@ -107,14 +107,16 @@ export class Truth {
     }
   }
 
-  /** A member leads that may lack messages. The members with which it was not compared still have them. */
+  /**
+   * Records that a member leads which may lack messages. The members that were not compared with it still have them.
+   */
   suspend(onDisk: ReadonlyMap<number, number>, live: ReadonlyMap<number, number>): void {
     const before = [...this.confirmed].filter((id) => this.isKept(id));
     this.forget(onDisk, live);
     for (const id of before) if (!this.confirmed.has(id)) this.suspended.add(id);
   }
 
-  /** A member with these messages leads. */
+  /** Records that a member which has these messages leads. */
   resume(live: ReadonlyMap<number, number>): void {
     for (const id of [...this.suspended]) {
       if (!live.has(id)) continue;
