@@ -2,8 +2,8 @@
 //
 //   node detach.mjs PROGRAM [ARGUMENT...]
 //
-// Returns when the node serves. If the start fails, it has the node's error message and exit code. What the node
-// writes to the console afterwards is discarded.
+// Returns when the node serves. If the start fails, it prints the node's error message and returns its exit code. What
+// the node writes to the console afterwards is discarded.
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 

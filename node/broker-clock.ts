@@ -54,5 +54,5 @@ export class BrokerClock {
   };
 }
 
-/** setTimeout's own limit is 2^31 ms; an early call is harmless. */
+/** The limit of setTimeout is 2^31 ms. An early call is harmless. */
 const TIMEOUT_MAX_MS = 2 ** 30;

@@ -40,7 +40,7 @@ export async function openDiskStores(
   try {
     return await openIn(dataDir, options, turn, note);
   } catch (error) {
-    await closeAll(dataDir); // a fault or damage: nothing may stay locked
+    await closeAll(dataDir); // a fault or damage: release all locks
     throw error;
   }
 }

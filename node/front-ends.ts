@@ -44,7 +44,7 @@ import type { ServerTls } from './tls/server-tls.ts';
 import type { TrustStore } from './tls/trust-store.ts';
 import { warrenVersion } from './version.ts';
 
-/** Clients have this long to answer connection.close; then the sockets end with the process. */
+/** How long clients have to answer connection.close. After that, their sockets close when the process ends. */
 const CLOSE_MS_MAX = 3000;
 const NO_LISTENER = 'no listener for AMQP or MQTT is open; set listeners.tcp.default or listeners.ssl.default';
 

@@ -77,7 +77,7 @@ export interface RunningNode {
   readonly ports: NodePorts;
   /** Null without an admin service, or when the cookie came from the environment. */
   readonly cookieFile: string | null;
-  /** Everything confirmed is on disk when it resolves. A second call gives the same promise. */
+  /** Resolves when all confirmed messages are on disk. A second call returns the same promise. */
   stop(): Promise<void>;
 }
 

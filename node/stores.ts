@@ -51,7 +51,7 @@ export interface NodeStores {
   readonly timeNotes: TimeNotes;
   readonly writeBufferBytes: number;
   readonly messages: MessageStore;
-  /** Logs of queues that have a record of their replicas; written with `messages`. */
+  /** The logs of queues that have a record of their replicas. They share the commits of `messages`. */
   readonly replicas: ReplicaStore;
   readonly raft: RaftStore;
   /** Detects a disk that does not complete its writes. */

@@ -57,7 +57,7 @@ const CATCH_UP_MS_MAX = 2000;
 const REMEMBERED = 64;
 
 export interface LivenessEvents {
-  /** A node's disk has stopped taking writes, or takes them again. */
+  /** Called when a node's disk stalls or recovers. */
   onDiskStalled(nodeId: string, isStalled: boolean): void;
 }
 

@@ -10,7 +10,7 @@
  * member first. Replicas on a node that leaves the cluster are moved in the same way, even if they are the
  * only ones.
  *
- * Source: semantics 1.12 (RabbitMQ 3.13's mirroring); replication rules 11, 14.
+ * Source: the mirroring policies of RabbitMQ 3.13; replication rules 11, 14.
  */
 import { findField } from '../../proto/amqp091/field-table.ts';
 import { singleReplicaRecord } from './apply-replication.ts';

@@ -13,7 +13,10 @@ import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
 import type { PermissionKind, Rights } from './access.ts';
 import { expandVariables } from './topic-variables.ts';
 
-/** Verdicts and compiled patterns kept at a time; a full cache is emptied. Routing keys come from clients. */
+/**
+ * Maximum number of cached verdicts and compiled patterns. A full cache is emptied. The limit is needed because clients
+ * choose the routing keys.
+ */
 const VERDICTS_MAX = 20_000;
 const PATTERNS_MAX = 2_000;
 

@@ -22,7 +22,7 @@ export function adminChallenge(clientNonce: Uint8Array, serverNonce: Uint8Array)
 
 /** The challenges and tokens of one connection with their expiry times, oldest first. */
 interface Given {
-  /** By nonces; used once. */
+  /** Open challenges by nonce. Each can be used once. */
   readonly challenges: Map<string, number>;
   readonly tokens: Map<string, number>;
 }

@@ -71,7 +71,7 @@ function answer(queue: Queue, put: (queue: Queue, sink: QueueReplySink) => void)
   });
 }
 
-/** The queue says `in use` or `not empty` at the end of its text. */
+/** The queue's error text ends with `in use` or `not empty`. */
 function refusalOf(text: string): AdminRefusal {
   if (text.endsWith('in use')) return new AdminRefusal('in-use', 'Queue is in use');
   if (text.endsWith('not empty')) return new AdminRefusal('not-empty', 'Queue is not empty');

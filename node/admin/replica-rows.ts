@@ -18,7 +18,7 @@ export interface ReplicaRow {
   readonly isInSync: boolean;
   /** The replica's node runs, as seen from this node. */
   readonly isRunning: boolean;
-  /** Share of the log that it has, 0 to 1; null: not known here. */
+  /** The share of the log that the replica has, from 0 to 1. Null if this node does not know it. */
   readonly synced: number | null;
   /** Committed entries of the log that it lacks; null: not known here. */
   readonly lag: number | null;
@@ -64,7 +64,7 @@ export class ReplicaRows {
   }
 }
 
-/** RabbitMQ calls a queue mirrored when a policy says so, also where there is no other node. */
+/** RabbitMQ calls a queue mirrored if a policy says so, even if there is no other node. */
 export function isMirrored(
   { type, owner }: QueueDefinition,
   policy: Readonly<Record<string, unknown>>,

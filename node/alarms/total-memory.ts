@@ -1,9 +1,7 @@
 /**
- * How much memory this process may use: the machine's, or less when a
- * container's limit (control groups, version 2 or 1) says so.
- *
- * Source: Linux, admin-guide/cgroup-v2 (memory.max) and cgroup-v1/memory
- * (memory.limit_in_bytes).
+ * Returns how much memory this process may use: the memory of the machine, or the lower limit of a container (control
+ * groups, version 2 or 1).
+ * Source: Linux, admin-guide/cgroup-v2 (memory.max) and cgroup-v1/memory (memory.limit_in_bytes).
  */
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';

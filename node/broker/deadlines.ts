@@ -16,7 +16,7 @@ export class DeadlineHeap implements Deadlines {
   private readonly wake: (atMonotonicMs: number) => void;
   private isAdvancing = false;
 
-  /** @param wake called when the earliest deadline has become earlier, not from inside `advance` */
+  /** @param wake called when the earliest deadline moves to an earlier time, except during `advance` */
   constructor(wake: (atMonotonicMs: number) => void) {
     this.wake = wake;
   }

@@ -107,7 +107,7 @@ export class MessageValidator {
     );
   }
 
-  /** In RabbitMQ's order: reply-to, user id, expiration, CC and BCC, delivery mode. */
+  /** The checks run in RabbitMQ's order: reply-to, user id, expiration, CC and BCC, delivery mode. */
   private check(bytes: Buffer, scan: PropertyScan): Refusal | Admission {
     let replyTo: string | null = null;
     if (scan.replyToStart >= 0 && bytes.toString('utf8', scan.replyToStart, scan.replyToEnd) === REPLY_NAME) {

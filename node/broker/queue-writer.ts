@@ -171,7 +171,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
       target.buffer(token, message);
       return PublishOutcome.pending;
     }
-    // Counted before the call: an answer to an earlier token may come from inside it.
+    // Count before the call, because the call may deliver the answer to an earlier token.
     target.outstanding++;
     const told = target.destination.queue.publish(message, this, token);
     if (told === PublishOutcome.pending) return told;

@@ -27,7 +27,7 @@ export function isReplyName(name: string): boolean {
   return name.startsWith(ADDRESS_PREFIX);
 }
 
-/** Where a reply goes, here or on another node. */
+/** The target of a reply, on this node or on another one. */
 export interface ReplyTarget {
   /** Number of the last routing pass that reached this target. Prevents duplicates. */
   visit: number;
@@ -45,7 +45,7 @@ export interface DistantReplies {
 export class ReplyDestination implements ReplyConsumer, ReplyTarget {
   readonly address: string;
   visit = 0;
-  /** Replies dropped because the client did not take them. */
+  /** The number of replies that were dropped because the client did not read them. */
   dropped = 0;
   private readonly directory: ReplyDirectory;
   private readonly consumer: ConsumerSink;

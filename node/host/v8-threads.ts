@@ -41,7 +41,7 @@ export function lowerV8Threads(): readonly number[] {
 function threadsInOrder(): number[] {
   const ids: number[] = [];
   try {
-    const folder = opendirSync('/proc/self/task'); // readdir would sort names: "999" after "1000"
+    const folder = opendirSync('/proc/self/task'); // readdir would sort as text: "999" after "1000"
     for (let entry = folder.readSync(); entry !== null; entry = folder.readSync()) ids.push(Number(entry.name));
     folder.closeSync();
   } catch {

@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 
-/** The range ended before the value did. */
+/** Thrown when the range ends in the middle of a value. */
 export class EndOfBytes extends Error {
   constructor(wantedBytes: number, at: number, end: number) {
     super(`${wantedBytes} bytes wanted at offset ${at}, the range ends at ${end}`);

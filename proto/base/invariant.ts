@@ -3,7 +3,7 @@
  * and restart, and never log the error and continue.
  */
 
-/** A condition that our own code guarantees did not hold. */
+/** Thrown when a condition that our own code guarantees does not hold. */
 export class InvariantViolation extends Error {
   constructor(text: string) {
     super(`invariant violated: ${text}`);

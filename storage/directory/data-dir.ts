@@ -94,10 +94,10 @@ export async function openDataDir(path: string, options: DataDirOptions): Promis
   const lock = await lockDataDir(path);
   const opened: KeyValueDatabase[] = [lock];
   try {
-    await lowerBackgroundThread(lock); // the first and smallest database, so nothing else starts that thread
+    await lowerBackgroundThread(lock); // this is the first and smallest database, so its opening starts that thread
     return await openLocked(path, options, opened);
   } catch (error) {
-    // fault or refusal: nothing may stay locked
+    // fault or refusal: release all locks
     for (const database of opened.reverse()) await closeDatabase(database);
     throw error;
   }

@@ -34,7 +34,7 @@ export class LinkHealth {
   private readonly clock: Clock;
   private readonly timings: HealthTimings;
   private readonly linkByNode: ReadonlyMap<string, PeerLink>;
-  /** By node: when a link with it last ended in silence. */
+  /** By node: the last time that a link to it ended because of silence. */
   private readonly silentAtMs = new Map<string, number>();
   /** By node: when a link with it last ended because its bulk connection delivered nothing. */
   private readonly stalledAtMs = new Map<string, number>();

@@ -34,7 +34,7 @@ function gateServer(server: Http2Server, gate: StreamGate): void {
   });
 }
 
-/** Ends the connection of a stream, and with it the stream. */
+/** Closes the connection of a stream, which also ends the stream. */
 export function cut(stream: ServerHttp2Stream): void {
   stream.on('error', () => {}); // errors of the connection that ends here
   stream.session?.destroy();

@@ -18,7 +18,7 @@ export interface StreamSink {
   onClosed(reason: string): void;
 }
 
-/** How long the last message of a stream may take to leave before its connection is cut. */
+/** How long the last message of a stream may take to be sent before the connection is destroyed. */
 const LAST_MESSAGE_MS = 500;
 
 export class PeerStream {

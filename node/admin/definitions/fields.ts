@@ -44,7 +44,7 @@ export class FieldReader {
     return value;
   }
 
-  /** A comma-separated text in old exports, a list in new ones. */
+  /** Old exports have a comma-separated text, and new ones a list. */
   tags(value: unknown): readonly string[] {
     if (value === undefined || value === null || value === '') return [];
     if (typeof value === 'string') return value.split(/[, ]+/).filter((tag) => tag !== '');

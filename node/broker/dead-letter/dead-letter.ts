@@ -87,7 +87,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     return this.isWriterOpen && this.patient.isOpen;
   }
 
-  /** Dead letters that some target has still to answer. */
+  /** The number of dead letters for which a target has not answered yet. */
   get pendingCount(): number {
     return this.writer.pendingCount + this.patient.pendingCount;
   }

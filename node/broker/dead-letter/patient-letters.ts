@@ -18,7 +18,7 @@ const REFUSED_BYTES_MAX = 64 * 1024 * 1024;
 interface Letter {
   readonly sink: DeadLetterSink;
   readonly token: number;
-  /** Targets that have not taken it. */
+  /** The targets that have not accepted the dead letter yet. */
   missing: number;
 }
 
@@ -41,7 +41,7 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
   private wasOpen = true;
   private lastToken = 0;
 
-  /** @param onRoom `isOpen` is true again */
+  /** @param onRoom called when `isOpen` becomes true again */
   constructor(context: QueueWriterContext, onRoom: () => void) {
     this.context = context;
     this.writer = new QueueWriter(context, this);

@@ -32,7 +32,7 @@ class TrieNode {
   star: TrieNode | null = null;
   hash: TrieNode | null = null;
   bucket: Bucket | null = null;
-  /** Number of the step that last entered this node. */
+  /** The number of the last matching step that visited this node. */
   step = 0;
 
   constructor(parent: TrieNode | null, word: number) {

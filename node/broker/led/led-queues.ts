@@ -30,7 +30,7 @@ export interface LedQueuesContext {
   forgetClients(queueId: number): void;
 }
 
-/** A node whose clients use queues that are led here. */
+/** A node whose clients use queues that this node leads. */
 export interface LeadAsker {
   reply(request: number, reply: QueueReply): void;
 }
@@ -110,7 +110,7 @@ export class LedQueues implements LeadershipListener {
     this.answer(queueId);
   }
 
-  /** Answered `leading` when the queue can be used in that epoch, `moved` when it will not be here. */
+  /** The answer is `leading` when the queue can be used in that epoch, and `moved` if this node will not lead it. */
   ask(asker: LeadAsker, request: number, queueId: number, epoch: number): void {
     const ask = { asker, request, epoch };
     if (this.tell(queueId, ask)) return;

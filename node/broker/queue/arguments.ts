@@ -263,7 +263,7 @@ function argument(
   return { name, policyKey, kind, types, check };
 }
 
-// Checks: each gives the Erlang term that RabbitMQ prints.
+// The checks. Each returns the Erlang term that RabbitMQ prints.
 
 function anything(): null {
   return null;

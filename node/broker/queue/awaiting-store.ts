@@ -63,7 +63,7 @@ export class AwaitingStore {
   }
 
   private answer(item: QueuedMessage, outcome: PublishOutcome): void {
-    // The entry layer must not know who publishes: only this class writes and reads the field.
+    // The entry layer must not know the type of publishers. Only this class writes and reads the field.
     const sink = item.sink as PublishSink | null;
     if (sink === null) return;
     item.sink = null;

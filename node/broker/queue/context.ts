@@ -38,7 +38,7 @@ export interface DeadLetters {
   ): void;
   /** False while too many dead letters are in flight. Sources should then wait. */
   readonly isOpen: boolean;
-  /** Tells the sink once when it is open again. */
+  /** Notifies the sink once when there is room again. */
   waitForRoom(sink: DeadLetterSink): void;
   /** True for the sink with which dead letters themselves are published. */
   isOwn(sink: PublishSink): boolean;
@@ -58,12 +58,14 @@ export interface QueueOwner {
 
 /** Calls `advance` of each item at its deadline. An item must tolerate an earlier call. */
 export interface Deadlines {
-  /** @param atMonotonicMs absolute, on the monotonic clock; Infinity for none. Replaces the former one of this item. */
+  /**
+   * @param atMonotonicMs a time on the monotonic clock, or Infinity for none. It replaces the item's previous deadline.
+   */
   set(item: DeadlineItem, atMonotonicMs: number): void;
 }
 
 export interface DeadlineItem {
-  /** Owned by Deadlines: its place in the heap, -1 when not in it. Starts -1. */
+  /** The item's index in the heap, or -1 if it is not in the heap. Only Deadlines changes it. */
   deadlineIndex: number;
   deadlineAtMs: number;
   advance(monotonicMs: number): void;
@@ -86,7 +88,7 @@ export interface QueueContext {
 }
 
 export interface QueueMemoryLimits {
-  /** Content of one queue's ready messages kept in memory, head and tail together. */
+  /** The limit for the content of one queue's ready messages in memory, at head and tail together. */
   readonly windowBytesMax: number;
   /** Publishers are paused when this many bytes wait for the disk. */
   readonly unwrittenBytesMax: number;

@@ -88,7 +88,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     else this.begin(item, reason);
   }
 
-  /** The log has stored something. */
+  /** Called when the log has stored a commit. */
   onStored(): void {
     if (this.uncommitted.length === 0) return;
     const items = this.uncommitted;
@@ -161,7 +161,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.beginWaiting();
   }
 
-  /** A turn has ended. */
+  /** Called at the end of a turn. */
   nextTurn(): void {
     const wasFull = this.isFull;
     this.begunThisTurn = 0;

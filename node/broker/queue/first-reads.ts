@@ -18,7 +18,7 @@ export class FirstReads {
   private count = 0;
   private lastMs = 0;
 
-  /** @returns when the queue may read; `nowMs` for at once */
+  /** @returns the time at which the queue may read; `nowMs` means immediately */
   plan(nowMs: number): number {
     if (nowMs - this.countingSinceMs >= REST_MS) {
       this.countingSinceMs = nowMs;

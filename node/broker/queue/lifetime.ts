@@ -13,7 +13,7 @@ import type { Waiters } from './waiters.ts';
 const RETRY_MS = 1000;
 
 export interface LifetimeQueue extends Queue {
-  /** Sets its deadlines anew at the end of this turn. */
+  /** Makes the queue recalculate its deadlines at the end of this turn. */
   wake(): void;
   readonly waiters: Waiters;
 }
@@ -58,7 +58,7 @@ export class Lifetime {
     this.isInUse = isInUse;
   }
 
-  /** The last consumer of an auto-delete queue has gone. */
+  /** Called when the last consumer of an auto-delete queue has ended. */
   endUnused(): void {
     this.ask('unused');
   }

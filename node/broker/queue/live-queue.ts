@@ -8,7 +8,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { QueueSettings } from './arguments.ts';
 import type { Queue } from './queue.ts';
 
-/** The definition part of the one policy that applies (operator policy already merged in), null for none. */
+/** The definition of the policy that applies, merged with the operator policy. Null if no policy applies. */
 export type EffectivePolicy = Readonly<Record<string, unknown>> | null;
 
 export interface LiveQueue extends Queue {
@@ -23,7 +23,7 @@ export interface LiveQueue extends Queue {
 
   /** Makes recovered messages ready and starts the deadlines. Called once, before any other call. */
   start(): void;
-  /** The definition or the policy that applies has changed: takes effect at once (behaviour 151). */
+  /** Applies a changed definition or policy immediately (behaviour 151). */
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void;
   /** Informs consumers, publishers and waiting requests, and removes the log. Later calls have no effect. */
   onDeleted(): void;

@@ -19,7 +19,7 @@ type Shard = Map<number, QueuedMessage>;
 export class PositionMap {
   private first = new LazyMap<number, QueuedMessage>();
   private firstAdds = 0;
-  /** By position / SHARD_SPAN; none is empty. */
+  /** The shards, by position / SHARD_SPAN. None is empty. */
   private readonly shards = new LazyMap<number, Shard>();
   /** The last used shards are cached, because inserts and deletes come in runs. */
   private addedTo: Shard | null = null;
@@ -28,7 +28,7 @@ export class PositionMap {
   private takenNumber = -1;
   private count = 0;
   private lastPosition = -1;
-  /** Each has a higher position than the one before it. */
+  /** True while each added message had a higher position than the previous one. */
   private isRising = true;
 
   get size(): number {
@@ -40,7 +40,7 @@ export class PositionMap {
     return this.isRising;
   }
 
-  /** Entries of the largest Map. */
+  /** The number of entries in the largest shard. */
   get largest(): number {
     let largest = this.first.size;
     for (const shard of this.shards.values()) largest = Math.max(largest, shard.size);
@@ -80,7 +80,7 @@ export class PositionMap {
     if (shard.size === 0) this.drop();
   }
 
-  /** Nothing may be added or deleted meanwhile. */
+  /** Do not add or delete messages during the iteration. */
   *values(): Generator<QueuedMessage> {
     yield* this.first.values();
     for (const shard of this.shards.values()) yield* shard.values();

@@ -85,7 +85,7 @@ export interface ConsumerSink {
     isRedelivered: boolean,
     deliveryCount: number,
   ): void;
-  /** The broker ended the subscription. Unsettled deliveries of it may still be settled, to no effect. */
+  /** Called when the broker has ended the subscription. Later settles of its deliveries have no effect. */
   onCancelled(holder: HolderId, reason: CancelReason): void;
   /** A delivery exceeded the ack timeout. All unsettled messages of the holder were requeued. */
   onAckTimeout(holder: HolderId, timeoutMs: number): void;
@@ -204,7 +204,7 @@ export interface ConsumerStatus {
 }
 
 export interface Queue {
-  /** The index of the metadata command that declared it: never used again, the same on every node. */
+  /** The index of the metadata command that declared the queue. It is the same on every node and is never reused. */
   readonly id: number;
   /** The current definition in the metadata. */
   readonly definition: QueueDefinition;
@@ -231,7 +231,7 @@ export interface Queue {
   purge(sink: QueueReplySink, token: number): void;
   /** Deletes the queue if the conditions are met. Answers when the metadata has applied the deletion. */
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void;
-  /** Answers `stored` when every publish and settle given so far is safe. For tx.commit. */
+  /** Answers `stored` when all earlier publishes and settles are safe. tx.commit uses it. */
   barrier(sink: QueueReplySink, token: number): void;
 
   status(): QueueStatus;

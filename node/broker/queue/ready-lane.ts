@@ -68,7 +68,7 @@ export class ReadyLane {
   /** Messages at the front of the tail that leave memory when the log has stored them. */
   private leavingCount = 0;
   private leavingBytes = 0;
-  /** Highest position ever given to `page`: the log takes them in rising order only. */
+  /** The highest position that was passed to `page`. The log accepts only rising positions. */
   private lastPaged = -1;
 
   private purpose: ReadPurpose = 'none';

@@ -11,7 +11,9 @@ import type { ContentWaiter } from './waiting-for-content.ts';
 /** Messages per read while a client waits, and while the queue only checks for expiry. */
 const READ_COUNT_WANTED = 2048;
 const READ_COUNT_IDLE = 32;
-/** Paging goes on until memory is at this share of the window, so that it does not begin again with the next message. */
+/**
+ * Paging continues until memory use is at this share of the window, so that the next message does not start it again.
+ */
 const WINDOW_SHARE_AFTER_PAGING = 0.75;
 
 export class ReadyLanes {
@@ -57,7 +59,7 @@ export class ReadyLanes {
     this.laneOf(recovered.lane).recover(recovered, last);
   }
 
-  /** A recovered message is held by a client. */
+  /** Records that a client holds a recovered message. */
   claim(item: QueuedMessage): void {
     this.laneOf(item.lane).claim(item);
   }
@@ -80,7 +82,7 @@ export class ReadyLanes {
     return lane === null ? null : lane.peek();
   }
 
-  /** Takes the message that `peek` gave. */
+  /** Removes the message that `peek` returned. */
   shift(): QueuedMessage {
     return this.lanes[this.top]!.shift();
   }
@@ -94,7 +96,7 @@ export class ReadyLanes {
     return null;
   }
 
-  /** Highest priority first. For expiry, which looks at the head of each. */
+  /** The lanes, highest priority first. Expiry checks the head of each. */
   all(): readonly ReadyLane[] {
     return this.lanes;
   }

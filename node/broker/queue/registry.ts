@@ -28,7 +28,7 @@ export const queueTypes: Readonly<Record<QueueDefinition['type'], QueueType>> = 
 /** The function with which the topology creates queues. Tests replace it. */
 export type QueueFactory = (definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext) => LiveQueue;
 
-/** Makes the live queue of a definition; `start` it before use. */
+/** Creates the live queue for a definition. Call its `start` before use. */
 export function createQueue(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): LiveQueue {
   return queueTypes[definition.type].create(definition, policy, context);
 }

@@ -82,7 +82,7 @@ export class ReturnedPaging {
     return true;
   }
 
-  /** The log has stored something. */
+  /** Called when the log has stored a commit. */
   onStored(): void {
     for (const item of this.leaving.values()) {
       if (item.storeState !== StoreState.stored) return;
@@ -101,7 +101,7 @@ export class ReturnedPaging {
     this.leavingBytes -= item.message!.memoryBytes;
   }
 
-  /** `returned` was emptied. */
+  /** Called when `returned` has been emptied. */
   clear(): void {
     this.leaving.clear();
     this.leavingBytes = 0;

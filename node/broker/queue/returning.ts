@@ -34,7 +34,7 @@ export class Returning {
     return this.parts.length === 0;
   }
 
-  /** The queue is deleted. */
+  /** Called when the queue is deleted. */
   clear(): void {
     this.parts = [];
   }

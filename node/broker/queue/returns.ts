@@ -12,7 +12,7 @@ export interface ReturnRule {
   readonly persistsAll: boolean;
   /** A replicated queue delivers only committed messages. */
   readonly waitsForCommit: boolean;
-  /** A message given back by nack, reject or recover gets a new position at the tail. */
+  /** Whether nack, reject and recover requeue a message at the tail, with a new position. */
   readonly requeuesToTail: boolean;
   /** @param deliveryCount how often the message has been returned, this time included */
   isOverLimit(deliveryCount: number, settings: QueueSettings): boolean;

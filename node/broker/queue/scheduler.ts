@@ -13,7 +13,7 @@ export class QueueConsumer {
   readonly sink: ConsumerSink;
   /** False while the channel has paused this consumer. */
   isOpen = true;
-  /** Deliveries not settled yet; kept by the holder. */
+  /** The number of unsettled deliveries. The holder updates it. */
   unsettledCount = 0;
   /** Its neighbours in the ring; null while it is in none. */
   next: QueueConsumer | null = null;

@@ -9,7 +9,7 @@ import { FULL_CHECK_MS } from './flow.ts';
 import type { Lifetime } from './lifetime.ts';
 import type { Holder, Unsettled } from './unsettled.ts';
 
-/** A message that is still there after about this long is copied out of its chunk. */
+/** A message that stays in the queue for about this long is copied out of its socket chunk. */
 const STAY_MS = 1000;
 const OWNED_PER_SLICE_MAX = 4096;
 const SLICE_PAUSE_MS = 5;
@@ -98,7 +98,7 @@ export class Upkeep {
     this.sweepMs = nowMs + STAY_MS;
   }
 
-  /** In slices: a large backlog is copied over several turns. */
+  /** A large backlog is copied in slices, over several turns. */
   private sweep(nowMs: number): void {
     const { contents, unsettled } = this.queue;
     const next = contents.lanes.own(this.ownedBelow, this.sweepUntil, OWNED_PER_SLICE_MAX);

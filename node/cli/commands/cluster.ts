@@ -156,7 +156,7 @@ function memberOf(fields: Fields): Member {
   };
 }
 
-/** RabbitMQ's words for a node that is drained. */
+/** RabbitMQ's text for a drained node. */
 const maintenanceOf = ({ isDrained }: Member): string => `${isDrained ? '' : 'not '}under maintenance`;
 
 const namesOf = (members: readonly Member[]): readonly string[] => members.map(({ name }) => name);

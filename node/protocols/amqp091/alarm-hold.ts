@@ -34,7 +34,7 @@ export interface AlarmHoldOwner {
   sendMethod(method: Method): void;
   pauseReading(reason: string, what: string): void;
   resumeReading(reason: string): void;
-  /** `isMemoryCritical` has changed. */
+  /** Called when `isMemoryCritical` has changed. */
   onMemory(): void;
 }
 

@@ -55,9 +55,9 @@ export const SETTLES_PER_TURN_MAX = 3_000;
 const TWO_TO_32 = 4_294_967_296;
 
 export class ChannelConsume implements ConsumerOwner, ReplyOwner {
-  /** For consumers started from now on; 0 for no limit. */
+  /** The prefetch of consumers that start from now on; 0 for no limit. */
   prefetch = 0;
-  /** For the channel as a whole; 0 for no limit. */
+  /** The prefetch of the whole channel; 0 for no limit. */
   globalPrefetch = 0;
   replySubscription: ReplySubscription | null = null;
   private readonly channel: Channel;
@@ -107,7 +107,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     return this.consumersByTag.get(consumerTag) ?? null;
   }
 
-  /** The queue has answered `subscribed`. */
+  /** Called when the queue has answered `subscribed`. */
   addConsumer(consumer: Consumer): void {
     this.consumersByTag.set(consumer.consumerTag, consumer);
     if (consumer.state === 'subscribing') consumer.activate();
@@ -182,7 +182,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     writeDelivery(host.outbox, number, host.frameMax, template, this.unsettled.skip(), false, message);
   }
 
-  /** A basic.get was answered. @returns the delivery tag. */
+  /** Records the delivery of a basic.get. @returns the delivery tag. */
   addGot(queue: Queue, holder: HolderId, isAutoAck: boolean, epoch: number, position: number): number {
     if (isAutoAck) return this.unsettled.skip();
     const holding = this.getHolding(queue, holder);
@@ -208,7 +208,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   // Settles.
 
-  /** Hot path: basic.ack as bytes, delivery tag u64 and one octet of bits. */
+  /** Hot path: handles basic.ack from its bytes, which are the delivery tag (u64) and one octet of flags. */
   onAck(bytes: Buffer, at: number): void {
     const tag = bytes.readUInt32BE(at) * TWO_TO_32 + bytes.readUInt32BE(at + 4);
     this.settle(tag, (bytes[at + 8]! & 1) !== 0, SettleOutcome.accept, MethodId.basicAck);
@@ -262,7 +262,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     if (--holding.unsettledCount === 0) holding.onAllSettled();
   }
 
-  /** tx.rollback: the deliveries are unsettled again, under their tags. */
+  /** Undoes the settles of a transaction (tx.rollback). The deliveries keep their tags. */
   restore(entries: readonly UnsettledEntry[]): void {
     this.unsettled.restore(entries);
   }
@@ -394,7 +394,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.replySubscription?.setFlow(false);
   }
 
-  /** After `stop`: releases at most `countMax` of its consumers. @returns how many */
+  /** Releases at most `countMax` consumers. Call it after `stop`. @returns the number released */
   releaseSome(countMax: number): number {
     let count = 0;
     for (const consumer of this.consumersByTag.values()) {

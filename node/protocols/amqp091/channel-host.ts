@@ -33,7 +33,7 @@ export interface ChannelHost {
   readonly unfinished: UnfinishedShare;
   readonly maxMessageBytes: number;
   readonly settings: Pick<FrontEndSettings, 'consumerTimeoutMs' | 'channelConsumersMax'>;
-  /** Hardly any memory is left. */
+  /** Whether memory is critically low. */
   readonly isMemoryCritical: boolean;
   nextHolderId(): HolderId;
   send(channelNumber: number, method: Method): void;

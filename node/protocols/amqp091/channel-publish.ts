@@ -40,7 +40,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   isFlowOpen = true;
   /** Null before tx.select. */
   transaction: Transaction | null = null;
-  /** Rewrites reply_to, checks user id and the like. */
+  /** Validates the properties, such as the user id, and rewrites reply_to. */
   readonly validator: MessageValidator;
   private readonly channel: Channel;
   private readonly publisher: Publisher;
@@ -76,7 +76,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     if (this.content !== null) this.content.expectMethod();
   }
 
-  /** basic.publish whose content comes in frames of its own. */
+  /** Handles a basic.publish whose content follows in separate frames. */
   onPublishMethod(bytes: Buffer, start: number, end: number): void {
     this.channel.host.alarmHold.onPublishing();
     this.assembler().begin(Buffer.from(bytes.subarray(start, end)));

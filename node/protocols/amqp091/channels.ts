@@ -44,7 +44,7 @@ export class Channels implements Ending {
     return this.byNumber.size;
   }
 
-  /** Some channel waits for an answer or has frames waiting. */
+  /** Whether any channel waits for an answer or has buffered frames. */
   get isBusy(): boolean {
     for (const channel of this.byNumber.values()) if (channel.isBusy) return true;
     return false;
@@ -102,7 +102,7 @@ export class Channels implements Ending {
     }
   }
 
-  /** The client has read most of its answers. */
+  /** Called when the client has read most of its answers. */
   onAnswerRoom(): void {
     for (const channel of this.byNumber.values()) if (channel.state === 'open') channel.onRoom();
   }

@@ -13,7 +13,7 @@ export interface CommitOwner {
 export type CommitResult = 'committed' | 'partial';
 
 export class Commit implements QueueReplySink {
-  /** Settled when everything is answered. */
+  /** Resolves when all queues have answered. */
   readonly result: Promise<CommitResult>;
   private resolve: (result: CommitResult) => void = () => {};
   private readonly owner: CommitOwner;
@@ -38,7 +38,7 @@ export class Commit implements QueueReplySink {
     this.countDown();
   }
 
-  /** A publish was refused at once. */
+  /** Records that a publish was refused immediately. */
   onRejected(): void {
     this.isPartial = true;
   }

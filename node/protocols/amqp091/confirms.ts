@@ -51,13 +51,13 @@ export class Confirms implements Flushable {
   private readonly turn: TurnQueue;
   private readonly counters: ConfirmCounters;
   private readonly owner: ConfirmsOwner;
-  /** Oldest tag whose answer has not been sent, apart from those in `ring` that were sent alone. */
+  /** The oldest tag whose answer has not been sent. Some later answers in `ring` may have been sent individually. */
   private base = 1;
   /** All tags from `base` to this one are accepted, regardless of the ring. */
   private acceptedThrough = 0;
   /** Newest tag. */
   private last = 0;
-  /** Answers sent alone, at or above `base`. */
+  /** The number of answers at or above `base` that were sent individually. */
   private sentAlone = 0;
   private ring: Uint8Array = new Uint8Array(RING_SLOTS_MIN);
   private mask = RING_SLOTS_MIN - 1;
@@ -106,14 +106,14 @@ export class Confirms implements Flushable {
     this.sentAlone++;
   }
 
-  /** The next publish was refused by a queue. */
+  /** Records that a queue has refused the next publish. */
   reject(): void {
     this.counters.confirm++;
     this.setOutOfOrder(++this.last, REJECTED);
     this.turn.markDirty(this);
   }
 
-  /** The next publish has been given to queues; `settle` will follow. */
+  /** Records that the next publish was passed to its queues. `settle` follows. */
   expect(): void {
     this.set(++this.last, PENDING);
   }
@@ -125,7 +125,7 @@ export class Confirms implements Flushable {
     this.turn.markDirty(this);
   }
 
-  /** Nothing more is sent. */
+  /** Stops sending confirms. */
   close(): void {
     this.isClosed = true;
   }

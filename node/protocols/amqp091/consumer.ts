@@ -174,11 +174,11 @@ export class ReplySubscription implements ConsumerSink {
   }
 
   onCancelled(): void {
-    // A reply address ends with its channel only.
+    // A reply address is valid until its channel closes.
   }
 
   onAckTimeout(): void {
-    // Nothing is ever unsettled here.
+    // Replies are never unsettled.
   }
 
   setFlow(isOpen: boolean): void {

@@ -111,7 +111,7 @@ export class Handshake {
 
   private awaitLogin(user: string, login: Promise<AuthResult>): void {
     this.state = 'authenticating';
-    // Rejected only by a bug: a wrong login is a result.
+    // The promise is rejected only by a bug. A refused login is a normal result.
     void login.then((result) => {
       this.tell(user, result);
       if (this.state === 'authenticating') this.onAuthenticated(user, result);

@@ -3,12 +3,12 @@ import type { HolderId, Queue } from '../../broker/queue/queue.ts';
 
 export interface Holding {
   readonly holder: HolderId;
-  /** Where settles go; replaced when the queue's leader moved. */
+  /** The queue that gets the settles. It is replaced when the queue's leader moves. */
   readonly queue: Queue;
-  /** Deliveries given to the client and not settled. Raised and lowered by the channel. */
+  /** The number of deliveries that the client has received and not settled. The channel updates it. */
   unsettledCount: number;
   /** Its deliveries count against the channel's global prefetch. */
   readonly isLimited: boolean;
-  /** The last unsettled delivery was settled. */
+  /** Called when the last unsettled delivery has been settled. */
   onAllSettled(): void;
 }

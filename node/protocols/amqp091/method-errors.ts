@@ -30,12 +30,12 @@ export function unexpectedInStateRunning(methodId: number): AmqpError {
   return connectionError(ReplyCode.channelError, 'unexpected method in connection state running', methodId);
 }
 
-/** A method that only the server sends, or that this class does not take from clients. */
+/** Returns the error for a method that only the server may send, or that this class does not accept from clients. */
 export function unimplementedMethod(methodId: number): AmqpError {
   return connectionError(ReplyCode.commandInvalid, 'unimplemented method', methodId);
 }
 
-/** Behaviours 37 to 40: `text` after "expected ". */
+/** Returns the error of behaviours 37 to 40. `text` follows the word "expected". */
 export function unexpectedFrame(text: string, methodId: number): AmqpError {
   return connectionError(ReplyCode.unexpectedFrame, `expected ${text}`, methodId);
 }

@@ -9,7 +9,7 @@ const versionsByHeader: ReadonlyMap<string, ProtocolVersion> = new Map([
   ['AMQP\x00\x00\x09\x01', '0-9-1'],
   ['AMQP\x01\x01\x00\x09', '0-9-1'], // 0-9
   ['AMQP\x01\x01\x08\x00', '0-8'],
-  ['AMQP\x01\x01\x09\x01', '0-8'], // 0-8 as its first published form had it; py-amqplib sends it
+  ['AMQP\x01\x01\x09\x01', '0-8'], // the header of the first published 0-8 specification, which py-amqplib sends
 ]);
 
 export const amqp091: Protocol = {

@@ -9,7 +9,10 @@ import type { Route } from '../../broker/session.ts';
 import { PUBLISH_ID, preconditionFailed } from './method-errors.ts';
 import { UnsettledEntry } from './unsettled.ts';
 
-/** Operations and bytes of publishes one transaction may hold: it is kept in memory until it is committed. */
+/**
+ * The maximum number of operations, and of published bytes, in one transaction. A transaction stays in memory until it
+ * is committed.
+ */
 export const TRANSACTION_OPERATIONS_MAX = 100_000;
 export const TRANSACTION_BYTES_MAX = 256 * 1024 * 1024;
 

@@ -23,12 +23,12 @@ import type { Holding } from './holding.ts';
 const SLOTS_MIN = 8;
 /** From this size on, a mostly empty ring is compacted instead of enlarged. */
 const SPARSE_SLOTS_MIN = 1024;
-/** The largest ring, and the size of every page. Growing to it costs 20 us. */
+/** The size of the largest ring and of every page. It bounds the time for growing the ring. */
 export const PAGE_SLOTS = 4096;
 /** The value of `pagesFrom` without pages. It is above every tag. */
 const NO_PAGES = Number.POSITIVE_INFINITY;
 
-/** One unsettled delivery, read out. A single instance is reused by `take`: read it before the next call. */
+/** A copy of one unsettled delivery. `take` reuses a single instance, so read it before the next call. */
 export class UnsettledEntry {
   deliveryTag = 0;
   holding: Holding | null = null;
@@ -69,7 +69,7 @@ const NO_SLOTS = new Page(0);
 export class ChannelUnsettled {
   /** How many deliveries are unsettled. */
   count = 0;
-  /** The tags from `base` on: all of them, or those below `pagesFrom`. */
+  /** The deliveries with tags from `base` on. If there are pages, only those below `pagesFrom`. */
   private ring = NO_SLOTS;
   /** Tags from `pagesFrom` on, PAGE_SLOTS each. */
   private readonly pages = new RingQueue<Page>();
@@ -210,7 +210,7 @@ export class ChannelUnsettled {
     }
   }
 
-  /** The ring is empty and the oldest page becomes the ring. */
+  /** Replaces the empty ring by the oldest page. */
   private nextPage(): void {
     this.ring = this.pages.shift()!;
     this.pagesFrom = this.pages.length === 0 ? NO_PAGES : this.pagesFrom + PAGE_SLOTS;

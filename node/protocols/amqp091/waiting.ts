@@ -10,7 +10,7 @@ import type { HolderId, Queue, QueueReply, QueueReplySink } from '../../broker/q
 
 /** Bytes of frames that one waiting channel keeps. Above this, the whole connection is paused. */
 export const KEPT_BYTES_MAX = 256 * 1024;
-/** The same for all channels of one connection together. */
+/** The same limit for the sum of all channels of one connection. */
 export const KEPT_BYTES_OF_CONNECTION_MAX = 1024 * 1024;
 /** Delay between retries for a queue that keeps moving. After about 5 s, the queue counts as unavailable. */
 export const MOVED_RETRY_MS = 50;
@@ -30,7 +30,7 @@ export interface Question {
   readonly holder: HolderId | null;
   /** After `moved`, it is called again with the replacement of the queue. */
   ask(queue: Queue, sink: QueueReplySink, token: number): void;
-  /** Any reply but `moved` and `refused`. May throw AmqpError. */
+  /** Handles any reply except `moved` and `refused`. May throw AmqpError. */
   onReply(reply: QueueReply, queue: Queue): void;
 }
 
@@ -47,7 +47,7 @@ export class NextTurn implements Flushable {
 
 export type KeptKind = 'method' | 'header' | 'body' | 'publish';
 
-/** A frame, or a whole publish, that waits its turn. Offsets are into `bytes`. */
+/** A buffered frame or whole publish. Offsets refer to `bytes`. */
 export class KeptFrame {
   readonly kind: KeptKind;
   /** Class id * 65536 + method id. Set only for methods. */

@@ -1,7 +1,5 @@
 /**
- * Methods of class basic, apart from the publish unit and the plain ack, which
- * the channel takes as bytes.
- *
+ * Methods of class basic, except whole publishes and plain acks, which the channel handles as bytes.
  * Source: behaviours 99 to 127.
  */
 import { randomBytes } from 'node:crypto';

@@ -97,7 +97,7 @@ export function unbindQueue(channel: Channel, method: QueueUnbind): void {
   channel.waitFor(unbound, MethodId.queueUnbind, () => channel.send({ name: 'queue.unbind-ok' }));
 }
 
-/** With an empty queue name an empty routing key means the queue's name, too. */
+/** If the queue name is empty, an empty routing key also stands for the name of the last declared queue. */
 function bindingOf(channel: Channel, method: QueueBind | QueueUnbind, methodId: number) {
   const destination = queueNameOf(channel, method.queue, methodId);
   const routingKey = method.queue === '' && method.routingKey === '' ? destination : method.routingKey;
