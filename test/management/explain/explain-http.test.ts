@@ -15,12 +15,14 @@ test('explain route names the queues that a published message reaches, and why i
   await channel.assertExchange('broken', 'direct', { alternateExchange: 'none' });
   await channel.bindExchange('inner', 'amq.direct', 'in');
   await channel.bindQueue('a', 'amq.topic', 'orders');
+  await channel.bindQueue('b', 'amq.topic', 'users.*');
   await channel.bindQueue('b', 'amq.headers', '', { n: 1 });
   await addUser(api, 'al', '', 'topic');
   await api.ok('PUT', '/api/topic-permissions/%2F/al', { exchange: 'amq.topic', write: '^orders$', read: '' });
   for (const [exchange, key, headers, rest, codes, text] of [
     ['amq.topic', 'orders', {}, 'queue=a&user=al', 'may-publish,reaches-queue,routed', /"destination":"a"/],
     ['amq.topic', 'order', {}, 'queue=a', 'misses-queue,unroutable,wrong-binding', /Did you mean 'orders'/],
+    ['amq.topic', 'users.a.b', {}, '', 'unroutable,wrong-binding', /Its binding keys are [^?]*$/],
     ['amq.topic', 'x', { BCC: ['orders'] }, 'user=al', 'no-write-permission,routed', /topic permission/],
     ['amq.default', 'a', { CC: ['b'] }, 'user=al', 'no-write-permission,routed', /write permission/],
     ['amq.default', 'a', {}, 'queue=b', 'misses-queue,routed', /Publish with routing key 'b'/],

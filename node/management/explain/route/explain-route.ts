@@ -101,7 +101,9 @@ function nearlyBound({ near, walk }: RouteState): Finding | null {
 }
 
 function adviceForUnroutable({ walk, exchange, routingKey, knownKeys }: RouteState): string {
-  const similar = nearest(routingKey, knownKeys);
+  // A pattern is not a routing key to suggest. `nearlyBound` reports patterns that nearly match.
+  const plainKeys = walk.steps[0]?.type === 'topic' ? knownKeys.filter((key) => !/[*#]/.test(key)) : knownKeys;
+  const similar = nearest(routingKey, plainKeys);
   const hint = similar === null ? '' : ` Did you mean '${similar}'?`;
   if (exchange === '')
     return `The default exchange delivers to the queue whose name is the routing key, and there is none.${hint}`;
