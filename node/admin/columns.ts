@@ -19,7 +19,7 @@ import { exchangeProblem, queueProblem } from '../broker/definition-problems.ts'
 import type { ChannelStatus, ConnectionStatus } from '../broker/front-end.ts';
 import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../broker/queue/queue.ts';
 import { namedUserLimits, namedVhostLimits } from './limits.ts';
-import { conditionOf } from './objects/queue-condition.ts';
+import { acknowledged, conditionOf } from './objects/queue-condition.ts';
 import { sourcedSettings } from './objects/queue-settings.ts';
 import type { Cell } from './operations.ts';
 import { plainTable } from './plain-table.ts';
@@ -150,7 +150,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     replicas: (row) => row.replicas?.rows.map(replicaCell) ?? null,
     sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,
     total_published: total((counters) => counters.publish),
-    total_acknowledged: total((counters) => counters.ack + counters.deliverNoAck + counters.getNoAck),
+    total_acknowledged: total(acknowledged),
     total_expired: total((counters) => counters.expired),
     total_dropped: total((counters) => counters.dropped),
     total_dead_lettered: total((counters) => counters.deadLettered),

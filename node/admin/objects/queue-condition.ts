@@ -5,7 +5,7 @@
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { queueProblem } from '../../broker/definition-problems.ts';
 import { effectiveSettings } from '../../broker/queue/arguments.ts';
-import type { ConsumerStatus, QueueStatus } from '../../broker/queue/queue.ts';
+import type { ConsumerStatus, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
 import type { QueueRow } from '../columns.ts';
 import { replicaState } from '../replica-rows.ts';
 
@@ -25,7 +25,7 @@ export function conditionOf(row: QueueRow): string | null {
     if (used >= 1) return 'full';
     if (status.consumers > 0 && queue?.consumers().every(isStalled)) return 'stuck';
     if (used >= NEARLY_FULL) return 'nearly full';
-    if (status.consumers === 0 && !isSubscriptionQueue(definition)) return 'no consumers';
+    if (status.consumers === 0 && !isSubscriptionQueue(definition) && !isDelayQueue(row)) return 'no consumers';
   }
   if (status.state === 'flow') return 'flow';
   if (replicas?.rows.some(({ isRunning }) => !isRunning)) return 'replica down';
@@ -36,6 +36,17 @@ export function conditionOf(row: QueueRow): string | null {
 function usedShare({ definition, policies }: QueueRow, { ready, readyBytes }: QueueStatus): number {
   const { maxLength, maxBytes } = effectiveSettings(definition, policies.definition);
   return Math.max(maxLength ? ready / maxLength : 0, maxBytes ? readyBytes / maxBytes : 0);
+}
+
+/** Returns true if messages leave the queue only as dead letters, when their TTL ends. */
+function isDelayQueue({ definition, policies, queue }: QueueRow): boolean {
+  const { messageTtlMs, deadLetterExchange } = effectiveSettings(definition, policies.definition);
+  return messageTtlMs !== null && deadLetterExchange !== null && queue !== null && acknowledged(queue.counters) === 0;
+}
+
+/** Counts the messages that clients have acknowledged, or have received without acknowledgements. */
+export function acknowledged({ ack, deliverNoAck, getNoAck }: QueueCounters): number {
+  return ack + deliverNoAck + getNoAck;
 }
 
 function isStalled({ isActive, isOpen, prefetch, unsettled, oldestUnsettledMs }: ConsumerStatus): boolean {

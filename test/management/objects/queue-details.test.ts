@@ -32,6 +32,8 @@ test('additional keys of queues', async (context) => {
       ['c', { 'x-max-length': 10 }, 9, 'nearly full'],
       ['d', { 'x-max-length': 10 }, 11, 'full'],
       ['e', { 'x-max-length-bytes': 8 }, 2, 'full'],
+      ['expiring', { 'x-message-ttl': 900_000 }, 1, 'no consumers'],
+      ['delaying', { 'x-message-ttl': 900_000, 'x-dead-letter-exchange': '' }, 1, undefined],
     ] as const) {
       await channel.assertQueue(name, { arguments: table });
       await publish(name, count);

@@ -4,7 +4,8 @@ import { hasTag } from '../../app/user.ts';
 import { Badge, Name } from '../../components/text.tsx';
 import type { Queue, RateName } from './types.ts';
 
-const SERIOUS = ['invalid', 'down', 'minority', 'full', 'stuck', 'no consumers'];
+/** `no consumers` is not listed, because it is normal for a queue that collects dead letters. */
+const SERIOUS = ['invalid', 'down', 'minority', 'full', 'stuck'];
 
 /** A leader of an older release reports no condition. */
 export function stateOf({ condition, state }: Queue): { word: string; tone: 'bad' | 'warn' | undefined } {
