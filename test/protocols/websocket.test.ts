@@ -74,6 +74,12 @@ test('path, sub-protocol and origin decide whether a request is accepted', async
   }
 });
 
+test('compression is declined, so that a small message cannot expand to a large one', async (context) => {
+  const { open } = await startPort(context);
+  const { client } = await open('/ws', ['one'], { perMessageDeflate: true });
+  assert.equal(client.extensions, '');
+});
+
 test('other requests get an error, and their connection is closed', async (context) => {
   const { port } = await startPort(context);
   const head = 'GET /ws HTTP/1.1\r\nhost: a\r\n';
