@@ -7,6 +7,7 @@
  *
  *   node dist/bench/micro/routing.js
  */
+
 import { Binding } from '../../node/broker/exchange/binding.ts';
 import { Exchange } from '../../node/broker/exchange/exchange.ts';
 import { exchangeTypes } from '../../node/broker/exchange/registry.ts';
@@ -15,6 +16,7 @@ import { effectiveSettings } from '../../node/broker/queue/arguments.ts';
 import type { LiveQueue } from '../../node/broker/queue/live-queue.ts';
 import { QueueDestination, Vhost } from '../../node/broker/vhost.ts';
 import { NO_KEYS } from '../../proto/entry/message.ts';
+import { exchange as exchangeDefinition } from '../../test/cluster/builders.ts';
 
 const QUEUES = 1000;
 const KEYS = 4096;
@@ -55,20 +57,7 @@ function measure(one: Case): void {
   const definition = { name: '', description: '', tags: [], defaultQueueType: null, isTracing: false };
   const vhost = new Vhost({ ...definition, maxConnections: -1, maxQueues: -1 });
   const type = exchangeTypes.get(one.type)!;
-  const exchange = new Exchange(
-    {
-      vhost: '',
-      name: 'x',
-      type: one.type,
-      isDurable: true,
-      isAutoDelete: false,
-      isInternal: false,
-      arguments: [],
-      user: '',
-    },
-    type,
-    type.createTable(12345),
-  );
+  const exchange = new Exchange(exchangeDefinition({ vhost: '', type: one.type }), type, type.createTable(12345));
   const queues = Array.from({ length: QUEUES }, () => new QueueDestination(noQueue()));
   const bindings = Array.from({ length: one.bindings }, (_, i) => {
     const destination = queues[i % QUEUES]!;

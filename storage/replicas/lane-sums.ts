@@ -2,13 +2,11 @@
  * Adds up the messages of a replica's log for each lane, and the persistent ones separately. This is the
  * result of `ReplicaLog.lanes`.
  */
-import { invariant } from '../../proto/base/invariant.ts';
-import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import type { ReplicaLane } from './replica-store.ts';
 
 const LANE_AT = 6;
 
-/** @param entry as in a publish */
+/** Returns the lane of an encoded entry. */
 export function laneOf(entry: Buffer): number {
   return entry[LANE_AT]!;
 }
@@ -41,12 +39,5 @@ export class LaneSums {
     if (!isPersistent) return;
     sum.persistentCount += count;
     sum.persistentBytes += bodyBytes;
-  }
-
-  /** @param entry as in a publish */
-  addEntry(entry: Buffer, isPersistent: boolean): void {
-    const reader = new RecordReader(entry, true);
-    invariant(reader.next(), 'an entry is one message');
-    this.add(reader.lane, isPersistent, 1, reader.bodyBytes);
   }
 }

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { SeededRandom } from '../../proto/base/seeded-random.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 interface Sample {
@@ -31,14 +32,10 @@ const SEEDS = 50;
 type Shape = (minute: number, random: () => number) => number;
 
 function series(shape: Shape, seed: number, minutes = MINUTES): Sample[] {
-  let state = seed;
-  const random = (): number => {
-    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-    return state / 2 ** 32;
-  };
+  const random = new SeededRandom(seed);
   return Array.from({ length: minutes * SAMPLES_PER_MINUTE }, (_, index) => {
     const minute = index / SAMPLES_PER_MINUTE;
-    return { minute, value: shape(minute, random) };
+    return { minute, value: shape(minute, () => random.next()) };
   });
 }
 

@@ -11,7 +11,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { formatString } from '../../../proto/amqp091/erlang-term.ts';
-import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
+import { type FieldTable, type FieldValue, fieldTypeName } from '../../../proto/amqp091/field-table.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
 import { preconditionFailed, type Refusal } from '../refusal.ts';
 import type { EffectivePolicy } from './live-queue.ts';
@@ -157,7 +157,7 @@ export function checkQueueArguments(
   const exchange = lookup(table, 'x-dead-letter-exchange');
   if (exchange !== null && exchange.t !== 'S') {
     throw preconditionFailed(
-      `invalid type '${typeName(exchange)}' for arg 'x-dead-letter-exchange' in ${queueText(name, vhost)}`,
+      `invalid type '${fieldTypeName(exchange)}' for arg 'x-dead-letter-exchange' in ${queueText(name, vhost)}`,
     );
   }
   for (const rule of queueArguments) {
@@ -228,31 +228,6 @@ export function lookup(table: FieldTable, name: string): FieldValue | null {
   return null;
 }
 
-/** RabbitMQ's name for the type of a field value, as its texts print it. */
-export function typeName(value: FieldValue): string {
-  return TYPE_NAMES[value.t];
-}
-
-const TYPE_NAMES: Readonly<Record<FieldValue['t'], string>> = {
-  t: 'bool',
-  b: 'byte',
-  B: 'unsignedbyte',
-  s: 'short',
-  u: 'unsignedshort',
-  I: 'signedint',
-  i: 'unsignedint',
-  l: 'long',
-  f: 'float',
-  d: 'double',
-  D: 'decimal',
-  S: 'longstr',
-  x: 'binary',
-  T: 'timestamp',
-  A: 'array',
-  F: 'table',
-  V: 'void',
-};
-
 function argument(
   name: string,
   policyKey: string | null,
@@ -286,7 +261,7 @@ function integerOf(value: FieldValue): number | null {
 }
 
 function integer(value: FieldValue): string | null {
-  return integerOf(value) === null ? `"expected integer, got ${typeName(value)}"` : null;
+  return integerOf(value) === null ? `"expected integer, got ${fieldTypeName(value)}"` : null;
 }
 
 function notNegative(value: FieldValue): string | null {
@@ -306,11 +281,11 @@ function priorityRange(value: FieldValue): string | null {
 }
 
 function longString(value: FieldValue): string | null {
-  return value.t === 'S' ? null : `{unacceptable_type,${typeName(value)}}`;
+  return value.t === 'S' ? null : `{unacceptable_type,${fieldTypeName(value)}}`;
 }
 
 function boolean(value: FieldValue): string | null {
-  return value.t === 't' ? null : `{unacceptable_type,${typeName(value)}}`;
+  return value.t === 't' ? null : `{unacceptable_type,${fieldTypeName(value)}}`;
 }
 
 function deadLetterRoutingKey(value: FieldValue, all: FieldTable): string | null {
@@ -387,7 +362,7 @@ function differenceOf(current: FieldValue | null, received: FieldValue | null): 
 }
 
 function valueAndType(value: FieldValue | null): string {
-  return value === null ? 'none' : `the value '${valueText(value)}' of type '${typeName(value)}'`;
+  return value === null ? 'none' : `the value '${valueText(value)}' of type '${fieldTypeName(value)}'`;
 }
 
 // Settings

@@ -3,8 +3,9 @@
  * are RabbitMQ's (behaviour 121).
  */
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
+import { fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { preconditionFailed } from '../refusal.ts';
-import { lookup, type QueueTypeName, RABBIT_TYPE_NAMES, typeName } from './arguments.ts';
+import { type QueueTypeName, RABBIT_TYPE_NAMES } from './arguments.ts';
 
 export interface ConsumerArguments {
   readonly priority: number;
@@ -32,7 +33,7 @@ export function readConsumerArguments(
   if (table.length === 0) return NONE;
   const where = `queue '${queue.name}' in vhost '${queue.vhost}'`;
   for (const rule of consumerArguments) {
-    const value = rule.types.includes(queue.type) ? lookup(table, rule.name) : null;
+    const value = rule.types.includes(queue.type) ? findField(table, rule.name) : null;
     const wrong = value === null ? null : rule.check(value);
     if (wrong !== null) throw preconditionFailed(`invalid arg '${rule.name}' for ${where}: ${wrong}`);
   }
@@ -41,8 +42,8 @@ export function readConsumerArguments(
     if (rule === undefined || rule.types.includes(queue.type)) continue;
     throw preconditionFailed(`invalid arg '${name}' for ${where} of queue type ${RABBIT_TYPE_NAMES[queue.type]}`);
   }
-  const priority = lookup(table, 'x-priority');
-  const failover = lookup(table, 'x-cancel-on-ha-failover');
+  const priority = findField(table, 'x-priority');
+  const failover = findField(table, 'x-cancel-on-ha-failover');
   return {
     priority: priority !== null && 'v' in priority ? Number(priority.v) : 0,
     isCancelledOnFailover: failover !== null && failover.t === 't' && failover.v,
@@ -52,9 +53,9 @@ export function readConsumerArguments(
 const NONE: ConsumerArguments = { priority: 0, isCancelledOnFailover: false };
 
 function integer(value: FieldValue): string | null {
-  return 'bBsuIil'.includes(value.t) ? null : `"expected integer, got ${typeName(value)}"`;
+  return 'bBsuIil'.includes(value.t) ? null : `"expected integer, got ${fieldTypeName(value)}"`;
 }
 
 function boolean(value: FieldValue): string | null {
-  return value.t === 't' ? null : `{unacceptable_type,${typeName(value)}}`;
+  return value.t === 't' ? null : `{unacceptable_type,${fieldTypeName(value)}}`;
 }

@@ -9,11 +9,10 @@
  * Source: AMQP 0-9-1 §2.2.4 and §1.4, behaviours 1 to 18.
  */
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
-import { EMPTY_TABLE, type FieldTable } from '../../../proto/amqp091/field-table.ts';
+import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
 import { type Access, type AuthResult, noRights, type Rights, Undecided } from '../../access/access.ts';
 import type { ClientEvents } from '../../broker/client-events.ts';
-import { lookup } from '../../broker/queue/arguments.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndSettings, ProductInfo } from '../front-end-context.ts';
@@ -198,10 +197,10 @@ function refusedText(mechanism: string): string {
 }
 
 function capabilitiesOf(properties: FieldTable): ClientCapabilities {
-  const value = lookup(properties, 'capabilities');
+  const value = findField(properties, 'capabilities');
   const table = value !== null && value.t === 'F' ? value.v : EMPTY_TABLE;
   const can = (name: string): boolean => {
-    const flag = lookup(table, name);
+    const flag = findField(table, name);
     return flag !== null && flag.t === 't' && flag.v;
   };
   return {

@@ -3,8 +3,9 @@
  *
  * Source: RFC 4616 (PLAIN), AMQP 0-8's AMQPLAIN; behaviours 11, 12.
  */
+
+import { findField } from '../../../proto/amqp091/field-table.ts';
 import { decodeTable, MalformedTable } from '../../../proto/amqp091/field-table-codec.ts';
-import { lookup } from '../../broker/queue/arguments.ts';
 
 export interface Credentials {
   readonly user: string;
@@ -27,8 +28,8 @@ export function amqPlainCredentials(response: Buffer): Credentials | 'malformed'
   response.copy(table, 4);
   try {
     const fields = decodeTable(table, 0, table.length);
-    const login = lookup(fields, 'LOGIN');
-    const password = lookup(fields, 'PASSWORD');
+    const login = findField(fields, 'LOGIN');
+    const password = findField(fields, 'PASSWORD');
     if (login === null || login.t !== 'S' || password === null || password.t !== 'S') return 'malformed';
     return { user: login.v, password: password.v };
   } catch (error) {

@@ -1,5 +1,5 @@
 /** Exchanges, queues and bindings for routing tests, without metadata. */
-import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
+
 import { Binding } from '../../../node/broker/exchange/binding.ts';
 import { DefaultTable } from '../../../node/broker/exchange/default-exchange.ts';
 import { Exchange } from '../../../node/broker/exchange/exchange.ts';
@@ -9,6 +9,7 @@ import { ReplyDirectory } from '../../../node/broker/reply-to.ts';
 import { QueueDestination, Vhost } from '../../../node/broker/vhost.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
+import { exchange as exchangeDefinition } from '../../cluster/builders.ts';
 import { FakeQueue } from './fake-queue.ts';
 import { queueDefinition, vhost } from './world.ts';
 
@@ -20,12 +21,12 @@ export class RoutingTable {
 
   constructor() {
     const table = new DefaultTable(this.vhost.queues, this.replies);
-    this.vhost.exchanges.set('', new Exchange(definition('', 'direct'), exchangeTypes.get('direct')!, table));
+    this.vhost.exchanges.set('', new Exchange(exchangeDefinition({ name: '' }), exchangeTypes.get('direct')!, table));
   }
 
   exchange(name: string, type: string, alternateExchange: string | null = null): Exchange {
     const exchangeType = exchangeTypes.get(type)!;
-    const exchange = new Exchange(definition(name, type), exchangeType, exchangeType.createTable(42));
+    const exchange = new Exchange(exchangeDefinition({ name, type }), exchangeType, exchangeType.createTable(42));
     exchange.alternateExchange = alternateExchange;
     this.vhost.exchanges.set(name, exchange);
     return exchange;
@@ -72,17 +73,4 @@ export class RoutingTable {
     const matches = this.router.route(this.vhost, from, routingKey, extraRoutingKeys, message);
     return matches.queues.map((destination) => destination.queue.definition.name).sort();
   }
-}
-
-function definition(name: string, type: string): ExchangeDefinition {
-  return {
-    vhost: '/',
-    name,
-    type,
-    isDurable: true,
-    isAutoDelete: false,
-    isInternal: false,
-    arguments: [],
-    user: 'guest',
-  };
 }

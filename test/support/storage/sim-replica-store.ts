@@ -9,6 +9,7 @@
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
+import { RecordReader } from '../../../proto/entry/entry-codec.ts';
 import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { type EpochStart, Operation, OperationKind, type PublisherRow } from '../../../proto/entry/operation.ts';
 import { LaneSums, laneOf } from '../../../storage/replicas/lane-sums.ts';
@@ -319,7 +320,11 @@ export class SimReplicaLog implements ReplicaLog {
 
   lanes(): readonly ReplicaLane[] {
     const sums = new LaneSums();
-    for (const { isPersistent, entry } of this.state.messages.values()) sums.addEntry(entry, isPersistent);
+    for (const { isPersistent, entry } of this.state.messages.values()) {
+      const reader = new RecordReader(entry, true);
+      invariant(reader.next(), 'an entry is one message');
+      sums.add(reader.lane, isPersistent, 1, reader.bodyBytes);
+    }
     return sums.lanes;
   }
 
