@@ -10,10 +10,25 @@
  * Must not know: exchanges, permissions, the owner of an exclusive queue.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { formatString } from '../../../proto/amqp091/erlang-term.ts';
 import { type FieldTable, type FieldValue, fieldTypeName } from '../../../proto/amqp091/field-table.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
 import { preconditionFailed, type Refusal } from '../refusal.ts';
+import {
+  anything,
+  boolean,
+  type Check,
+  deadLetterRoutingKey,
+  deadLetterStrategy,
+  integerOf,
+  longString,
+  notNegative,
+  oneOf,
+  positive,
+  priorityRange,
+  queueMode,
+  queueType,
+  queueVersion,
+} from './argument-checks.ts';
 import type { EffectivePolicy } from './live-queue.ts';
 
 export type QueueTypeName = QueueDefinition['type'];
@@ -47,9 +62,6 @@ export interface QueueProperties {
   readonly isAutoDelete: boolean;
 }
 
-/** Returns RabbitMQ's error term for an invalid value, or null for a valid one. */
-type Check = (value: FieldValue, all: FieldTable) => string | null;
-
 export interface QueueArgument {
   readonly name: string;
   /** Key in a policy; null where policies cannot set it. */
@@ -59,7 +71,7 @@ export interface QueueArgument {
   readonly check: Check;
 }
 
-/** As RabbitMQ's texts print them. */
+/** The names of the queue types in RabbitMQ's error texts. */
 export const RABBIT_TYPE_NAMES: Readonly<Record<QueueTypeName, string>> = {
   classic: 'rabbit_classic_queue',
   quorum: 'rabbit_quorum_queue',
@@ -68,7 +80,6 @@ const BOTH: readonly QueueTypeName[] = ['classic', 'quorum'];
 const CLASSIC: readonly QueueTypeName[] = ['classic'];
 const QUORUM: readonly QueueTypeName[] = ['quorum'];
 const NEITHER: readonly QueueTypeName[] = [];
-const PRIORITY_MAX = 255;
 /** 4,400 years. A message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
@@ -135,8 +146,8 @@ const comparedArguments: Readonly<Record<QueueTypeName, readonly string[]>> = {
 };
 
 /**
- * The type that a declare asks for.
- * @throws Refusal precondition-failed when there is none of that name.
+ * Returns the queue type that a declaration asks for.
+ * @throws Refusal precondition-failed for an unknown type
  */
 export function queueTypeOf(name: string, vhost: string, table: FieldTable, defaultType: QueueTypeName): QueueTypeName {
   const value = lookup(table, 'x-queue-type');
@@ -236,94 +247,6 @@ function argument(
   check: Check,
 ): QueueArgument {
   return { name, policyKey, kind, types, check };
-}
-
-// The checks. Each returns the Erlang term that RabbitMQ prints.
-
-function anything(): null {
-  return null;
-}
-
-/** Null when it is no integer type. */
-function integerOf(value: FieldValue): number | null {
-  switch (value.t) {
-    case 'b':
-    case 'B':
-    case 's':
-    case 'u':
-    case 'I':
-    case 'i':
-    case 'l':
-      return Number(value.v);
-    default:
-      return null;
-  }
-}
-
-function integer(value: FieldValue): string | null {
-  return integerOf(value) === null ? `"expected integer, got ${fieldTypeName(value)}"` : null;
-}
-
-function notNegative(value: FieldValue): string | null {
-  const number = integerOf(value);
-  if (number === null) return integer(value);
-  return number < 0 ? `{value_negative,${valueText(value)}}` : null;
-}
-
-function positive(value: FieldValue): string | null {
-  return integerOf(value) === 0 ? '{value_zero,0}' : notNegative(value);
-}
-
-function priorityRange(value: FieldValue): string | null {
-  const wrong = notNegative(value);
-  if (wrong !== null) return wrong;
-  return (integerOf(value) ?? 0) > PRIORITY_MAX ? `{max_value_exceeded,${valueText(value)}}` : null;
-}
-
-function longString(value: FieldValue): string | null {
-  return value.t === 'S' ? null : `{unacceptable_type,${fieldTypeName(value)}}`;
-}
-
-function boolean(value: FieldValue): string | null {
-  return value.t === 't' ? null : `{unacceptable_type,${fieldTypeName(value)}}`;
-}
-
-function deadLetterRoutingKey(value: FieldValue, all: FieldTable): string | null {
-  const wrong = longString(value);
-  if (wrong !== null) return wrong;
-  return lookup(all, 'x-dead-letter-exchange') === null ? 'routing_key_but_no_dlx_defined' : null;
-}
-
-function deadLetterStrategy(value: FieldValue): string | null {
-  return oneOf(['at-most-once', 'at-least-once'], 'invalid_dlx_strategy')(value);
-}
-
-function oneOf(accepted: readonly string[], term: string): (value: FieldValue) => string | null {
-  return (value) => {
-    if (value.t !== 'S') return longString(value);
-    return accepted.includes(value.v) ? null : term;
-  };
-}
-
-function queueMode(value: FieldValue): string | null {
-  if (value.t !== 'S') return longString(value);
-  return value.v === 'default' || value.v === 'lazy' ? null : unsupported('mode', value);
-}
-
-function queueVersion(value: FieldValue): string | null {
-  const number = integerOf(value);
-  if (number === null) return integer(value);
-  return number === 1 || number === 2 ? null : `"unsupported queue version '${number}'"`;
-}
-
-function queueType(value: FieldValue): string | null {
-  if (value.t !== 'S') return longString(value);
-  return value.v === 'classic' || value.v === 'quorum' ? null : unsupported('type', value);
-}
-
-function unsupported(what: string, value: FieldValue): string {
-  const text = Buffer.from(`unsupported queue ${what} '${valueText(value)}'`);
-  return formatString(text, 0, text.length);
 }
 
 function checkQuorumProperties(name: string, vhost: string, properties: QueueProperties): void {
