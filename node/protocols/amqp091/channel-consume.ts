@@ -330,7 +330,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   // Calls from consumers.
 
   findAgain(queue: Queue): Queue | null {
-    return this.channel.host.session.findAgain(queue);
+    return this.channel.findAgain(queue);
   }
 
   later(run: () => void): void {

@@ -14,13 +14,14 @@ import { type Method, MethodId } from '../../../proto/amqp091/methods.generated.
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Undecided } from '../../access/access.ts';
 import { ChannelCounters, type ChannelStatus } from '../../broker/front-end.ts';
-import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
+import type { Queue, QueueReply } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { TimerHandle } from '../timers.ts';
 import { ChannelConsume } from './channel-consume.ts';
 import type { ChannelHost } from './channel-host.ts';
 import { handleMethod } from './channel-methods/dispatch.ts';
 import { ChannelPublish } from './channel-publish.ts';
+import { LeaderAsker, type LeaderQuestion, MOVED_RETRY_MS, type QuestionOwner } from './leader-question.ts';
 import type { LeftQueues } from './left-queues.ts';
 import { DropConnection } from './method-errors.ts';
 import { refusalError } from './reply-codes.ts';
@@ -31,16 +32,13 @@ import {
   type KeptKind,
   keptPublish,
   keptRange,
-  MOVED_RETRIES_MAX,
-  MOVED_RETRY_MS,
   NextTurn,
-  type Question,
 } from './waiting.ts';
 
 /** Longest time that closing waits for the deletion of auto-delete queues. The metadata may be unavailable. */
 const LEFT_QUEUES_MS_MAX = 5000;
 
-export class Channel implements QueueReplySink {
+export class Channel implements QuestionOwner {
   readonly number: number;
   readonly host: ChannelHost;
   readonly leftQueues: LeftQueues;
@@ -51,13 +49,9 @@ export class Channel implements QueueReplySink {
   /** The queue that an empty queue name refers to (behaviour 64). Empty before the first declaration. */
   lastDeclaredQueue = '';
 
+  private readonly asker = new LeaderAsker(this);
   private isWaiting = false;
   private isWaitingForRoom = false;
-  private question: Question | null = null;
-  /** The queue that got `question`: the original one, or its replacement after a move. */
-  private asked: Queue | null = null;
-  private token = 0;
-  private movedCount = 0;
   private readonly kept = new RingQueue<KeptFrame>();
   private keptBytes = 0;
   private isHeld = false;
@@ -69,6 +63,10 @@ export class Channel implements QueueReplySink {
     this.leftQueues = leftQueues;
     this.publishing = new ChannelPublish(this);
     this.consuming = new ChannelConsume(this);
+  }
+
+  get isOpen(): boolean {
+    return this.state === 'open';
   }
 
   /** True while the channel waits for an answer or has buffered frames. */
@@ -135,23 +133,13 @@ export class Channel implements QueueReplySink {
     this.host.turn.markDirty(new NextTurn(() => this.endPromise(run)));
   }
 
-  /** Waits for a queue's leader. */
-  ask(question: Question): void {
+  /** Pauses the channel until the leader of a queue has answered. */
+  ask(question: LeaderQuestion): void {
     this.isWaiting = true;
-    this.question = question;
-    this.asked = question.queue;
-    this.movedCount = 0;
-    question.ask(question.queue, this, ++this.token);
+    this.asker.ask(question);
   }
 
-  onQueueReply(queue: Queue, token: number, reply: QueueReply): void {
-    const question = this.question;
-    if (question === null || token !== this.token || this.state !== 'open') return;
-    if (reply.type === 'moved') {
-      this.askAgain(question, queue);
-      return;
-    }
-    this.question = null;
+  onAnswer(question: LeaderQuestion, reply: QueueReply, queue: Queue): void {
     this.isWaiting = false;
     try {
       if (reply.type === 'refused') throw refusalOf(reply.refusal, question.methodId);
@@ -262,6 +250,10 @@ export class Channel implements QueueReplySink {
     } catch (error) {
       throwRefusal(error, methodId);
     }
+  }
+
+  findAgain(queue: Queue): Queue | null {
+    return this.host.session.findAgain(queue);
   }
 
   send(method: Method): void {
@@ -402,35 +394,15 @@ export class Channel implements QueueReplySink {
     this.drainKept();
   }
 
-  private askAgain(question: Question, queue: Queue): void {
-    const again = this.host.session.findAgain(queue);
-    this.movedCount++;
-    if (again === null) {
-      this.onQueueReply(queue, this.token, { type: 'gone' });
-    } else if (this.movedCount === 1) {
-      this.asked = again;
-      question.ask(again, this, ++this.token);
-    } else if (this.movedCount <= MOVED_RETRIES_MAX) {
-      const token = ++this.token;
-      this.asked = again;
-      this.later(() => question.ask(again, this, token));
-    } else {
-      const text = `queue '${queue.definition.name}' in vhost '${queue.definition.vhost}' has no leader at the moment`;
-      this.onQueueReply(queue, this.token, { type: 'refused', refusal: new Refusal('unavailable', text) });
-    }
-  }
-
   private releaseAll(): void {
-    const holder = this.question?.holder ?? null;
-    this.question = null;
+    const holder = this.asker.abandon();
     this.isWaiting = false;
     this.isWaitingForRoom = false;
     this.kept.clear();
     this.countKept(-this.keptBytes);
     if (this.isHeld) this.releaseHold();
     this.publishing.close();
-    if (holder !== null) this.asked?.release(holder); // the channel cannot deliver the messages of a late answer
-    this.asked = null;
+    this.asker.release(holder);
     this.consuming.close();
     const { session } = this.host;
     session.closeChannel();

@@ -1,37 +1,18 @@
 /**
  * Types and limits for a waiting channel. A channel waits for one answer at a time, either from the metadata (a
- * promise) or from a queue's leader (a Question). Meanwhile, it buffers a limited amount of incoming frames.
- *
- * After the answer `moved`, the channel looks the queue up and asks again: first immediately, then every
- * MOVED_RETRY_MS.
+ * promise) or from a queue's leader (leader-question.ts). Meanwhile, it buffers a limited amount of incoming
+ * frames.
  */
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
-import type { HolderId, Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
 
 /** Bytes of frames that one waiting channel keeps. Above this, the whole connection is paused. */
 export const KEPT_BYTES_MAX = 256 * 1024;
 /** The same limit for the sum of all channels of one connection. */
 export const KEPT_BYTES_OF_CONNECTION_MAX = 1024 * 1024;
-/** Delay between retries for a queue that keeps moving. After about 5 s, the queue counts as unavailable. */
-export const MOVED_RETRY_MS = 50;
-export const MOVED_RETRIES_MAX = 100;
 
 /** Shared by the channels of a connection. */
 export interface KeptBudget {
   bytes: number;
-}
-
-/** One question to a queue's leader. */
-export interface Question {
-  /** The method that an error names: class id * 65536 + method id. */
-  readonly methodId: number;
-  readonly queue: Queue;
-  /** The holder of messages that the answer delivers, or null. It is released if the channel closes first. */
-  readonly holder: HolderId | null;
-  /** After `moved`, it is called again with the replacement of the queue. */
-  ask(queue: Queue, sink: QueueReplySink, token: number): void;
-  /** Handles any reply except `moved` and `refused`. May throw AmqpError. */
-  onReply(reply: QueueReply, queue: Queue): void;
 }
 
 /** Work that continues in the next turn, so that other clients are served in between. */

@@ -25,8 +25,8 @@ import { REPLY_NAME } from '../../../broker/reply-to.ts';
 import type { Channel } from '../channel.ts';
 import { Consumer, ReplySubscription } from '../consumer.ts';
 import { writeCountedMessage, writeMessage } from '../content-writer.ts';
+import type { LeaderQuestion } from '../leader-question.ts';
 import { connectionError, noQueue, preconditionFailed } from '../method-errors.ts';
-import type { Question } from '../waiting.ts';
 import { queueNameOf } from './queue.ts';
 
 const random = pooledRandom(randomBytes);
@@ -69,7 +69,7 @@ export function qos(channel: Channel, method: BasicQos): void {
 // basic.get
 
 /** The request of one basic.get to the queue, with the state that its answer needs. */
-class GetQuestion implements Question {
+class GetQuestion implements LeaderQuestion {
   readonly methodId = MethodId.basicGet;
   readonly queue: Queue;
   private readonly channel: Channel;
