@@ -27,7 +27,7 @@ export interface ConsumerContext {
   onFailure(failure: ConnectionFailure): void;
 }
 
-export class Consumer implements ConnectionUser {
+export class PerfConsumer implements ConnectionUser {
   readonly index: number;
   readonly connection: ClientConnection;
   private readonly context: ConsumerContext;

@@ -6,7 +6,7 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { type ProcessFigures, processFigures } from './broker-process.ts';
 import { ClientConnection } from './client/connection.ts';
 import { openChannel, openConnection } from './client/handshake.ts';
-import { Consumer } from './consumer.ts';
+import { PerfConsumer } from './consumer.ts';
 import { Ledger } from './ledger.ts';
 import { STAMP_BYTES } from './message-layout.ts';
 import { Meter } from './meter.ts';
@@ -38,7 +38,7 @@ export class Crew {
   readonly meter = new Meter();
   readonly ledger: Ledger;
   readonly publishers: readonly Publisher[];
-  readonly consumers: readonly Consumer[];
+  readonly consumers: readonly PerfConsumer[];
   private readonly context: RunContext;
   private readonly options: PerfOptions;
   private readonly supervisor: Supervisor;
@@ -65,7 +65,7 @@ export class Crew {
       (index) => new Publisher(index, shared, this.place(options.publisherEndpoints, index, publisherReadBytes)),
     );
     this.consumers = indices(options.consumers).map(
-      (index) => new Consumer(index, shared, this.place(options.consumerEndpoints, index, consumerReadBytes)),
+      (index) => new PerfConsumer(index, shared, this.place(options.consumerEndpoints, index, consumerReadBytes)),
     );
   }
 
@@ -180,7 +180,7 @@ export class Crew {
     return { endpoint: endpoints[index % endpoints.length]!, turns: this.context.turns, readBytes, outputBytes };
   }
 
-  private async open(clients: readonly (Publisher | Consumer)[]): Promise<void> {
+  private async open(clients: readonly (Publisher | PerfConsumer)[]): Promise<void> {
     await inParallel(
       clients.length,
       this.options.connectParallel,

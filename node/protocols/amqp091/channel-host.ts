@@ -10,7 +10,7 @@ import type { RouteBudget } from '../input/route-cache.ts';
 import type { Outbox } from '../outbox.ts';
 import type { Timers } from '../timers.ts';
 import type { UnfinishedShare } from '../unfinished-contents.ts';
-import type { AlarmHold } from './alarm-hold.ts';
+import type { AlarmBlocker } from './alarm-blocker.ts';
 import type { Channel } from './channel.ts';
 import type { KeptBudget } from './waiting.ts';
 
@@ -38,7 +38,7 @@ export interface ChannelHost {
   nextHolderId(): HolderId;
   send(channelNumber: number, method: Method): void;
   /** Notified of publishes, so that it can pause the connection during an alarm. */
-  readonly alarmHold: Pick<AlarmHold, 'onPublishing' | 'onBody'>;
+  readonly alarmBlocker: Pick<AlarmBlocker, 'onPublishing' | 'onBody'>;
   /**
    * Stops reading the client's socket until `resumeReading` has been called for each `reason`. `what` is shown to
    * operators.

@@ -78,7 +78,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
 
   /** Handles a basic.publish whose content follows in separate frames. */
   onPublishMethod(bytes: Buffer, start: number, end: number): void {
-    this.channel.host.alarmHold.onPublishing();
+    this.channel.host.alarmBlocker.onPublishing();
     this.assembler().begin(Buffer.from(bytes.subarray(start, end)));
   }
 
@@ -93,7 +93,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   }
 
   onBody(bytes: Buffer, start: number, end: number): void {
-    this.channel.host.alarmHold.onBody(); // an alarm also blocks within a body, because many large bodies may be arriving
+    this.channel.host.alarmBlocker.onBody(); // an alarm also blocks within a body, because many large bodies may be arriving
     const content = this.assembler();
     if (content.onBody(bytes, start, end)) this.publishGathered(content);
     else if (content.isGathering) this.holdUnfinished(end - start);
@@ -165,7 +165,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     bodyEnd: number,
   ): void {
     if (this.content !== null) this.content.expectMethod();
-    this.channel.host.alarmHold.onPublishing();
+    this.channel.host.alarmBlocker.onPublishing();
     const bodyBytes = bodyEnd - bodyStart;
     if (bodyBytes > this.channel.host.maxMessageBytes) throw this.tooLarge(bodyBytes);
     const cached = this.findRoute(bytes, argsStart, argsEnd);

@@ -54,7 +54,7 @@ export class Channel implements QuestionOwner {
   private isWaitingForRoom = false;
   private readonly kept = new RingQueue<KeptFrame>();
   private keptBytes = 0;
-  private isHeld = false;
+  private isReadingPaused = false;
   private isDraining = false;
 
   constructor(number: number, host: ChannelHost, leftQueues: LeftQueues) {
@@ -330,8 +330,8 @@ export class Channel implements QuestionOwner {
     this.kept.push(frame);
     this.countKept(frame.keptBytes);
     const isMuch = this.keptBytes > KEPT_BYTES_MAX || this.host.keptBudget.bytes > KEPT_BYTES_OF_CONNECTION_MAX;
-    if (!isMuch || this.isHeld) return;
-    this.isHeld = true;
+    if (!isMuch || this.isReadingPaused) return;
+    this.isReadingPaused = true;
     this.host.pauseReading(`kept:${this.number}`, `channel ${this.number} waits for an answer`);
   }
 
@@ -351,7 +351,7 @@ export class Channel implements QuestionOwner {
       this.takeKept(frame);
     }
     this.isDraining = false;
-    if (this.isHeld && this.keptBytes <= KEPT_BYTES_MAX / 2) this.releaseHold();
+    if (this.isReadingPaused && this.keptBytes <= KEPT_BYTES_MAX / 2) this.resumeReading();
     if (!this.isBusy) this.host.onChannelIdle();
   }
 
@@ -378,8 +378,8 @@ export class Channel implements QuestionOwner {
     }
   }
 
-  private releaseHold(): void {
-    this.isHeld = false;
+  private resumeReading(): void {
+    this.isReadingPaused = false;
     this.host.resumeReading(`kept:${this.number}`);
   }
 
@@ -400,7 +400,7 @@ export class Channel implements QuestionOwner {
     this.isWaitingForRoom = false;
     this.kept.clear();
     this.countKept(-this.keptBytes);
-    if (this.isHeld) this.releaseHold();
+    if (this.isReadingPaused) this.resumeReading();
     this.publishing.close();
     this.asker.release(holder);
     this.consuming.close();

@@ -66,7 +66,7 @@ export class ConnectionFrames implements FrameSink {
       this.onMethod(channel, 60, 40, bytes, argsStart, argsEnd);
       return;
     }
-    if (!connection.alarmHold.mayTake(argsStart)) return;
+    if (!connection.alarmBlocker.mayTake(argsStart)) return;
     connection.counters.receivedFrames += bodyEnd === bodyStart ? 2 : 3;
     connection.gate.countFrame();
     connection.channelSet.onPublish(channel, bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);

@@ -3,7 +3,7 @@
 import type { ReadingGateOwner } from '../input/reading-gate.ts';
 import type { OutboxOwner } from '../outbox.ts';
 import type { UnfinishedOwner } from '../unfinished-contents.ts';
-import type { AlarmHoldOwner } from './alarm-hold.ts';
+import type { AlarmBlockerOwner } from './alarm-blocker.ts';
 import type { ChannelHost } from './channel-host.ts';
 import type { HandshakeHost } from './handshake.ts';
 import type { HeartbeatOwner } from './heartbeat.ts';
@@ -14,6 +14,6 @@ export type ConnectionRoles = ChannelHost &
   OutboxOwner &
   HeartbeatOwner &
   ReadingGateOwner &
-  AlarmHoldOwner &
+  AlarmBlockerOwner &
   InputOwner &
   UnfinishedOwner;

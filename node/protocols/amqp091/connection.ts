@@ -3,7 +3,7 @@
  *
  *   socket -> Input -> parser -> ConnectionFrames -> Handshake, Channels -> Outbox -> socket
  *
- * ReadingGate and AlarmHold pause the input. ConnectionLifecycle has the state, and closes the connection.
+ * ReadingGate and AlarmBlocker pause the input. ConnectionLifecycle has the state, and closes the connection.
  */
 import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
@@ -19,7 +19,7 @@ import { ReadingGate } from '../input/reading-gate.ts';
 import { Outbox } from '../outbox.ts';
 import type { Timers } from '../timers.ts';
 import { UnfinishedShare } from '../unfinished-contents.ts';
-import { AlarmHold } from './alarm-hold.ts';
+import { AlarmBlocker } from './alarm-blocker.ts';
 import type { Channel } from './channel.ts';
 import { Channels } from './channels.ts';
 import { ConnectionFrames } from './connection-frames.ts';
@@ -43,7 +43,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   readonly socket: ClientSocket;
   readonly handshake: Handshake;
   readonly gate: ReadingGate;
-  readonly alarmHold: AlarmHold;
+  readonly alarmBlocker: AlarmBlocker;
   readonly outbox: Outbox;
   readonly channelSet: Channels;
   readonly counters = new ConnectionCounters();
@@ -78,7 +78,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     this.parser = new FrameParser(new ConnectionFrames(this), settings.initialFrameMax);
     this.outbox = new Outbox(socket, buffers, broker.turn, this);
     this.gate = new ReadingGate(this, broker.turn, broker.clock, context.inputTurn);
-    this.alarmHold = new AlarmHold(this, broker.alarms);
+    this.alarmBlocker = new AlarmBlocker(this, broker.alarms);
     this.handshake = new Handshake(this, access, settings, product);
     this.channelSet = new Channels(this, context.channelPace);
     this.input = new Input(this.parser, this.gate, this.channelSet, this);
@@ -170,7 +170,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
 
   onData(chunk: Buffer): void {
     this.counters.receivedBytes += chunk.length;
-    if (this.alarmHold.isBlocked) this.alarmHold.onUnparsed(chunk);
+    if (this.alarmBlocker.isBlocked) this.alarmBlocker.onUnparsed(chunk);
     if (!this.lifecycle.isIgnoringInput) this.input.take(chunk);
   }
 
@@ -215,7 +215,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     }
     this.lifecycle.onOpen();
     broker.connections.add(this);
-    this.alarmHold.start();
+    this.alarmBlocker.start();
     log.info(`${this.name}: user '${user}' connected to vhost '${vhost}'`);
   }
 
@@ -226,11 +226,11 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   // Alarms and back-pressure.
 
   get isBlocked(): boolean {
-    return this.alarmHold.isBlocked;
+    return this.alarmBlocker.isBlocked;
   }
 
   get isMemoryCritical(): boolean {
-    return this.alarmHold.isMemoryCritical;
+    return this.alarmBlocker.isMemoryCritical;
   }
 
   onMemory(): void {
@@ -324,7 +324,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     if (this.openSession === null || this.isReleased) return Promise.resolve();
     this.isReleased = true;
     const { broker, endings } = this.context;
-    this.alarmHold.stop();
+    this.alarmBlocker.stop();
     broker.connections.remove(this);
     this.channelSet.end();
     return new Promise((resolve) => endings.begin(this.channelSet, () => resolve(this.session.close())));

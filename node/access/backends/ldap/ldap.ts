@@ -12,7 +12,7 @@ import { AskedRights, type PermissionServer } from '../../asked-rights.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from '../backend.ts';
 import { secureOptions } from '../http-client.ts';
 import { LdapPool } from './pool.ts';
-import { compileQuery, compileTagQueries, type Query, type Question } from './queries.ts';
+import { compileQuery, compileTagQueries, type Query, type QueryContext } from './queries.ts';
 import { fill, fillDn, userVariables, type Variables } from './templates.ts';
 
 interface LdapUser {
@@ -76,7 +76,7 @@ class LdapBackend implements Backend {
     const { dn, searcher } = await (password === null
       ? this.findUser(names)
       : this.bindUser(names, new Secret(password)));
-    const question: Question = {
+    const question: QueryContext = {
       directory: this.pool.as(searcher),
       variables: { ...names, user_dn: dn },
       groupBase: config.ldapGroupLookupBase || config.ldapDnLookupBase,
@@ -118,7 +118,7 @@ class LdapBackend implements Backend {
     return found[0]!;
   }
 
-  private permissionsOf(question: Question): PermissionServer {
+  private permissionsOf(question: QueryContext): PermissionServer {
     const { queries, context } = this;
     const ask = (query: Query, more: Variables): Promise<boolean> =>
       query({ ...question, variables: { ...question.variables, ...more } }).catch((error: unknown) => {

@@ -25,15 +25,15 @@ export interface Directory {
   valuesOf(dn: string, attribute: string): Promise<readonly string[]>;
 }
 
-export interface Question {
+export interface QueryContext {
   readonly directory: Directory;
   readonly variables: Variables;
   /** The DN below which nested groups are searched. */
   readonly groupBase: string;
 }
 
-export type Query = (question: Question) => Promise<boolean>;
-type TextQuery = (question: Question) => Promise<readonly string[]>;
+export type Query = (question: QueryContext) => Promise<boolean>;
+type TextQuery = (question: QueryContext) => Promise<readonly string[]>;
 /** Undefined if the argument is missing. */
 type Argument = ErlangTerm | undefined;
 

@@ -23,7 +23,7 @@ export const BLOCKED_PROBE_MS = 2000;
 /** Bytes that are read from a blocked client in search of `connection.close`. */
 const LOOK_AHEAD_BYTES_MAX = 64 * 1024;
 
-export interface AlarmHoldOwner {
+export interface AlarmBlockerOwner {
   /** The negotiated interval; 0 for none. */
   readonly heartbeatSeconds: number;
   readonly parser: Pick<FrameParser, 'unparsed' | 'stopBefore'>;
@@ -38,10 +38,10 @@ export interface AlarmHoldOwner {
   onMemory(): void;
 }
 
-export class AlarmHold implements AlarmListener {
+export class AlarmBlocker implements AlarmListener {
   isBlocked = false;
   isMemoryCritical = false;
-  private readonly owner: AlarmHoldOwner;
+  private readonly owner: AlarmBlockerOwner;
   private readonly board: AlarmBoard;
   private isAlarmed = false;
   private isBlockedSaid = false;
@@ -49,7 +49,7 @@ export class AlarmHold implements AlarmListener {
   /** Searches the input after the blocked publish. Null if the connection was blocked within a body. */
   private search: CloseSearch | null = null;
 
-  constructor(owner: AlarmHoldOwner, board: AlarmBoard) {
+  constructor(owner: AlarmBlockerOwner, board: AlarmBoard) {
     this.owner = owner;
     this.board = board;
   }
