@@ -29,32 +29,14 @@ import { CLUSTER_KEY } from './keys.ts';
 import type { MetadataState } from './state.ts';
 import { isSubscriptionQueue } from './subscription-queue.ts';
 
-export function registerNode(
-  state: MetadataState,
-  { node, starts = [], featureLevel = FIRST_FEATURE_LEVEL }: Extract<Command, { type: 'register-node' }>,
-  index: number,
-): Removal | CommandReply {
+type RegisterNode = Extract<Command, { type: 'register-node' }>;
+
+export function registerNode(state: MetadataState, command: RegisterNode, index: number): Removal | CommandReply {
+  const { node, featureLevel = FIRST_FEATURE_LEVEL } = command;
   const before = state.get('nodes', node.nodeId);
-  if (before !== null && node.incarnation <= before.incarnation) {
-    const found = `incarnation ${before.incarnation} of it is registered, got ${node.incarnation}`;
-    return {
-      type: 'refused',
-      reason: `node ${node.name} (${node.nodeId}) must come back with a higher incarnation: ${found}`,
-    };
-  }
-  const clusterLevel = featureLevelOf(state);
-  if (featureLevel < clusterLevel) {
-    const supported = `Warren ${node.version} on it supports feature level ${featureLevel}`;
-    return {
-      type: 'refused',
-      reason: `node ${node.name} needs a newer release: the cluster uses feature level ${clusterLevel}, ${supported}`,
-    };
-  }
   const isAlone = state.size('nodes') === (before === null ? 0 : 1);
-  // A node that is alone is never an older copy: its metadata is as old as the rest of its disk.
-  if (before !== null && !isAlone && isOlderCopy(before, { incarnation: node.incarnation, starts })) {
-    return { type: 'refused', reason: olderCopyText(before) };
-  }
+  const reason = whyNotRegistered(state, command, before, isAlone);
+  if (reason !== null) return { type: 'refused', reason };
   state.batchParts.dropOf(node.nodeId);
   for (const queue of state.queuesByOwner.list(node.nodeId)) {
     if (queue.owner !== null && queue.owner.incarnation < node.incarnation) removeAtOnce(removeQueue(state, queue));
@@ -64,14 +46,41 @@ export function registerNode(
   }
   // The founder joined at index 0, which is not stored.
   const joinedAt = before === null ? (state.size('nodes') === 0 ? 0 : index) : (before.joinedAt ?? 0);
+  state.put('nodes', rowOf(node, before, joinedAt));
+  if (isAlone) raiseFeatureLevel(state, featureLevel);
+  return before === null ? { type: 'created', index } : electAfterRegister(state, node.nodeId);
+}
+
+/** Returns the reason to refuse the registration, or null. @param before the node's row from its last start */
+function whyNotRegistered(
+  state: MetadataState,
+  { node, starts = [], featureLevel = FIRST_FEATURE_LEVEL }: RegisterNode,
+  before: NodeDefinition | null,
+  isAlone: boolean,
+): string | null {
+  if (before !== null && node.incarnation <= before.incarnation) {
+    const found = `incarnation ${before.incarnation} of it is registered, got ${node.incarnation}`;
+    return `node ${node.name} (${node.nodeId}) must come back with a higher incarnation: ${found}`;
+  }
+  const clusterLevel = featureLevelOf(state);
+  if (featureLevel < clusterLevel) {
+    const supported = `Warren ${node.version} on it supports feature level ${featureLevel}`;
+    return `node ${node.name} needs a newer release: the cluster uses feature level ${clusterLevel}, ${supported}`;
+  }
+  // A node that is alone is never an older copy: its metadata is as old as the rest of its disk.
+  if (before !== null && !isAlone && isOlderCopy(before, { incarnation: node.incarnation, starts })) {
+    return olderCopyText(before);
+  }
+  return null;
+}
+
+function rowOf(node: RegisterNode['node'], before: NodeDefinition | null, joinedAt: number): NodeDefinition {
   const { nodeId, name, kind, incarnation, version, startToken, port, drain } = node;
   // A node that returns only to leave the cluster keeps its place in the order of leaving nodes.
   const given = drain === undefined ? {} : { drain: before?.drain ?? drain };
   const shown = { ...(startToken === undefined ? {} : { startToken }), ...(port === undefined ? {} : { port }) };
   const row = { nodeId, name, kind, incarnation, version, ...shown, ...given };
-  state.put('nodes', joinedAt === 0 ? row : { ...row, joinedAt });
-  if (isAlone) raiseFeatureLevel(state, featureLevel);
-  return before === null ? { type: 'created', index } : electAfterRegister(state, nodeId);
+  return joinedAt === 0 ? row : { ...row, joinedAt };
 }
 
 export function raiseFeatureLevel(state: MetadataState, level: number): CommandReply {

@@ -32,6 +32,16 @@ const PAUSES_MAX = 100;
 const LAST_MEMBER = 'the last node cannot be removed';
 const NOT_DONE = 'no other member has everything, or a majority is missing';
 
+/** One attempt to change the members of several queues. */
+interface Round {
+  readonly steps: SetReplicas[];
+  readonly moves: PlannedMove[];
+  /** By queue id: the reason to report if this is the last round. */
+  readonly failed: Map<number, string>;
+  /** Whether a later round may still change a queue. */
+  isMoreToCome: boolean;
+}
+
 export class NodeMemberOperations implements MemberOperations {
   private readonly metadata: MetadataClient;
   private readonly nodeId: string;
@@ -158,23 +168,8 @@ export class NodeMemberOperations implements MemberOperations {
 
   /** Proposes steps until all queues have changed or the time is up. Returns the reasons for failures, by queue id. */
   private async change(queues: readonly QueueDefinition[], change: MemberChange): Promise<ReadonlyMap<number, string>> {
-    const failed = new Map<number, string>();
     for (let pauses = 0; ; pauses++) {
-      const steps: SetReplicas[] = [];
-      const moves: PlannedMove[] = [];
-      failed.clear();
-      let isMoreToCome = false;
-      for (const queue of queues) {
-        const current = this.current(queue);
-        if (current === null || membersOf(current).includes(change.nodeId) === change.isMember) continue;
-        const isLast = !change.isMember && isOnly(current, change.nodeId);
-        failed.set(queue.id, isLast ? LAST_MEMBER : NOT_DONE);
-        if (isLast) continue;
-        isMoreToCome = true;
-        const step = this.peers?.placement.memberStep(current, change) ?? null;
-        if (step?.type === 'set-replicas') steps.push(step);
-        else if (step !== null) moves.push({ queueId: current.id, from: current.leader, to: step.to });
-      }
+      const { steps, moves, failed, isMoreToCome } = this.planRound(queues, change);
       if (!isMoreToCome || pauses === PAUSES_MAX) return failed;
       if (moves.length > 0) this.peers?.replicas.moveLeaders(moves);
       if (steps.length > 0) {
@@ -183,6 +178,25 @@ export class NodeMemberOperations implements MemberOperations {
       }
       if (moves.length > 0 || pauses > 0) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
+  }
+
+  /** Returns the next step of each queue that has not changed yet. */
+  private planRound(queues: readonly QueueDefinition[], change: MemberChange): Round {
+    const round: Round = { steps: [], moves: [], failed: new Map(), isMoreToCome: false };
+    for (const queue of queues) {
+      const current = this.current(queue);
+      if (current === null || membersOf(current).includes(change.nodeId) === change.isMember) continue;
+      if (!change.isMember && isOnly(current, change.nodeId)) {
+        round.failed.set(queue.id, LAST_MEMBER);
+        continue;
+      }
+      round.failed.set(queue.id, NOT_DONE);
+      round.isMoreToCome = true;
+      const step = this.peers?.placement.memberStep(current, change) ?? null;
+      if (step?.type === 'set-replicas') round.steps.push(step);
+      else if (step !== null) round.moves.push({ queueId: current.id, from: current.leader, to: step.to });
+    }
+    return round;
   }
 }
 

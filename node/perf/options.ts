@@ -233,7 +233,7 @@ function topologyOf(values: Given, mode: PerfMode): Topology {
 
 /** Checks options that are only wrong in combination. @throws UsageMistake */
 function checkTogether(options: PerfOptions, values: Given): void {
-  const { prefetch, ackEvery, publishers, consumers, bodyBytes, mode } = options;
+  const { prefetch, ackEvery, publishers, consumers, mode } = options;
   if (values.isOn('autoack') && ackEvery > 0) {
     throw new UsageMistake('--autoack and --ack-every exclude each other: expected one of them');
   }
@@ -250,7 +250,10 @@ function checkTogether(options: PerfOptions, values: Given): void {
   if (publishers === 0 && consumers === 0) {
     throw new UsageMistake('--publishers 0 --consumers 0: expected at least one of either');
   }
-  if (mode.type !== 'ping') return;
+  if (mode.type === 'ping') checkPing(options);
+}
+
+function checkPing({ bodyBytes, publishers, consumers }: PerfOptions): void {
   if (bodyBytes < STAMP_BYTES) {
     throw new UsageMistake(`--size ${bodyBytes}: expected at least ${STAMP_BYTES} with --ping`);
   }

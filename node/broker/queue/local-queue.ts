@@ -355,7 +355,10 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     return this.lifetime.isEnding || (this.contents.isCommitting && !this.waiters.isAnswering);
   }
 
-  /** Repeats a request when the commit or the deletion has ended. */
+  /**
+   * Repeats a request when the commit or the deletion has ended. Returns true, so that a caller can test `mustWait` in
+   * the same condition and creates the closure only if it must wait.
+   */
   private askAgain(sink: QueueReplySink, token: number, ask: () => void, holder: HolderId | null = null): true {
     const nowMs = this.context.clock.monotonicMs();
     if (this.lifetime.isEnding) this.waiters.addAtEnd(sink, { ask, holder }, nowMs);
