@@ -1,6 +1,6 @@
 /**
  * What a backend of `auth_backends` does: it authenticates users, authorises users that another backend has
- * authenticated, or both.
+ * authenticated, or both. `internal.ts` is the shortest example, and `registry.ts` lists all backends.
  */
 import type { KeyObject } from 'node:crypto';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
