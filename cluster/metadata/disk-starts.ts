@@ -10,7 +10,7 @@
  * lacks the token in the node's row, it is a copy from before that start. It then also lacks the messages that the node
  * has confirmed since.
  *
- * Pure. Source: docs/decisions/0023-a-disk-proves-its-last-start.md.
+ * Pure. Source: docs/decisions/0023-start-tokens.md.
  */
 import type { NodeDefinition } from './definitions.ts';
 
