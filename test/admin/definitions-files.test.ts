@@ -56,7 +56,7 @@ test('the HTTP API skips unsupported types only on request', async (t) => {
   await api.ok('GET', '/api/queues/%2F/parcels');
 });
 
-test('warrenctl lists skipped items, skips unchanged files, and prints hundreds of errors', async (t) => {
+test('warrenctl lists skipped items even with --quiet, skips unchanged files, and prints hundreds of errors', async (t) => {
   const folder = temporaryFolder('definitions');
   const [dataDir, file] = [join(folder, 'data'), join(folder, 'definitions.json')];
   const node = await WarrenProcess.start({ dataDir });
@@ -75,7 +75,7 @@ test('warrenctl lists skipped items, skips unchanged files, and prints hundreds 
   };
   await assert.rejects(importFile(WITH_PLUGINS), /'spread'.*'x-consistent-hash'.*\n.*--skip-unsupported/);
   const options = ['--skip-unsupported', '--skip-if-unchanged'];
-  const output = await importFile(WITH_PLUGINS, ...options);
+  const output = await importFile(WITH_PLUGINS, '--quiet', ...options);
   assert.deepEqual(output.match(/\w+\[\d\]/g), ['queues[1]', 'exchanges[0]', 'bindings[0]', 'bindings[1]']);
   assert.match(await importFile(WITH_PLUGINS, ...options), /unchanged since the last import/);
   const queues = Array.from({ length: 2000 }, (_, index) => ({ name: `ü${index}`, vhost: 'nosuch' }));

@@ -41,11 +41,11 @@ export const definitionCommands: readonly CliCommand[] = [
         ? 'Importing definitions in JSON from standard input ...'
         : `Importing definitions in JSON from a file at "${path}" ...`,
     run: async (context) => {
-      const { link, args, options, world, say } = context;
+      const { link, args, options, world, print, say } = context;
       const json = args[0] === '-' ? await world.readStdin() : readDefinitionsFile(args[0]!, world.readFile);
       if (options.own['dryRun'] === true) return printPreview(context, json);
       const reply = await link.send('ImportDefinitions', partsOf(json, options));
-      for (const note of textsOf(reply, 'notes')) say(`left out: ${note}`);
+      for (const note of textsOf(reply, 'notes')) print(`left out: ${note}\n`);
       say(
         flagOf(reply, 'isUnchanged')
           ? 'Definitions are unchanged since the last import.'
@@ -62,7 +62,7 @@ async function printPreview({ link, options, print, say }: CommandContext, json:
   for (const change of changes) print(`${change}\n`);
   if (more > 0) print(`and ${more} more\n`);
   for (const effect of textsOf(reply, 'effects')) print(`${effect}\n`);
-  for (const note of textsOf(reply, 'notes')) say(`left out: ${note}`);
+  for (const note of textsOf(reply, 'notes')) print(`left out: ${note}\n`);
   say('This was a dry run. Nothing was changed.');
 }
 
