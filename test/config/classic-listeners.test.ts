@@ -28,6 +28,8 @@ test('classic names become keys of rabbitmq.conf that have an effect', () => {
     ],
     ['rabbitmq_management', '{tcp_config, [{ip, {127,0,0,1}}]}', 'management.tcp.ip=127.0.0.1'],
     ['rabbitmq_management', '{ssl_config, [{cowboy_opts, [{compress, false}]}]}', 'management.ssl.compress=false'],
+    ['rabbitmq_management', '{ssl_config, [{backlog, 64}]}', 'management.ssl.backlog=64'],
+    ['rabbitmq_prometheus', '{ssl_config, [{backlog, 64}]}', 'prometheus.ssl.backlog=64'],
     ['rabbitmq_management', '{cors_allow_origins, ["*"]}', 'management.cors.allow_origins.1=*'],
     ['rabbitmq_prometheus', '{ssl_config, [{ssl_opts, [{certfile, "c"}]}]}', 'prometheus.ssl.certfile=c'],
     ['rabbitmq_trust_store', '{refresh_interval, {seconds, 5}}', 'trust_store.refresh_interval=5'],

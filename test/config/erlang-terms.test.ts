@@ -78,7 +78,7 @@ test('the keys of the rabbit application have the same meaning as in rabbitmq.co
        {default_user, <<"u">>}, {default_permissions, [<<"c">>, <<"w">>, <<"r">>]},
        {loopback_users, []}, {default_user_tags, [administrator, monitoring]},
        {vm_memory_high_watermark, 0.5}, {disk_free_limit, {mem_relative, 1.0}},
-       {heartbeat, 30}, {tcp_listen_options, [{backlog, 64}, binary]}, {hipe_compile, false}]},
+       {heartbeat, 30}, {tcp_listen_options, [{backlog, 64}, binary, {sndbuf, 4096}]}, {hipe_compile, false}]},
       {rabbit_stomp, [{tcp_listeners, [61613]}]}].`,
     'rabbitmq.config',
   );
@@ -99,7 +99,7 @@ test('the keys of the rabbit application have the same meaning as in rabbitmq.co
   assert.deepEqual(values.diskFreeLimit, { type: 'relative', fraction: 1 });
   assert.deepEqual([values.heartbeatSeconds, values.tcpBacklog, values.defaultUser], [30, 64, 'u']);
   assert.deepEqual(warnings, [
-    'rabbitmq.config:6: an option in tcp_listen_options has no effect here',
+    'rabbitmq.config:6: rabbit.tcp_listen_options.sndbuf has no effect here',
     'rabbitmq.config:6: rabbit.hipe_compile has no effect here',
     'rabbitmq.config:7: application rabbit_stomp has no effect here',
   ]);

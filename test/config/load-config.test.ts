@@ -37,6 +37,13 @@ for (const [application, terms, ...lines] of [
     'log.console.level = error',
   ],
   ['rabbit', '{log, [{console, [{formatter, {rabbit_logger_json_fmt, #{}}}]}]}', 'log.console.formatter = json'],
+  [
+    'rabbit',
+    '{log, [{console, [{formatter, {rabbit_logger_text_fmt, #{use_colors => false, single_line => true}}}]}]}',
+    'log.console.formatter = plaintext',
+    'log.console.use_colors = false',
+    'log.console.formatter.single_line = true',
+  ],
   ['rabbit', '{log, [{categories, [{default, [{level, debug}]}]}]}', 'log.default.level = debug'],
   ['rabbit', '{definitions, [{local_path, "d.json"}]}', 'definitions.local.path = d.json'],
   [

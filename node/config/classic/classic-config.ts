@@ -139,10 +139,6 @@ class Translation implements Source {
       this.addPermissions(value);
       return;
     }
-    if (name === 'tcp_listen_options') {
-      this.addOptions(value);
-      return;
-    }
     if (name === 'vm_memory_high_watermark') {
       this.addWatermark(name, 'relative', value);
       return;
@@ -201,22 +197,6 @@ class Translation implements Source {
     this.add('default_permissions.configure', configure!, value);
     this.add('default_permissions.write', write!, value);
     this.add('default_permissions.read', read!, value);
-  }
-
-  private addOptions(value: ErlangTerm): void {
-    if (value.type !== 'list') {
-      this.refuse(value, 'tcp_listen_options: expected a list');
-      return;
-    }
-    for (const option of value.items) {
-      const pair = pairOf(option);
-      const text = pair === null ? null : scalarText(pair.value);
-      if (pair !== null && text !== null && ['backlog', 'nodelay', 'keepalive'].includes(pair.name)) {
-        this.add(`tcp_listen_options.${pair.name}`, text, option);
-      } else {
-        this.ignore('an option in tcp_listen_options', option);
-      }
-    }
   }
 
   /** Adds a limit: `0.4`, `{absolute, 1000000}`, `{mem_relative, 1.0}` or `"2GB"`. */

@@ -1,5 +1,5 @@
 /**
- * Translates the classic names of TLS, proxy, HTTP and MQTT settings into keys of rabbitmq.conf.
+ * Translates the classic names of socket, TLS, proxy, HTTP and MQTT settings into keys of rabbitmq.conf.
  */
 import { each, group, list, type Rule, type Rules, value, values } from './classic-rules.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
@@ -25,6 +25,7 @@ function http(prefix: string, optionsPrefix = prefix): Rules {
   return {
     port: value(`${prefix}.port`),
     ip: value(`${prefix}.ip`, addressText),
+    backlog: value(`${optionsPrefix}.backlog`),
     cowboy_opts: group(values(`${optionsPrefix}.`, ...options)),
   };
 }
@@ -45,18 +46,22 @@ function tcpPorts(prefix: string): Rules {
       if (term.type === 'list' && term.items.length === 0) output.add(key, 'none', term);
       else list(key, listenerText)(term, path, output);
     };
-  const options = group(values(`${prefix}.tcp_listen_options.`, 'backlog', 'nodelay', 'keepalive'));
   return {
     proxy_protocol: value(`${prefix}.proxy_protocol`),
     tcp_listeners: listeners(`${prefix}.listeners.tcp`),
     ssl_listeners: listeners(`${prefix}.listeners.ssl`),
-    tcp_listen_options: (term, path, output) =>
-      options(
-        term.type === 'list' ? { ...term, items: term.items.filter((item) => !isAlwaysOn(item)) } : term,
-        path,
-        output,
-      ),
+    tcp_listen_options: socketOptions(`${prefix}.tcp_listen_options`),
   };
+}
+
+function socketOptions(key: string): Rule {
+  const options = group(values(`${key}.`, 'backlog', 'nodelay', 'keepalive'));
+  return (term, path, output) =>
+    options(
+      term.type === 'list' ? { ...term, items: term.items.filter((item) => !isAlwaysOn(item)) } : term,
+      path,
+      output,
+    );
 }
 
 /** Whether a socket option describes what every listener does. It needs no warning then. */
@@ -97,6 +102,7 @@ export function listenerRulesOf(application: string): Rules {
       return {
         ...values('', 'proxy_protocol', 'ssl_handshake_timeout'),
         ...values('', 'ssl_cert_login_from', 'ssl_cert_login_san_type', 'ssl_cert_login_san_index'),
+        tcp_listen_options: socketOptions('tcp_listen_options'),
         ssl_listeners: list('listeners.ssl', listenerText),
         ssl_options: group(tls('ssl_options')),
         auth_mechanisms: list('auth_mechanisms'),

@@ -102,13 +102,22 @@ function logRules(): Rules {
   };
 }
 
-/** `{rabbit_logger_json_fmt, Options}` */
+/** `{rabbit_logger_json_fmt, #{single_line => true}}` */
 function formatter(sink: string): Rule {
-  return value(`${sink}.formatter`, (term) => {
-    const module = scalarText(term.type === 'tuple' ? (term.items[0] ?? term) : term);
+  const format = value(`${sink}.formatter`, (term) => {
+    const module = scalarText(term);
     if (module === 'rabbit_logger_json_fmt') return 'json';
     return module === 'rabbit_logger_text_fmt' ? 'plaintext' : null;
   });
+  const layout = group({
+    ...values(`${sink}.formatter.`, 'single_line', 'level_format'),
+    ...values(`${sink}.`, 'use_colors'),
+  });
+  return (term, path, output) => {
+    const [module = term, options] = term.type === 'tuple' ? term.items : [];
+    format(module, path, output);
+    if (options !== undefined) layout(options, path, output);
+  };
 }
 
 function defaultRules(): Rules {
