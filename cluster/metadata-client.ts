@@ -54,7 +54,7 @@ export interface MetadataClient {
 }
 
 export class MetadataUnavailable extends Error {
-  /** True: the change may have been made, or may still be made. False: it was not made and will not be. */
+  /** Whether the change may have been made, or may still be made. If false, it has no effect. */
   readonly mayTakeEffect: boolean;
 
   constructor(reason: string, mayTakeEffect = false) {

@@ -34,7 +34,7 @@ export interface ClusterMemberEvents
   onWaiting(text: string): void;
 }
 
-/** Ticks that `stepDown` waits at most. A member that is near takes over in a few milliseconds. */
+/** The maximum number of ticks that `stepDown` waits. A nearby member takes over in a few milliseconds. */
 const STEP_DOWN_TICKS = 500 / TICK_MS;
 /**
  * Ticks that a start waits for links with the other members. This is shorter than raft's shortest time-out;
@@ -50,8 +50,8 @@ export interface ClusterMemberOptions {
   /** Names of the configured peers, with or without this node. If empty, the node founds a cluster of its own. */
   readonly peerNames: readonly string[];
   /**
-   * Number of nodes that must be known by name before one founds a cluster (see `FoundingView`). 0: all are
-   * known.
+   * The number of node names that must be known before a cluster is founded (see `FoundingView`). 0 means that the list
+   * of names is complete.
    */
   readonly namesMin: number;
   /** The initial contents of the cluster if this node founds one, with a new cluster id. */
@@ -106,7 +106,7 @@ export class ClusterMember {
       events: {
         onFatal: (error) => events.onFatal(error),
         onLeader: (leader, term) => events.onLeader(leader, term),
-        onMessage() {}, // not used: with a network, the messages are sent there
+        onMessage() {}, // unused, because messages go to the network
         log: (line) => events.log(line),
       },
     });
@@ -199,8 +199,8 @@ export class ClusterMember {
   }
 
   /**
-   * Returns why a node of another cluster must not serve: a member of this cluster has its name, but another disk. Returns
-   * null without a majority, because this node may then not know that the member was removed.
+   * Checks a node of another cluster. Returns why it must not serve, if a member of this cluster has its name but
+   * another disk. Returns null without a majority, because this node may then not know that the member was removed.
    */
   whySuperseded({ nodeId, name }: PeerIdentity): string | null {
     const { view } = this.metadata;
@@ -307,7 +307,7 @@ export class ClusterMember {
     if (areUnknownPeersLinked && [...this.metadata.view.rows('nodes')].every(isLinked)) this.resume();
   }
 
-  /** Starts the metadata log: of a member, of a founder that did not finish, or of a node that was joining. */
+  /** Starts the metadata log. The node may be a member, a founder that was interrupted, or a node that was joining. */
   private resume(): void {
     const { nodeId } = this.options.node;
     this.linkingTicks = 0;
@@ -323,8 +323,8 @@ export class ClusterMember {
   }
 
   /**
-   * Asks to join the cluster until this node is admitted or refused. Meanwhile the search continues, because
-   * the cluster that it has found may have disappeared with its only disk.
+   * Asks to join the cluster until this node is admitted or refused. Meanwhile the search continues, because that
+   * cluster may have disappeared with its only disk.
    */
   private askToJoin(): void {
     if (this.isJoining) return;

@@ -38,7 +38,7 @@ export interface DiscoveryEvents {
   savePromise(text: string, done: () => void): void;
 }
 
-/** The nodes that may found a cluster, from a source that can give each node another list. All of them must answer. */
+/** The nodes that may found a cluster, if discovery can give each node a different list. All of them must answer. */
 export interface Founders {
   readonly names: readonly string[];
   /** Why the list is not reliable yet, or null. Until it is, the node can only join a cluster. */

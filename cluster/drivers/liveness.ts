@@ -77,8 +77,8 @@ interface Beat {
   readonly term: number;
   readonly number: number;
   /**
-   * Start of the lease that this heartbeat grants: when this node sent the acknowledged `alive`. On the controller:
-   * when it sent the heartbeat.
+   * The start of the lease that this heartbeat grants. On a member, it is the time of the acknowledged `alive`. On the
+   * controller, it is the time of the heartbeat.
    */
   readonly sinceMs: number;
   readonly index: number;
@@ -147,7 +147,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     if (!this.driver.isController) return;
     this.beat();
     const nowMs = this.clock.monotonicMs();
-    if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs); // a node that was paused itself has heard from no other node
+    if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs); // if this node was paused, it could not hear the other nodes
   }
 
   /** Call it when this node's disk has completed no sync for too long while writes wait, and when it works again. */
@@ -163,7 +163,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     return nodeId === this.node.nodeId ? this.isOwnDiskStalled : this.peers.get(nodeId)?.isDiskStalled === true;
   }
 
-  /** Returns whether this node holds the lease, and so may continue as the only required replica (rule 39). */
+  /** Returns whether this node holds the lease. Only then may it commit without another replica (rule 39). */
   isLeaseHeld(nowMs: number): boolean {
     const { membership, isLeader } = this.driver.status ?? { membership: null, isLeader: false };
     if (membership === null) return false;

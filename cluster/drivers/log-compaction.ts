@@ -18,7 +18,7 @@ export function indexToCompact(log: RaftLog, savedIndex: number): number | null 
   while (index < savedIndex && (log.lastIndex - index > ENTRIES_KEPT || chars > CHARS_KEPT)) {
     chars -= log.charsOf(++index);
   }
-  // Each removal moves all remaining entries. So wait if only few can be removed because saving lags behind.
+  // A removal moves all remaining entries, so it waits while saving lags behind and only a few entries could go.
   if (index - log.firstIndex + 1 < ENTRIES_KEPT && chars >= log.heldChars / 2) return null;
   return index;
 }

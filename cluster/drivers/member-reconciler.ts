@@ -21,7 +21,7 @@ const ASKED_TICKS = 60;
 const ABSENT_TICKS_MAX = 600;
 /** Ticks after which a registered node is removed if it is not a raft member. Allows for a registration in progress. */
 const ORPHAN_TICKS = 40;
-/** Entries that a learner may lack when it becomes a voter. It gets them together with the change. */
+/** The number of entries that a learner may lack when it becomes a voter. It receives them together with the change. */
 const PROMOTION_LAG_MAX = 64;
 
 type Answer = (outcome: MemberOutcome, text: string) => void;
@@ -186,8 +186,8 @@ export class MemberReconciler {
   }
 
   /**
-   * Returns whether a raft member has no row in the table: it was removed, or it is a learner that never
-   * registered. A voter has always been registered.
+   * Returns whether a raft member has no row in the table: it was removed, or it is a learner that never registered.
+   * Every voter had a row at some time.
    */
   private isExtra(nodeId: string, isVoter: boolean): boolean {
     if (this.driver.view.get('nodes', nodeId) !== null) {

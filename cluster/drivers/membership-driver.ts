@@ -237,7 +237,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
     asking.done(why);
   }
 
-  /** Handles a request, or names the controller if this node is not it. */
+  /** Handles a request. If this node is not the controller, it answers with the controller's id. */
   private take(request: MemberRequestFrame, answer: (outcome: MemberOutcome, text: string) => void): void {
     if (!this.driver.isController) {
       answer('elsewhere', this.driver.status?.leader ?? '');

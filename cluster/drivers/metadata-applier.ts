@@ -230,7 +230,7 @@ export class MetadataApplier implements Flushable {
     this.events.onApplied(long.index, long.term, long.proposal, long.application.applied.reply);
   }
 
-  /** Hides changes that the listeners do not know yet from readers. */
+  /** Hides changes from readers until the listeners know them. */
   private hideNew(long: LongApplication): void {
     const { changesSoFar } = long.application;
     for (; long.hiddenCount < changesSoFar.length; long.hiddenCount++) this.view.hide(changesSoFar[long.hiddenCount]!);

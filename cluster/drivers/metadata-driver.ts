@@ -59,7 +59,10 @@ export const TICK_MS = 50;
 type DriverState = 'new' | 'starting' | 'running' | 'stopped';
 
 export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaft, PeerListener, FrameHandler {
-  /** The starts of this disk that may have registered, the current one last. Empty if the node has no start token. */
+  /**
+   * The starts of this disk that may have been registered, ending with the current one. Empty if the node has no start
+   * token.
+   */
   readonly starts: readonly DiskStart[];
   private readonly options: MetadataDriverOptions;
   private readonly storeRows: RaftStoreRows;
@@ -225,8 +228,8 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   }
 
   /**
-   * Does the same as `propose`, with callbacks.
-   * @param waitsForAll true: answer when every live node has applied the command. False: when this one has
+   * Like `propose`, with callbacks.
+   * @param waitsForAll whether the answer waits until every live node has applied the command, or only this node
    */
   submit(command: Command, waitsForAll: boolean, sink: ProposalSink): void {
     const isOwn = command.type === 'found-cluster' || command.type === 'register-node';

@@ -64,7 +64,7 @@ export class PeerLink implements Flushable {
   /** 0 until the link is up. */
   number = 0;
   lastHeardMs: number;
-  /** The token of the link in the latest question to the other end; '' if there was none. Used by the adoption. */
+  /** The link token that the adoption last asked the other end about, or '' if it has not asked. */
   askedToken = '';
   /** Number of listeners that know that the link is up. Used by the host. */
   listenersTold = 0;

@@ -1,6 +1,6 @@
 /**
- * The network between nodes. It keeps at most one link to each other node, as long as one of both knows the
- * address of the other.
+ * The network between nodes. It keeps one link to each other node, if at least one of the two knows the other's
+ * address.
  *
  *   dialers (one per address) --+--> candidates --> adoption --> the link with a node --> handlers by frame kind
  *   listener -----> pairing ----+
@@ -66,7 +66,10 @@ export interface PeerLinksOptions {
    * logged.
    */
   readonly onDiskRefused?: (text: string) => boolean;
-  /** Returns why a node of another cluster must not serve: a member here has its name, but another disk. Null: it may. */
+  /**
+   * Checks a node of another cluster. Returns why it must not serve, if a member here has its name but another disk.
+   * Otherwise returns null.
+   */
   readonly whySuperseded?: (identity: PeerIdentity) => string | null;
   /** Called when another cluster reports that this node's disk was replaced. Returns true to suppress the log line. */
   readonly onSuperseded?: (text: string) => boolean;

@@ -13,8 +13,8 @@ import { PeerChannel, type PeerNetwork } from '../peer-network.ts';
 import type { RaftStatus } from '../raft/raft-group-api.ts';
 
 /**
- * Refused numbers that are remembered for each node and term. If there are more, some repetitions get no
- * answer before their deadline.
+ * The number of refused proposals that are remembered per node and term. A repetition of an older one gets no answer
+ * and times out.
  */
 const REFUSED_MAX = 20_000;
 

@@ -56,7 +56,7 @@ class Attempt implements DeferredAnswer {
   readonly sink: ProposalSink;
   readonly deadlineTick: number;
   number: number;
-  /** Term of the log to which it was sent. 0: no log may contain it. */
+  /** The term of the log to which the proposal was sent. 0 if it can't be in any log. */
   sentTerm = 0;
   /** Whether it was sent more than once with this number. */
   isRepeated = false;
@@ -114,7 +114,7 @@ export class Proposals {
     this.watch = watch;
   }
 
-  /** @param waitsForAll true: answer when every live node has applied the command. False: when this one has */
+  /** @param waitsForAll whether the answer waits until every live node has applied the command, or only this node */
   submit(command: Command, waitsForAll: boolean, sink: ProposalSink): void {
     if (this.minorityTicks >= MAJORITY_GRACE_TICKS) {
       const why = this.route.whyNoMajority();
@@ -166,7 +166,8 @@ export class Proposals {
   onRefused(number: number, outcome: ProposalOutcome, reason: string): void {
     const attempt = this.pending.get(number);
     if (attempt === undefined) return;
-    // If it was sent twice, the first one may have been accepted. An entry of the next term will tell.
+    // If it was sent twice, the first copy may have been accepted. That is known when an entry of the next term is
+    // applied.
     if (outcome === 'not-leading' && attempt.isRepeated) return;
     if (outcome !== 'refused') this.renew(attempt);
     else this.refuse(attempt, `the metadata can't be changed now: ${reason}`);
@@ -198,7 +199,10 @@ export class Proposals {
     }
   }
 
-  /** @param isHeldUp true while committed entries wait to be applied. They will be answered, so no deadline counts */
+  /**
+   * @param isHeldUp true while committed entries wait to be applied. Deadlines are suspended then, because the answers
+   * will come
+   */
   tick(isHeldUp: boolean, isDiskFull: boolean): void {
     this.ticks++;
     const why = this.route.whyNoMajority();

@@ -1,6 +1,6 @@
 /**
- * Encodes commands for the metadata log: the format version, then JSON with the command and its proposer. A
- * proposer recognises its own entries by this when they are committed.
+ * Encodes commands for the metadata log: the format version, then JSON with the command and its proposer. This lets a
+ * proposer recognise its own entries when they are committed.
  */
 import type { Command } from './commands.ts';
 import { fromJson, toJson } from './json-text.ts';

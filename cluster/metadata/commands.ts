@@ -40,8 +40,8 @@ export interface Placement {
 }
 
 /**
- * Sent by a leader: the replicas that have everything now. `epoch` and `version` are those of the record that
- * the decision is based on (rule 10).
+ * Sent by a leader to set the in-sync set. `epoch` and `version` are those of the record that the decision is based on
+ * (rule 10).
  */
 export interface AlterInSync {
   readonly type: 'alter-in-sync';

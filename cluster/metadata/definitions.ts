@@ -95,8 +95,8 @@ export interface QueueReplication {
   /** What to do if no member of `inSync` is alive: wait for one, or promote another replica (rule 37). */
   readonly promoteOnFailure: 'when-synced' | 'always';
   /**
-   * Replicas that were absent when a single member was promoted (rule 42). All their messages may have been
-   * confirmed. Absent: none.
+   * Replicas that were absent when a single member was promoted (rule 42). Any message in their logs may have been
+   * confirmed. The field is absent if there are none.
    */
   readonly uncompared?: readonly string[];
   /**
@@ -191,7 +191,7 @@ export interface MqttSessionRecord {
   readonly sharedQueues: readonly string[];
   /**
    * True if a subscription was deleted with its exchange or queue, until the client connects again. Setting it does not
-   * change the version. A command without this field keeps it, and one with false removes it.
+   * change the version. A command that omits this field leaves it unchanged, and false clears it.
    */
   readonly hasLostSubscriptions?: boolean;
 }
@@ -240,8 +240,8 @@ export interface NodeDefinition {
    */
   readonly drain?: NodeDrain;
   /**
-   * Index of the command that first registered the node, which gives the order in which nodes joined. Set by
-   * apply. Absent: 0.
+   * Index of the command that first registered the node, which gives the order in which nodes joined. Set by `apply`,
+   * and omitted if it is 0.
    */
   readonly joinedAt?: number;
 }

@@ -116,7 +116,8 @@ export function* electAfterRegister(state: MetadataState, nodeId: string): Remov
     const leader = mustElect ? electLeader(state, after) : null;
     if (leader !== null) install(state, after, leader);
     else if (isMember)
-      // Even if it was marked before: the new version invalidates decisions about the former incarnation.
+      // Mark it even if it is marked already, because the new version invalidates decisions about the former
+      // incarnation.
       put(state, after);
     else continue;
     yield;

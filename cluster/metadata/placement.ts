@@ -35,7 +35,7 @@ export interface PlacementNode extends NodeDefinition {
   /** Number of replicas on the node, and how many of them lead. */
   readonly replicas: number;
   readonly leaders: number;
-  /** True if the node has been down for so long that its replicas are created elsewhere. */
+  /** True if the node has been down for so long that its replicas are moved to other nodes. */
   readonly isLost: boolean;
 }
 
@@ -95,10 +95,9 @@ function quorumWish(
 }
 
 /**
- * Returns where the leader of a new queue goes. The policy decides first, then the arguments, then the
- * configuration. A policy's keys for classic and quorum queues both apply to every queue, but the key for the
- * queue's own type comes first. RabbitMQ has several names for `balanced`, which formerly had different
- * meanings.
+ * Returns where the leader of a new queue goes. The policy decides first, then the arguments, then the configuration. A
+ * policy's keys for classic and quorum queues both apply to every queue, but the key for the queue's own type comes
+ * first. RabbitMQ's older locator names are synonyms of `balanced`.
  * @param usual the setting of the configuration
  */
 export function leaderLocatorOf(

@@ -52,8 +52,8 @@ const HIGHER_WINS: ReadonlySet<string> = new Set(['target-group-size']);
 /** Settings without an order. The operator's value applies. */
 const OPERATOR_WINS: ReadonlySet<string> = new Set(['overflow', 'queue-version', 'ha-sync-mode']);
 /**
- * Mirroring modes from the most replicas to the fewest. The first one that either policy has applies, with
- * its own `ha-params`.
+ * The mirroring modes, from the most replicas to the fewest. Of two policies, the one with the earlier mode applies,
+ * with its own `ha-params`.
  */
 const MODES_BY_REACH: readonly unknown[] = ['all', 'exactly', 'nodes'];
 

@@ -36,7 +36,7 @@ export class RaftPanic extends Error {
   }
 }
 
-/** The logger for the few places in the port that need one before they are given one. */
+/** The default logger, for the few places in the port that log before they receive ours. */
 const panicsOnly: Logger = {
   infof() {},
   warningf() {},
@@ -89,7 +89,7 @@ export function limitSize(
   return entries.slice(first, next);
 }
 
-/** The port asks its storage for this many times the size of a message. etcd's raft does not. */
+/** The port asks its storage for this multiple of the message size limit, unlike etcd's raft. */
 export const STORAGE_SIZE_FACTOR = 8;
 
 Object.assign(util, { payloadSize, limitSize });

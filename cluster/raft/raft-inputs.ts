@@ -38,8 +38,7 @@ export class RaftInputs {
   isRoundShortLived = false;
 
   /**
-   * @param ticksMax further ticks are dropped, so that a node that was paused does not start an election for
-   *   this reason
+   * @param ticksMax the limit for waiting ticks. It keeps a node from starting an election just because it was paused
    */
   constructor(ticksMax: number) {
     this.ticksMax = ticksMax;

@@ -21,7 +21,7 @@ const AT_ONCE = 20;
 /** Maximum time to wait for requested moves. */
 const MOVES_MS = 3000;
 /**
- * Leaders are moved only if the plan has at least this many moves, and covers at least this share of the queues. A
+ * Leaders are moved only if the plan has at least this many moves and covers at least this share of the queues. A
  * smaller imbalance does not justify interrupting queues.
  */
 const MOVES_MIN = 2;

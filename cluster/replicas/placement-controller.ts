@@ -164,7 +164,7 @@ export class PlacementController implements MetadataListener {
       for (const key of keys) this.underWay.delete(key);
     };
     this.metadata.submit(together(steps), false, {
-      resolve: over, // a changed record is already in the list; a refused change would be refused again
+      resolve: over, // a changed record is queued for a check already, and a refused change would be refused again
       reject: () => {
         over();
         for (const key of keys) this.waiting.add(key);

@@ -161,7 +161,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   append(item: QueuedMessage): void {
-    item.message!.lentParts = NO_PARTS; // the message is kept for longer than its delivery needs it
+    item.message!.lentParts = NO_PARTS; // the log keeps the message after its delivery
     item.storeState = StoreState.writing;
     this.uncommitted.push(item);
     this.uncommittedBytes += MESSAGE_OVERHEAD_BYTES + item.bodyBytes;

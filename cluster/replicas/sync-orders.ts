@@ -34,8 +34,8 @@ export function fetchModeOf(
 }
 
 /**
- * Returns true if the replica exists since the queue was declared. It is not a new replica then, even if it
- * lacks messages.
+ * Returns true if the replica has existed since the queue was declared. Such a replica does not count as new, even if
+ * it lacks messages.
  */
 function isSinceDeclared(queue: QueueDefinition, nodeId: string): boolean {
   const first = queue.replication?.replicas[0];

@@ -58,7 +58,7 @@ export class LeaderLog implements ReplicaOwner {
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   private isWatermarkDue = false;
-  /** Last time at which commits kept up, that is, at which `advance` found `lastSeen` committed. */
+  /** The last time at which commits kept up: `advance` found that `lastSeen` was committed. */
   private flowedMs: number;
   private readonly reads: LogReads;
   private readonly bodies: BodySender;
@@ -159,7 +159,7 @@ export class LeaderLog implements ReplicaOwner {
   get mayConfirm(): boolean {
     if (this.isStopped) return false;
     // With `ha-promote-on-failure: always`, a replica outside the set may be promoted while all members are isolated
-    // together. Answers of the members then do not prove that this node still leads.
+    // together. So answers of the members do not prove that this node still leads.
     const isLeaseNeeded = this.set.required.length === 0 || this.role.isUncleanAllowed;
     return !isLeaseNeeded || this.output.isLeaseValid();
   }

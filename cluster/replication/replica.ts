@@ -71,8 +71,8 @@ export class Replica implements ReplicaLogListener {
   last: number;
   watermark: number;
   /**
-   * Position up to which operations have taken effect and cannot be undone. This is the watermark, or a
-   * higher position if the replica is the only one.
+   * Position up to which operations have taken effect and cannot be undone. This is the watermark. It can be higher if
+   * there is no other replica.
    */
   applied: number;
   /** Position up to which every persistent operation is synced here (rule 5). */

@@ -23,7 +23,7 @@ export interface QueueRole {
   /** Members that have restarted and may lack messages (rules 19 and 41). */
   readonly marked: readonly string[];
   /**
-   * Replicas whose logs were not compared with the leader's. All their messages may have been confirmed (rule
+   * Replicas whose logs were not compared with the leader's. Any message in their logs may have been confirmed (rule
    * 43).
    */
   readonly uncompared: readonly string[];

@@ -50,8 +50,9 @@ export class TailBatch {
 }
 
 /**
- * Returns a copy with its own memory, for batches that stay in a tail. Small buffers would share blocks of 8
- * KiB, so each batch would keep a whole block in memory, and V8 would collect garbage more often.
+ * Returns a copy with its own memory, for batches that stay in a tail. Node.js allocates small buffers from shared
+ * blocks of 8 KiB. Without the copy, each batch would keep a whole block in memory, and V8 would collect garbage more
+ * often.
  */
 export function ownCopy(bytes: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length);

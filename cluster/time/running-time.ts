@@ -45,7 +45,7 @@ export class RunningTime implements MessageTime {
     this.offsetMs = timeMs - clock.monotonicMs();
   }
 
-  /** False: the time relies on this node's wall clock alone, and other members may know better. */
+  /** Whether the members have agreed on this time. If false, it relies on this node's wall clock alone. */
   get isAgreed(): boolean {
     return this.hasAgreed;
   }
@@ -65,7 +65,7 @@ export class RunningTime implements MessageTime {
    * not live as long as their TTL. Call it every 50 ms.
    *
    * @param offsetMs as for `follow`, but too low if the readings of the agreed time were late
-   * @param isCertain the readings cannot all have been late
+   * @param isCertain true if the readings span enough time that not all of them can be late
    */
   approach(offsetMs: number, isCertain: boolean): void {
     const aheadMs = this.offsetMs - offsetMs;

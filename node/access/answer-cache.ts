@@ -10,7 +10,7 @@
 import type { Clock } from '../../proto/base/clock.ts';
 import { Undecided } from './access.ts';
 
-/** The oldest answers are dropped first. Routing keys come from clients. */
+/** The cache needs a limit because clients choose the routing keys. The oldest answers are dropped first. */
 const ANSWERS_MAX = 20_000;
 /** Shortest lifetime of an answer. With less, a method that needs several answers might never have all of them. */
 const TTL_MS_MIN = 1000;

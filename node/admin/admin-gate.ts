@@ -64,7 +64,7 @@ export class AdminGate {
     }
   };
 
-  /** A client with another cookie disconnects when it sees the node's proof, so this is where its failure shows. */
+  /** A client with another cookie disconnects when it sees the node's proof, so its failed login is noticed here. */
   onClosed(address: string): void {
     const { auth, log } = this.options;
     if (this.challenged.delete(address) && !auth.hasProved(address)) {

@@ -24,7 +24,7 @@ import { patternOf } from './replica-operations.ts';
 
 export type MemberPlacement = Pick<QueuePlacement, 'memberStep'>;
 
-/** Queues that are changed in one command; the pause between two attempts; the number of attempts. */
+/** The number of queues per command, the pause between two attempts, and the number of attempts. */
 const AT_ONCE = 250;
 const PAUSE_MS = 100;
 const PAUSES_MAX = 100;

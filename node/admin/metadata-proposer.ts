@@ -6,7 +6,9 @@ import type { Command, CommandReply } from '../../cluster/metadata/commands.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../cluster/metadata-client.ts';
 import { AdminRefusal } from './operations.ts';
 
-/** @throws AdminRefusal unavailable when the log takes no changes now, invalid for a refused command. */
+/**
+ * @throws AdminRefusal `unavailable` if the log accepts no changes at the moment, `invalid` if the command is refused
+ */
 export async function propose(metadata: MetadataClient, command: Command): Promise<CommandReply> {
   let reply: CommandReply;
   try {

@@ -5,7 +5,7 @@ import { AdminRefusal, type AdminRefusalKind } from './operations.ts';
 
 /** Maximum length of a definition, which normally has only a few keys. */
 const DEFINITION_CHARS_MAX = 64 * 1024;
-/** What changes inside a string when its single quotes become double quotes. */
+/** The characters that must be changed in a string when its single quotes become double quotes. */
 const REQUOTED: Readonly<Record<string, string>> = { "\\'": "'", '"': '\\"' };
 
 /** Parses `json`, whose strings may have single quotes. @throws AdminRefusal of the given `kind` if it is too long or invalid */

@@ -49,8 +49,8 @@ const clockEvery = 32;
  */
 const preparedBytesMax = 64 * 1024 * 1024;
 /**
- * With --rate, a message that is later than this carries the time at which it was due, so that stalls count
- * in full.
+ * With --rate, a message that is late by more than this gets its due time as timestamp. Its latency then includes the
+ * whole stall.
  */
 const lateNs = 2_000_000;
 

@@ -227,7 +227,7 @@ export class PeerConnections {
       },
       onRefused: (refusal, card, isByUs) => {
         this.pairing?.drop(stream);
-        // a port scan, or one half of a link whose other half reports the reason
+        // a port scan, or one stream of a link whose other stream reports the reason
         if (refusal.reason === 'closed') return;
         const name = card?.name ?? from;
         this.tellRefused(`from ${name}`, name === from ? from : `${name} (${from})`, { ...refusal, isByUs });

@@ -24,9 +24,9 @@ const SPARE_MAX = 256;
 export interface DescriptorLimits {
   /** `ulimit -n`; Infinity where the system does not tell. */
   readonly total: number;
-  /** Connections of clients have lower numbers than this. */
+  /** Connections of clients must have descriptor numbers below this. */
   readonly clients: number;
-  /** Connections of other nodes and of operators have lower numbers than this. */
+  /** Connections of other nodes and of operators must have descriptor numbers below this. */
   readonly links: number;
 }
 

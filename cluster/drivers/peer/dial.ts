@@ -21,7 +21,7 @@ import { dialerCredentials, type PeerTls } from './tls.ts';
 export interface DialListener {
   /** @param control paused, like `bulk` */
   onBothPassed(control: PassedHandshake, bulk: PassedHandshake): void;
-  /** Returns whether to continue with the second stream, when the first one has shown who the other node is. */
+  /** Called when the first stream has identified the other node. Returns whether to open the second stream. */
   isWanted(card: PeerCard): boolean;
   onRefused(refusal: Refusal, card: PeerCard | null, isByUs: boolean): void;
 }

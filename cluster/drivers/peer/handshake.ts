@@ -243,7 +243,7 @@ export class DialerHandshake extends LinkHandshake {
   }
 }
 
-/** Puts the whole messages in the place of the names, so that the proofs cover them. */
+/** Passes the complete messages instead of the node names, so that the proofs cover every byte. */
 function challengeOf(clientNonce: Buffer, hello: Buffer, serverNonce: Buffer, challenge: Buffer): Challenge {
   return {
     clientNonce,

@@ -16,7 +16,7 @@ import type { PeerLink } from '../peer-link.ts';
 const CHECKS_PER_INTERVAL = 3;
 /** How long a node counts as busy after a silence. */
 const BUSY_MS = 60_000;
-/** A busy node may be silent for this many times as long. This is still less than the node time-out. */
+/** The factor by which the silence time-out of a busy node grows. The result is still below the node time-out. */
 const BUSY_FACTOR = 2;
 /** A node counts as heard while its last message is younger than this many `lifeMs`. */
 const HEARD_FACTOR = 1.5;

@@ -5,8 +5,8 @@
  *   up to 256 KiB ->  [packed 1][sum u32][length u32][frame][length u32][frame]...   up to 64 KiB, or one frame
  *   larger        ->  [part 1][sum u32][total u32][offset u32][bytes]                256 KiB each
  *
- * The sum (crc32) detects changes by a network, a proxy or memory that TCP's 16 bits miss. Otherwise, a
- * replica would store the changed bytes with a correct sum on its disk.
+ * The sum (crc32) detects corruption that TCP's 16-bit checksum misses. Without it, a replica would store corrupted
+ * bytes as if they were valid.
  *
  * Every byte counts as queued until the other end's flow control has accepted it. gRPC gets only a few
  * messages at a time, so frames that arrive meanwhile are packed together. The reason for 64 KiB is in

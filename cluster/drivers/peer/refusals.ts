@@ -1,6 +1,6 @@
 /**
- * The reasons for which two nodes do not link, or stop being linked. Each has a word for the other node, and
- * a text for people that is correct in the logs of both.
+ * The reasons for which two nodes do not link, or stop being linked. Each has a code for the other node, and a text
+ * that fits the logs of both nodes.
  *
  * These are pure decisions. The handshake and the links send and log them.
  */
@@ -14,7 +14,9 @@ export type RefusalReason =
   | 'copied-disk'
   /** The members do not accept this disk. A node that is starting stops. */
   | 'not-a-member'
-  /** The cluster has another disk under this name. Final for a node that is the only member of its own cluster. */
+  /**
+   * The cluster knows this node name with another disk. A node that is the only member of its own cluster then stops.
+   */
   | 'superseded'
   /** One of the above, from a node that has not proved that it knows the cookie. */
   | 'unproved'

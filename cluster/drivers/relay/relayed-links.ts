@@ -53,7 +53,7 @@ const TAKEN_STEP_BYTES = 128 * 1024;
 /** Bulk data that may be unacknowledged. Senders throttle far below this; beyond it the relayed link ends. */
 const RELAYED_BYTES_MAX = 64 * 1024 * 1024;
 const NOTHING = Buffer.alloc(0);
-/** Relayed links that a node can open without reusing an id, per incarnation. */
+/** The number of relayed links that a node can open in one incarnation without reusing an id. */
 const LINKS_PER_LIFE = 2 ** 20;
 
 /** A link, direct or relayed. */

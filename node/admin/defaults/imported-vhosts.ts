@@ -1,4 +1,7 @@
-/** Adds the defaults of virtual hosts to a definitions file. Its own users and policies come later, and so replace them. */
+/**
+ * Adds the defaults of virtual hosts to an import. The file's own users and policies are applied later, so they
+ * override the defaults.
+ */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { DefinitionItem, ReadDefinitions } from '../definitions/reader.ts';
 import type { Steps } from '../definitions/steps.ts';

@@ -164,7 +164,7 @@ function listOf(value: string): string[] {
 
 class InvalidRule extends Error {}
 
-/** The keys of one rule. A key is known when it has been asked for. */
+/** The keys of one rule. A key that is never read is reported as unknown. */
 class RuleKeys {
   private readonly texts: TextMap;
   private readonly known = new Set<string>();

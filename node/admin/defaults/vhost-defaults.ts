@@ -42,7 +42,7 @@ export class VhostDefaults {
       }
       for (const rule of matching(this.rules.users, vhost)) {
         const isNew = !addedUsers.has(rule.name) && (view?.get('users', rule.name) ?? null) === null;
-        // An import replaces: several nodes may import the same file at once.
+        // In an import, the mode is `put`, because several nodes may import the same file at once.
         if (isNew) commands.push({ type: 'put-user', mode: command.mode, user: this.userOf(rule) });
         addedUsers.add(rule.name);
         commands.push({ type: 'put-permission', permission: { user: rule.name, vhost, ...rule.permissions } });

@@ -67,7 +67,10 @@ export function bindingProblems(binding: BindingDefinition, sourceType: string):
   ];
 }
 
-/** Checks an object that an import replaces. An identical stored object is accepted: an earlier release has allowed it. */
+/**
+ * Checks an object that an import replaces. It is accepted if it equals the stored object, which an earlier release may
+ * have allowed.
+ */
 export function settingProblems(command: Command, view: MetadataView): Problems {
   switch (command.type) {
     case 'put-vhost':

@@ -14,7 +14,7 @@ import { Lines, type Mark } from './text-position.ts';
 const NESTING_MAX = 64;
 /** A chunk ends with the first item that reaches this size. Also the number of characters scanned in one step. */
 const CHUNK_CHARS = 16 * 1024;
-/** Most values in one chunk or in the outline. Limits the time and memory of one JSON.parse. */
+/** The maximum number of values in one chunk or in the outline. It limits the time and memory of one JSON.parse. */
 export const VALUES_MAX = 200_000;
 
 /** Matches a string, which may contain `//`, or a comment. One that is not closed reaches to the end of the text. */

@@ -25,7 +25,7 @@ const CACHED_MS = 5000;
 
 export interface ScanQuestion {
   readonly from: Place;
-  /** From the first answer, to leave out messages that arrived later. Null in the first question. */
+  /** The end of the queue according to the first answer. Later messages are left out. Null in the first question. */
   readonly until: number | null;
   readonly selection: Selection;
   readonly skipCount: number;

@@ -47,7 +47,7 @@ export interface ParameterOperations {
   clearGlobal(name: string): Promise<void>;
 }
 
-/** Returns whether the component restricts the users of a virtual host, who therefore may not change it. */
+/** Returns whether the component restricts the users of a virtual host. These users may not change its parameters. */
 export function isOperatorComponent(component: string): boolean {
   return component === OPERATOR_POLICY || component === VHOST_LIMITS;
 }

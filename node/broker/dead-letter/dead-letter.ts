@@ -158,7 +158,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     return 'done';
   }
 
-  /** @returns pending if a target has yet to answer; patient if `PatientLetters` will answer the source */
+  /** @returns `pending` if a target has not answered yet; `patient` if `PatientLetters` will answer the source */
   private route(dead: DeadMessage, token: number): 'done' | 'pending' | 'patient' {
     const { definition } = dead.queue;
     const settings = this.topology.queuesById.get(dead.queue.id)?.queue.settings ?? null;
@@ -206,7 +206,8 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
       expiration: properties.expiration,
     };
     const former = properties.headers ?? [];
-    // Members of an earlier release cannot read the count. While there are any, all entries count.
+    // Members of an earlier release cannot read this number. While the cluster has such members, all entries of x-death
+    // are checked.
     const isCounted = this.topology.countsDeaths;
     const ownCount = isCounted ? countDeaths(former, death, message.deaths) : Number.POSITIVE_INFINITY;
     const headers = withDeath(former, death, keepsKeys, ownCount);

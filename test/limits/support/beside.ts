@@ -13,17 +13,15 @@ import { Pulse } from './pulse.ts';
  */
 const BEAT_MS_MAX = 2000;
 /**
- * Number of requests of the other client that must be answered, or one per `BEAT_MEAN_MS_MAX` if the
- * expensive client finishes earlier.
+ * The minimum number of requests of the other client that must be answered. If the expensive client finishes early, one
+ * per `BEAT_MEAN_MS_MAX` is enough.
  */
 const BEATS_MEANWHILE = 10;
 const BEAT_MEAN_MS_MAX = 250;
 
 /**
- * Runs `offend`, during which the memory of the process may grow by at most `growthBytesMax` compared with
- * the idle process.
- *
- * @param offend gets the other client, so that it can wait for answers to it while its own effects last
+ * Runs `offend`, and checks that the memory of the process grows by at most `growthBytesMax` above its idle size.
+ * @param offend receives the other client, so that it can keep up its load until that client has been answered
  */
 export async function beside(
   scope: Scope,

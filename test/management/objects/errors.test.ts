@@ -1,6 +1,7 @@
 /**
- * Invalid requests get the status of RabbitMQ 3.13.7 and change nothing. A reason given as a string is RabbitMQ's. A
- * pattern is Warren's explanation, where RabbitMQ answers with an Erlang term or with 500, or accepts the request.
+ * Invalid requests get the status of RabbitMQ 3.13.7 and change nothing. In the table, a string is RabbitMQ's own
+ * reason. A pattern matches Warren's reason, in cases where RabbitMQ returns an Erlang term, fails with 500, or accepts
+ * the request.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

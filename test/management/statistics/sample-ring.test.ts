@@ -22,7 +22,7 @@ const step = fc.oneof(
 
 const rowOf = (value: number) => Float64Array.of(value, -value);
 
-test('a ring knows the values of every moment that it covers, and no wrong ones', () => {
+test('a ring returns the correct value for every moment that it covers', () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), (steps) => {
       const stores = [1, 3, 8].map((rows) => new SampleStore(WIDTH, rows));

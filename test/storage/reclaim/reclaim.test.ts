@@ -227,7 +227,7 @@ test('nothing is rewritten if little was deleted, and nothing is rewritten twice
   const listener = new Listener();
   const log = bench.store.open(1, 1, listener);
   const items = await publish(log, listener, 0, FEWER);
-  // A tenth of the messages, everywhere. There are more live messages between them.
+  // Settles a tenth of the messages, in short runs, so that most of each range stays live.
   await consume(
     log,
     listener,

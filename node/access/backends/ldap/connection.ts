@@ -102,7 +102,7 @@ export class LdapConnection implements Directory {
     }
   }
 
-  /** Adds the time limit. Those of ldapts do not cover the handshake of StartTLS. */
+  /** Adds a time limit, because the time limits of ldapts do not cover the StartTLS handshake. */
   private request<T>(send: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) return reject(new Error('the connection was closed'));

@@ -65,7 +65,7 @@ class Oauth2Backend implements Backend {
       ...(server.issuer === null ? {} : { issuer: server.issuer }),
       ...(config.oauthAlgorithms.length === 0 ? {} : { algorithms: [...config.oauthAlgorithms] }),
     });
-    // Always finite, so that the connection is watched: it may be renewed with a token that does expire.
+    // The expiry is always finite, so that the connection is watched. A renewal may bring a token that expires.
     const expiresAtMs = Math.min((claims.exp ?? Number.POSITIVE_INFINITY) * 1000, Number.MAX_SAFE_INTEGER);
     if (expiresAtMs <= clock.wallMs()) {
       throw new errors.JWTExpired(`it expired at ${new Date(expiresAtMs).toISOString()}`, claims);
@@ -120,7 +120,7 @@ class TokenRights implements Rights {
     if (next.type === 'refused') return next.reason;
     const { user, scopes } = this.token;
     if (next.user !== user) return `the new token is for user '${next.user}', expected '${user}'`;
-    // A connection keeps the tags of its login, so it must not outlive one of them.
+    // A connection keeps the tags of its login, so a new token must have all of them.
     const lostTag = scopes.tags.find((tag) => !next.scopes.tags.includes(tag));
     if (lostTag !== undefined) return `the new token lacks the tag '${lostTag}'`;
     this.token = next;

@@ -122,7 +122,7 @@ export class Register {
         const row = draft.nodes.get(command.nodeId);
         if (draft.leader !== '' || draft.epoch !== command.epoch || row?.incarnation !== command.incarnation)
           return false;
-        // A member is the most complete of those that have compared their logs (rule 42).
+        // Promotes the member with the most complete log among those that have reported (rule 42).
         if (draft.inSync.includes(command.nodeId)) {
           const { uncompared } = command;
           draft.marked = draft.inSync.filter((id) => draft.marked.includes(id) || uncompared.includes(id));
