@@ -19,6 +19,12 @@ test('operating a cluster with MQTT clients', async (context) => {
   await browser.publish('a/b', 'x', { qos: 1 });
   await device.receive();
 
+  await context.test('the API does not list the port for WebSockets as a management port', async () => {
+    const { contexts } = await api.ok('GET', `/api/nodes/${a.nodeName}`);
+    const ports = contexts.map(({ port }: { port: string }) => Number(port));
+    assert.deepEqual([ports.includes(a.ports.management), ports.includes(a.ports.webMqtt)], [true, false]);
+  });
+
   await context.test('warrenctl lists clients by transport, and checks listeners', async () => {
     assert.equal(
       await control(a, '-s', 'list_mqtt_connections', 'client_id,clean_sess', 'connection_state'),

@@ -17,10 +17,10 @@ export function listenerObjects(node: string, listeners: readonly ListenerStatus
   }));
 }
 
-/** A context is RabbitMQ's word for an HTTP listener. */
+/** Returns the listeners of the management API and of Prometheus, which RabbitMQ calls contexts. */
 export function contextObjects(node: string, listeners: readonly ListenerStatus[]): readonly JsonObject[] {
   return listeners
-    .filter(({ protocol }) => protocol.startsWith('http'))
+    .filter(({ protocol }) => /^https?(\/prometheus)?$/.test(protocol))
     .map((listener) => ({
       node,
       description: listener.protocol.endsWith('prometheus') ? 'RabbitMQ Prometheus' : 'RabbitMQ Management',

@@ -57,7 +57,10 @@ test('a member of a cluster', async (context) => {
     assert.equal((await api.request('GET', '/api/timeline?age=9')).headers.get('x-silent-nodes'), b.nodeName);
 
     await control(b, 'start_app');
-    const port = async () => (await get(`nodes/${b.nodeName}`)).contexts?.[0]?.port;
+    const port = async () => {
+      const contexts: { description: string; port: string }[] = (await get(`nodes/${b.nodeName}`)).contexts ?? [];
+      return contexts.find(({ description }) => description === 'RabbitMQ Management')?.port;
+    };
     await eventually('string', async () => typeof (await port()));
     const restarted = new ApiClient(Number(await port()));
     await eventually(
