@@ -13,13 +13,13 @@ import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
+import { DeliveryTags, type UnsettledEntry } from '../delivery-tags.ts';
 import type { Channel } from './channel.ts';
 import { Consumer, type ConsumerOwner, type ReplyOwner, type ReplySubscription } from './consumer.ts';
 import { writeCountedDelivery, writeDelivery } from './content-writer.ts';
 import { GetHolding } from './get-holding.ts';
 import type { Holding } from './holding.ts';
 import { preconditionFailed } from './method-errors.ts';
-import { ChannelUnsettled, type UnsettledEntry } from './unsettled.ts';
 
 class HeldDelivery {
   readonly consumer: Consumer;
@@ -65,7 +65,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** Consumers that were cancelled and still hold unsettled deliveries. */
   private readonly lingering = new LazySet<Consumer>();
   private readonly getsByQueueId = new LazyMap<number, GetHolding>();
-  private readonly unsettled = new ChannelUnsettled();
+  private readonly unsettled = new DeliveryTags<Holding>();
   private readonly held = new RingQueue<HeldDelivery>();
   private deferredCancels: Consumer[] = [];
   /** Unsettled deliveries that count against the limit. */
@@ -248,7 +248,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     });
   }
 
-  private settleEntry(entry: UnsettledEntry, outcome: SettleOutcome): void {
+  private settleEntry(entry: UnsettledEntry<Holding>, outcome: SettleOutcome): void {
     const { transaction } = this.channel.publishing;
     if (transaction !== null) transaction.addSettle(entry, outcome);
     else this.apply(entry.holding!, entry.epoch, entry.position, outcome);
@@ -263,7 +263,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   }
 
   /** Undoes the settles of a transaction (tx.rollback). The deliveries keep their tags. */
-  restore(entries: readonly UnsettledEntry[]): void {
+  restore(entries: readonly UnsettledEntry<Holding>[]): void {
     this.unsettled.restore(entries);
   }
 

@@ -6,8 +6,9 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import type { SettleOutcome } from '../../broker/queue/queue.ts';
 import type { Route } from '../../broker/session.ts';
+import { UnsettledEntry } from '../delivery-tags.ts';
+import type { Holding } from './holding.ts';
 import { PUBLISH_ID, preconditionFailed } from './method-errors.ts';
-import { UnsettledEntry } from './unsettled.ts';
 
 /**
  * The maximum number of operations, and of published bytes, in one transaction. A transaction stays in memory until it
@@ -30,7 +31,7 @@ export interface TransactionPublish {
 }
 
 export interface TransactionSettle {
-  readonly entry: UnsettledEntry;
+  readonly entry: UnsettledEntry<Holding>;
   readonly outcome: SettleOutcome;
 }
 
@@ -64,9 +65,9 @@ export class Transaction {
   }
 
   /** @param entry copied: the caller may use it again. @throws AmqpError 406 at the limit. */
-  addSettle(entry: UnsettledEntry, outcome: SettleOutcome): void {
+  addSettle(entry: UnsettledEntry<Holding>, outcome: SettleOutcome): void {
     this.checkLimits(ACK_ID);
-    const copy = new UnsettledEntry();
+    const copy = new UnsettledEntry<Holding>();
     copy.deliveryTag = entry.deliveryTag;
     copy.holding = entry.holding;
     copy.epoch = entry.epoch;

@@ -7,6 +7,7 @@
  * in DISCONNECT, which only MQTT 5 allows a server to send.
  */
 import { connectReturnCode, MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
+import { PacketParser, type PacketSink } from '../../../../proto/mqtt/packet-parser.ts';
 import {
   ACK_BYTES_MAX,
   connackPacket,
@@ -16,60 +17,36 @@ import {
 } from '../../../../proto/mqtt/packet-writer.ts';
 import type { AckType, Connect, ControlPacket, PublishView } from '../../../../proto/mqtt/packets.ts';
 import { whenDecided } from '../../../access/access.ts';
-import { ConnectionCounters } from '../../../broker/front-end.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type ClientSocket, connectionName } from '../../client-socket.ts';
-import type { PendingHandshake } from '../../handshakes.ts';
-import { Outbox, type OutboxOwner } from '../../outbox.ts';
-import type { TimerHandle } from '../../timers.ts';
+import { StreamInput } from '../../input/stream-input.ts';
+import { printable, StreamConnection } from '../../stream-connection.ts';
 import type { MqttContext } from '../context.ts';
 import { expectedError } from '../reason-codes.ts';
 import { MqttClient } from './client.ts';
 import { MissingExchange } from './exchange-check.ts';
-import { type InputOwner, MqttInput } from './input.ts';
 import { type Login, LoginRefused, logIn } from './login.ts';
 import { connackProperties, type Terms, termsOf } from './terms.ts';
 
-/** Time for the client to read the last packets and close its side. */
-const CLOSE_TIMEOUT_MS = 5000;
 /** A client is considered dead after this many keep-alive intervals without input (MQTT 5, section 3.1.2.10). */
 const SILENT_INTERVALS_MAX = 1.5;
-/** Error texts can quote the client's input, so they are cut to this length. */
-const TEXT_LENGTH_MAX = 1000;
 
-export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake {
+export class MqttConnection extends StreamConnection implements PacketSink {
   readonly context: MqttContext;
-  readonly socket: ClientSocket;
   readonly isWebSocket: boolean;
-  readonly counters = new ConnectionCounters();
-  readonly input: MqttInput;
-  readonly outbox: Outbox;
-  state: 'new' | 'connecting' | 'running' | 'ended' = 'new';
+  readonly input: StreamInput<PacketParser>;
   private terms: Terms | null = null;
   private client: MqttClient | null = null;
-  /** The time limit of the current state. */
-  private timer: TimerHandle | null = null;
-  private isSocketClosed = false;
 
   constructor(context: MqttContext, socket: ClientSocket, isWebSocket: boolean) {
+    super(context.node, socket);
     this.context = context;
-    this.socket = socket;
     this.isWebSocket = isWebSocket;
-    this.input = new MqttInput(context, this);
-    this.outbox = new Outbox(socket, context.node.buffers, context.node.broker.turn, this);
-  }
-
-  start(handshakeMs: number): void {
-    this.context.node.handshakes.begin(this);
-    this.setTimer(handshakeMs, () => {
-      if (this.state === 'new') this.drop('handshake timed out');
-      else this.fail(new MqttError(ReasonCode.serverUnavailable, 'handshake timed out'));
-    });
-    this.socket.listen(this.input);
-  }
-
-  get isEnded(): boolean {
-    return this.state === 'ended';
+    this.input = new StreamInput(
+      context.node,
+      new PacketParser(this, context.settings.packetBytesMaxBeforeLogin),
+      this,
+    );
   }
 
   // Input. The parser accepts only CONNECT as the first packet, so the client exists for all others.
@@ -108,8 +85,7 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     await client?.open(connect);
     if (client === null || this.isEnded) return;
 
-    this.state = 'running';
-    node.handshakes.end(this);
+    this.beginRunning(terms.keepAliveSeconds * 1000 * SILENT_INTERVALS_MAX);
     const properties = connackProperties(connect, terms, settings);
     this.send(
       connackPacket(terms.version, ReasonCode.success, client.session.isPresent, properties, terms.packetBytesMax),
@@ -118,9 +94,6 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     node.log.info(
       `${name}: user '${user}' connected to vhost '${vhost}' as MQTT client ${JSON.stringify(terms.clientId)}`,
     );
-    this.timer?.cancel();
-    this.timer = null;
-    if (terms.keepAliveSeconds > 0) this.watchSilence(terms.keepAliveSeconds, 0);
     this.input.parser.packetBytesMax = settings.packetBytesMax;
     this.input.resume('login');
     client.start();
@@ -140,27 +113,7 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     return this.client;
   }
 
-  /** Enforces the keep-alive. Silence does not count while the broker holds back the client's input. */
-  private watchSilence(keepAliveSeconds: number, silentMs: number): void {
-    const remainingMs = keepAliveSeconds * 1000 * SILENT_INTERVALS_MAX - silentMs;
-    if (remainingMs <= 0) {
-      this.fail(new MqttError(ReasonCode.keepAliveTimeout, `no packet within the keep-alive of ${keepAliveSeconds} s`));
-      return;
-    }
-    this.setTimer(Math.ceil(remainingMs), () => {
-      const isHeldBack = this.input.isSocketPaused && this.outbox.isAnswerFlowOpen;
-      const nowMs = this.context.node.broker.clock.monotonicMs();
-      this.watchSilence(keepAliveSeconds, isHeldBack ? 0 : nowMs - this.input.receivedAtMs);
-    });
-  }
-
   // Output.
-
-  send(packet: Buffer): void {
-    if (this.isEnded) return;
-    this.counters.sentFrames++;
-    this.outbox.append(packet);
-  }
 
   /** Hot path. */
   sendAck(type: AckType, packetId: number, reasonCode: number): void {
@@ -176,19 +129,6 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     this.client?.deliveries.updateFlow();
   }
 
-  onAnswerFlow(isOpen: boolean): void {
-    if (isOpen) this.input.resume('answers');
-    else this.input.pause('answers', 'the client does not read its acknowledgements');
-  }
-
-  onOutputOverflow(controlBytes: number): void {
-    this.drop(`the client does not read: ${controlBytes} bytes of acknowledgements wait for it`);
-  }
-
-  onSent(bytes: number): void {
-    this.counters.sentBytes += bytes;
-  }
-
   // Ending.
 
   onInputEnd(): void {
@@ -197,18 +137,10 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     else if (this.isEnded) this.socket.destroy();
   }
 
-  onSocketClosed(): void {
-    this.isSocketClosed = true;
-    this.outbox.close();
-    this.input.resume('answers');
-    if (this.isEnded) this.timer?.cancel();
+  onUnfinishedOverflow(text: string): void {
+    this.fail(new MqttError(ReasonCode.quotaExceeded, text));
   }
 
-  giveUp(): void {
-    this.drop('its place was needed while it had not logged in');
-  }
-
-  /** Tells the client the reason and ends the connection. Throws anything but an MqttError or a Refusal again. */
   fail(cause: unknown): void {
     const isRunning = this.state === 'running';
     const error = isRunning ? expectedError(cause) : expectedError(cause, ReasonCode.serverUnavailable);
@@ -228,43 +160,22 @@ export class MqttConnection implements InputOwner, OutboxOwner, PendingHandshake
     this.end();
   }
 
-  /**
-   * Releases the client, sends the remaining output, and closes the socket.
-   * @param isClientDone true if no input can follow, so that a plain socket needs no lingering close
-   */
-  end(isClientDone = false): void {
-    if (this.isEnded) return;
-    this.state = 'ended';
-    this.context.node.handshakes.end(this);
-    this.timer?.cancel();
-    this.input.discard();
-    this.client?.release();
-    if (this.isSocketClosed) return;
-    if (isClientDone && this.outbox.unsentBytes === 0 && !this.isWebSocket && !this.socket.isTls) {
-      this.socket.destroy();
-      return;
-    }
-    this.setTimer(CLOSE_TIMEOUT_MS, () => this.socket.destroy());
-    this.outbox.end();
-  }
-
   warn(text: string): void {
     const client = this.terms === null ? 'MQTT client' : `MQTT client '${printable(this.terms.clientId)}'`;
     this.context.node.log.warning(`${connectionName(this.socket)}: ${client}: ${printable(text)}`);
   }
 
-  private drop(reason: string): void {
-    this.warn(`dropped: ${reason}`);
-    this.outbox.close();
-    this.end();
-    this.socket.destroy();
+  protected onLoginTimeout(): void {
+    if (this.state === 'new') this.drop('handshake timed out');
+    else this.fail(new MqttError(ReasonCode.serverUnavailable, 'handshake timed out'));
   }
 
-  private setTimer(delayMs: number, run: () => void): void {
-    this.timer = this.context.node.timers.after(delayMs, run);
+  protected onSilence(): void {
+    const text = `no packet within the keep-alive of ${this.terms?.keepAliveSeconds} s`;
+    this.fail(new MqttError(ReasonCode.keepAliveTimeout, text));
   }
-}
 
-function printable(text: string): string {
-  return text.slice(0, TEXT_LENGTH_MAX).replace(/\p{Cc}/gu, '?');
+  protected release(): void {
+    this.client?.release();
+  }
 }

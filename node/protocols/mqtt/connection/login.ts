@@ -13,6 +13,7 @@ import type { Identity } from '../../../broker/session.ts';
 import { refusedLoginText } from '../../../logging/refused-login.ts';
 import { certificateUser } from '../../../tls/certificate-user.ts';
 import { type ClientSocket, connectionName } from '../../client-socket.ts';
+import { reportLogin } from '../../login-report.ts';
 import type { MqttContext } from '../context.ts';
 
 const PORT_MAPPING = 'mqtt_port_to_vhost_mapping';
@@ -60,16 +61,7 @@ export async function logIn(
   const { broker } = context.node;
   const { mechanism } = attempt;
   const name = connectionName(socket);
-  broker.events.listener?.onLogin({
-    user: attempt.user,
-    connectionName: name,
-    mechanism,
-    peerHost: socket.peerHost,
-    peerPort: socket.peerPort,
-    host: socket.host,
-    isTls: socket.isTls,
-    error: result.type === 'refused' ? result.reason : null,
-  });
+  reportLogin(broker.events, socket, attempt, result);
   if (result.type === 'refused') throw new LoginRefused(refusedLoginText(attempt.user, result.reason));
   const { user, tags, rights } = result;
   const vhost = attempt.vhost ?? mappedVhost(context, PORT_MAPPING, String(socket.port)) ?? context.settings.vhost;

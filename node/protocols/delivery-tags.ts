@@ -1,5 +1,6 @@
 /**
- * The deliveries of one channel that the client has not settled, by delivery tag.
+ * The deliveries that a client has not settled, by delivery tag: those of an AMQP channel, or of a STOMP subscription.
+ * `Holding` is the type of the consumers that hold them.
  *
  *              base                          pagesFrom                  next
  *               v                             v                          v
@@ -15,9 +16,8 @@
  * Slots are parallel arrays, so a delivery allocates nothing. Tags start at 1 and increase with every delivery,
  * including basic.get and no-ack deliveries (behaviours 30, 117, 157).
  */
-import { LazyMap } from '../../../proto/base/lazy-map.ts';
-import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import type { Holding } from './holding.ts';
+import { LazyMap } from '../../proto/base/lazy-map.ts';
+import { RingQueue } from '../../proto/base/ring-queue.ts';
 
 /** Size of the ring at the first delivery. It is small, because most channels have few unsettled deliveries. */
 const SLOTS_MIN = 8;
@@ -29,14 +29,14 @@ export const PAGE_SLOTS = 4096;
 const NO_PAGES = Number.POSITIVE_INFINITY;
 
 /** A copy of one unsettled delivery. `take` reuses a single instance, so read it before the next call. */
-export class UnsettledEntry {
+export class UnsettledEntry<Holding> {
   deliveryTag = 0;
   holding: Holding | null = null;
   epoch = 0;
   position = 0;
 }
 
-class Straggler {
+class Straggler<Holding> {
   readonly holding: Holding;
   readonly epoch: number;
   readonly position: number;
@@ -49,7 +49,7 @@ class Straggler {
 }
 
 /** One slot per tag. A slot is in use if its element of `holdings` is not null. */
-class Page {
+class Page<Holding> {
   readonly holdings: (Holding | null)[];
   readonly epochs: number[];
   readonly positions: number[];
@@ -64,21 +64,21 @@ class Page {
 }
 
 /** The empty ring that all channels share before their first delivery. */
-const NO_SLOTS = new Page(0);
+const NO_SLOTS = new Page<never>(0);
 
-export class ChannelUnsettled {
+export class DeliveryTags<Holding> {
   /** How many deliveries are unsettled. */
   count = 0;
   /** The deliveries with tags from `base` on. If there are pages, only those below `pagesFrom`. */
-  private ring = NO_SLOTS;
+  private ring: Page<Holding> = NO_SLOTS;
   /** Tags from `pagesFrom` on, PAGE_SLOTS each. */
-  private readonly pages = new RingQueue<Page>();
+  private readonly pages = new RingQueue<Page<Holding>>();
   private pagesFrom = NO_PAGES;
   private base = 1;
   private next = 1;
   /** In rising order of tags, all below `base`. */
-  private readonly stragglers = new LazyMap<number, Straggler>();
-  private readonly entry = new UnsettledEntry();
+  private readonly stragglers = new LazyMap<number, Straggler<Holding>>();
+  private readonly entry = new UnsettledEntry<Holding>();
 
   /** @returns the delivery tag of a delivery that needs no ack. */
   skip(): number {
@@ -106,7 +106,7 @@ export class ChannelUnsettled {
   }
 
   /** Removes and returns it; null when no unsettled delivery has this tag. */
-  take(tag: number): UnsettledEntry | null {
+  take(tag: number): UnsettledEntry<Holding> | null {
     if (tag < this.base) return this.takeStraggler(tag);
     if (tag >= this.next) return null;
     const page = this.pageOf(tag);
@@ -120,7 +120,7 @@ export class ChannelUnsettled {
   }
 
   /** Removes and returns the oldest one with a tag of at most `tag`; null when there is none. Call until null. */
-  takeOldest(tag: number): UnsettledEntry | null {
+  takeOldest(tag: number): UnsettledEntry<Holding> | null {
     if (this.stragglers.size > 0) {
       for (const oldest of this.stragglers.keys()) return oldest <= tag ? this.takeStraggler(oldest) : null;
     }
@@ -139,7 +139,7 @@ export class ChannelUnsettled {
   }
 
   /** Puts entries back under their tags (rollback of a transaction). */
-  restore(entries: readonly UnsettledEntry[]): void {
+  restore(entries: readonly UnsettledEntry<Holding>[]): void {
     const below = entries.filter((entry) => entry.deliveryTag < this.base);
     for (const entry of entries) {
       if (entry.deliveryTag < this.base || entry.holding === null) continue;
@@ -149,7 +149,7 @@ export class ChannelUnsettled {
     this.count += entries.length;
   }
 
-  private restoreStragglers(entries: readonly UnsettledEntry[]): void {
+  private restoreStragglers(entries: readonly UnsettledEntry<Holding>[]): void {
     const all = [...this.stragglers.entries()];
     for (const { deliveryTag, holding, epoch, position } of entries) {
       if (holding !== null) all.push([deliveryTag, new Straggler(holding, epoch, position)]);
@@ -158,7 +158,7 @@ export class ChannelUnsettled {
     for (const [tag, straggler] of all.sort((a, b) => a[0] - b[0])) this.stragglers.set(tag, straggler);
   }
 
-  private takeStraggler(tag: number): UnsettledEntry | null {
+  private takeStraggler(tag: number): UnsettledEntry<Holding> | null {
     const straggler = this.stragglers.get(tag);
     if (straggler === undefined) return null;
     this.stragglers.delete(tag);
@@ -171,7 +171,7 @@ export class ChannelUnsettled {
     return entry;
   }
 
-  private read(page: Page, tag: number, slot: number): UnsettledEntry {
+  private read(page: Page<Holding>, tag: number, slot: number): UnsettledEntry<Holding> {
     const entry = this.entry;
     entry.deliveryTag = tag;
     entry.holding = page.holdings[slot]!;
@@ -181,7 +181,7 @@ export class ChannelUnsettled {
   }
 
   /** Returns the page of `tag`, which must be between `base` and `next` and already have a slot. */
-  private pageOf(tag: number): Page {
+  private pageOf(tag: number): Page<Holding> {
     return tag < this.pagesFrom ? this.ring : this.pages.at(Math.floor((tag - this.pagesFrom) / PAGE_SLOTS));
   }
 
@@ -246,7 +246,7 @@ export class ChannelUnsettled {
 
   private grow(): void {
     const from = this.ring;
-    const to = new Page(Math.max(SLOTS_MIN, (from.mask + 1) * 2));
+    const to = new Page<Holding>(Math.max(SLOTS_MIN, (from.mask + 1) * 2));
     for (let tag = this.base; tag < this.next; tag++) {
       const slot = tag & from.mask;
       const toSlot = tag & to.mask;
@@ -259,6 +259,6 @@ export class ChannelUnsettled {
 
   private addPage(): void {
     if (this.pages.length === 0) this.pagesFrom = this.base + PAGE_SLOTS;
-    this.pages.push(new Page(PAGE_SLOTS));
+    this.pages.push(new Page<Holding>(PAGE_SLOTS));
   }
 }

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Holding } from '../../node/protocols/amqp091/holding.ts';
-import { ChannelUnsettled, PAGE_SLOTS, UnsettledEntry } from '../../node/protocols/amqp091/unsettled.ts';
+import { DeliveryTags, PAGE_SLOTS, UnsettledEntry } from '../../node/protocols/delivery-tags.ts';
 import { FakeQueue } from './support/fakes.ts';
 
 const holding: Holding = {
@@ -46,7 +46,7 @@ for (const { scale, numRuns } of [
 }
 
 function behavesAsMap(steps: readonly Operation[]): void {
-  const unsettled = new ChannelUnsettled();
+  const unsettled = new DeliveryTags<Holding>();
   const oracle = new Map<number, number>();
   let last = 0;
   for (const step of steps) {
@@ -79,7 +79,7 @@ function behavesAsMap(steps: readonly Operation[]): void {
 }
 
 test('one delivery that is never settled does not make the ring grow with later deliveries', () => {
-  const unsettled = new ChannelUnsettled();
+  const unsettled = new DeliveryTags<Holding>();
   unsettled.add(holding, 1, 10);
   for (let i = 0; i < 200_000; i++) unsettled.take(unsettled.add(holding, 1, i));
   assert.ok(unsettled.slots <= 1024, `${unsettled.slots} slots`);
@@ -87,7 +87,7 @@ test('one delivery that is never settled does not make the ring grow with later 
 });
 
 test('a million deliveries are stored page by page, and one page remains when they are settled', () => {
-  const unsettled = new ChannelUnsettled();
+  const unsettled = new DeliveryTags<Holding>();
   const count = 1_000_000;
   for (let i = 1; i <= count; i++) unsettled.add(holding, 1, i);
   assert.ok(unsettled.slots < count + 2 * PAGE_SLOTS, `${unsettled.slots} slots: what doubles is copied`);
@@ -97,7 +97,7 @@ test('a million deliveries are stored page by page, and one page remains when th
 });
 
 test('a few old deliveries do not make the pages grow with later ones', () => {
-  const unsettled = new ChannelUnsettled();
+  const unsettled = new DeliveryTags<Holding>();
   const count = 100_000;
   for (let i = 1; i <= count; i++) unsettled.add(holding, 1, i);
   for (let tag = 1; tag <= count; tag++) if (tag % 1000 !== 0) unsettled.take(tag);
@@ -109,9 +109,9 @@ test('a few old deliveries do not make the pages grow with later ones', () => {
 });
 
 test('a rollback puts deliveries back under their tags, in order, however old they are', () => {
-  const unsettled = new ChannelUnsettled();
+  const unsettled = new DeliveryTags<Holding>();
   for (let tag = 1; tag <= 5; tag++) unsettled.add(holding, 1, tag * 10);
-  const entries = [4, 1, 2].map((tag) => Object.assign(new UnsettledEntry(), unsettled.take(tag)));
+  const entries = [4, 1, 2].map((tag) => Object.assign(new UnsettledEntry<Holding>(), unsettled.take(tag)));
   for (let i = 0; i < 5000; i++) unsettled.take(unsettled.add(holding, 1, i));
   unsettled.restore(entries);
   const positions: number[] = [];

@@ -1,19 +1,25 @@
 /**
- * Passes the bytes of one socket to the parser, within the connection's share of a turn.
+ * Passes the bytes of one socket to the parser of MQTT or STOMP, within the connection's share of a turn.
  *
  * While parsing is stopped, the socket is paused only if more data arrives. Most stops, such as for the login, thus
  * need no system call. The end of the stream is reported after the last packet, because many clients publish and then
  * close without waiting.
  */
-import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
-import { PacketParser, type PacketSink } from '../../../../proto/mqtt/packet-parser.ts';
-import type { ConnectionCounters } from '../../../broker/front-end.ts';
-import type { ClientSocket, SocketListener } from '../../client-socket.ts';
-import { ReadingGate, type ReadingGateOwner } from '../../input/reading-gate.ts';
-import { type UnfinishedOwner, UnfinishedShare } from '../../unfinished-contents.ts';
-import type { MqttContext } from '../context.ts';
+import type { ConnectionCounters } from '../../broker/front-end.ts';
+import type { ClientSocket, SocketListener } from '../client-socket.ts';
+import type { FrontEndContext } from '../front-end-context.ts';
+import { type UnfinishedOwner, UnfinishedShare } from '../unfinished-contents.ts';
+import { ReadingGate, type ReadingGateOwner } from './reading-gate.ts';
 
-export interface InputOwner extends PacketSink {
+/** A parser that keeps its input while it is stopped. `push` and `resume` throw what the input causes. */
+export interface StreamParser {
+  readonly bufferedBytes: number;
+  push(chunk: Buffer): void;
+  stop(): void;
+  resume(): void;
+}
+
+export interface InputOwner extends UnfinishedOwner {
   readonly socket: ClientSocket;
   readonly counters: ConnectionCounters;
   fail(error: unknown): void;
@@ -22,8 +28,8 @@ export interface InputOwner extends PacketSink {
   onSocketClosed(): void;
 }
 
-export class MqttInput implements SocketListener, ReadingGateOwner, UnfinishedOwner {
-  readonly parser: PacketParser;
+export class StreamInput<Parser extends StreamParser> implements SocketListener, ReadingGateOwner {
+  readonly parser: Parser;
   readonly gate: ReadingGate;
   /** Why the stream has ended; null while it is open. */
   endCause: string | null = null;
@@ -31,23 +37,23 @@ export class MqttInput implements SocketListener, ReadingGateOwner, UnfinishedOw
   isSocketPaused = false;
   /** Monotonic time of the last input. */
   receivedAtMs = 0;
-  private readonly context: MqttContext;
+  private readonly context: FrontEndContext;
   private readonly owner: InputOwner;
   private readonly unfinished: UnfinishedShare;
   private isDiscarding = false;
 
-  constructor(context: MqttContext, owner: InputOwner) {
-    const { broker, inputTurn, unfinished } = context.node;
+  constructor(context: FrontEndContext, parser: Parser, owner: InputOwner) {
+    const { broker, inputTurn, unfinished } = context;
     this.context = context;
     this.owner = owner;
-    this.parser = new PacketParser(owner, context.settings.packetBytesMaxBeforeLogin);
+    this.parser = parser;
     this.gate = new ReadingGate(this, broker.turn, broker.clock, inputTurn);
-    this.unfinished = new UnfinishedShare(unfinished, this);
+    this.unfinished = new UnfinishedShare(unfinished, owner);
   }
 
   /** Stops after the current packet. @param what shown to operators */
   pause(reason: string, what: string): void {
-    this.gate.pauseReading(reason, what, this.context.node.broker.clock.wallMs());
+    this.gate.pauseReading(reason, what, this.context.broker.clock.wallMs());
   }
 
   resume(reason: string): void {
@@ -98,13 +104,9 @@ export class MqttInput implements SocketListener, ReadingGateOwner, UnfinishedOw
     else if (this.isParsing) this.setSocketPaused(false);
   }
 
-  onUnfinishedOverflow(text: string): void {
-    this.owner.fail(new MqttError(ReasonCode.quotaExceeded, text));
-  }
-
   /** @param chunk null to continue with the buffered input */
   private parse(chunk: Buffer | null): void {
-    this.receivedAtMs = this.context.node.broker.clock.monotonicMs();
+    this.receivedAtMs = this.context.broker.clock.monotonicMs();
     try {
       if (chunk === null) this.parser.resume();
       else this.parser.push(chunk);
