@@ -181,15 +181,17 @@ export class RabbitNode extends BrokerNode {
   }
 }
 
-/** Returns the start script itself. Debian's wrapper on the path changes the user and drops the environment. */
+/**
+ * Returns the start script of the first RabbitMQ on the path, or else that of Debian's package. The path itself may have
+ * a wrapper that changes the user and drops the environment.
+ */
 export function findRabbitServer() {
   const debian = '/usr/lib/rabbitmq/bin/rabbitmq-server';
-  if (existsSync(debian)) return debian;
   try {
     const found = execFileSync('sh', ['-c', 'command -v rabbitmq-server'], { encoding: 'utf8' }).trim();
     return join(dirname(realpathSync(found)), 'rabbitmq-server');
   } catch {
-    return null; // not on the path
+    return existsSync(debian) ? debian : null; // not on the path
   }
 }
 
