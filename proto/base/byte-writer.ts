@@ -67,8 +67,8 @@ export class ByteWriter {
     if (!Number.isSafeInteger(value) || value < 0)
       throw new RangeError(`${value} is not an integer from 0 to 2^53 - 1`);
     const at = this.reserve(8);
-    this.bytes.writeUInt32BE(Math.floor(value / TWO_TO_32), at);
-    this.bytes.writeUInt32BE(value % TWO_TO_32, at + 4);
+    writeLow32(this.bytes, at, value / TWO_TO_32);
+    writeLow32(this.bytes, at + 4, value);
   }
 
   f32(value: number): void {
@@ -107,4 +107,13 @@ export class ByteWriter {
   finish(): Buffer {
     return this.bytes.subarray(0, this.at);
   }
+}
+
+/** Writes the low 32 bits of an integer part. Queue frames need this per message, and Buffer's checks are slow. */
+function writeLow32(bytes: Buffer, at: number, value: number): void {
+  const bits = value >>> 0;
+  bytes[at] = bits >>> 24;
+  bytes[at + 1] = bits >>> 16;
+  bytes[at + 2] = bits >>> 8;
+  bytes[at + 3] = bits;
 }
