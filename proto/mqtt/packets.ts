@@ -114,6 +114,23 @@ export class PublishView {
   properties: MqttProperties = NO_MQTT_PROPERTIES;
   payloadStart = 0;
   payloadEnd = 0;
+
+  /** Returns a view that the next packet does not overwrite. `Object.assign` would take ten times as long. */
+  copy(): PublishView {
+    const copy = new PublishView();
+    copy.bytes = this.bytes;
+    copy.qos = this.qos;
+    copy.isRetain = this.isRetain;
+    copy.isDup = this.isDup;
+    copy.packetId = this.packetId;
+    copy.topicStart = this.topicStart;
+    copy.topicEnd = this.topicEnd;
+    copy.topicAlias = this.topicAlias;
+    copy.properties = this.properties;
+    copy.payloadStart = this.payloadStart;
+    copy.payloadEnd = this.payloadEnd;
+    return copy;
+  }
 }
 
 /** Returns the name of a packet type as the specification writes it. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { generate } from 'mqtt-packet';
+import { PublishView } from '../../../proto/mqtt/packets.ts';
 import { Random } from '../../fuzz/core/random.ts';
 import { RecordingParser, randomSession, VERSIONS } from './samples.ts';
 
@@ -86,4 +87,11 @@ test('a large packet in small chunks allocates in proportion to the bytes that h
     assert.ok(allocatedBytes > 0 && allocatedBytes <= 6000 * (index + 1), `${allocatedBytes} bytes at chunk ${index}`);
   }
   assert.ok(payloadOf(found[1]).equals(payload));
+});
+
+test('the copy of a view has all its fields', () => {
+  const view = new PublishView();
+  for (const name of Object.keys(view)) Reflect.set(view, name, name);
+  assert.notEqual(view.copy(), view);
+  assert.deepEqual(view.copy(), view);
 });

@@ -44,7 +44,7 @@ export class Requests implements Flushable, AlarmListener {
     if (this.isIdle && this.tryPublish(view)) return;
     const bytes = view.bytes === this.countedBuffer ? 0 : view.bytes.length;
     this.countedBuffer = view.bytes;
-    this.defer(Object.assign(new PublishView(), view), bytes);
+    this.defer(view.copy(), bytes);
   }
 
   /** @throws MqttError */
