@@ -16,11 +16,11 @@ export interface ReplicaRow {
   readonly nodeName: string;
   readonly isLeader: boolean;
   readonly isInSync: boolean;
-  /** The replica's node runs, as seen from this node. */
+  /** Whether the replica's node is running, as seen from this node. */
   readonly isRunning: boolean;
   /** The share of the log that the replica has, from 0 to 1. Null if this node does not know it. */
   readonly synced: number | null;
-  /** Committed entries of the log that it lacks; null: not known here. */
+  /** The number of committed log entries that the replica lacks. Null if this node does not know it. */
   readonly lag: number | null;
 }
 

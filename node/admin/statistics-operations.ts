@@ -1,7 +1,6 @@
 /**
- * The statistics of a cluster as operators ask for them: counters with their
- * rates, by RabbitMQ's names. Types only; `node/management/statistics/`
- * implements them.
+ * The interface for the statistics of a cluster: counters and their rates, with RabbitMQ's names. Types only;
+ * `node/management/statistics/` implements them.
  *
  * Every node answers for the whole cluster. If a member does not answer, its
  * name is in `silentNodes` and the result has everything else.
@@ -12,7 +11,10 @@ export interface CounterStatistics {
   readonly value: number;
   /** Change per second in the last sampling interval; 0 before there are two samples. */
   readonly rate: number;
-  /** The last three only if a history was asked for. Newest first; a sample is the value at that time (Unix ms). */
+  /**
+   * The samples, newest first, with times in Unix ms. This field and the next two exist only if a history was
+   * requested.
+   */
   readonly samples?: readonly { readonly sample: number; readonly timestamp: number }[];
   /** Mean of the samples. */
   readonly avg?: number;
@@ -41,10 +43,7 @@ export interface History {
   readonly nodeStats: SampleRange | null;
 }
 
-/**
- * How objects are named: queues and exchanges by `rowKey(vhost, name)`, connections and channels by their name, vhosts
- * by theirs.
- */
+/** The kinds of objects. Queues and exchanges are identified by `rowKey(vhost, name)`, and all others by their name. */
 export type ObjectKind = 'queues' | 'exchanges' | 'connections' | 'channels' | 'vhosts';
 
 export interface ObjectStatistics {
@@ -55,7 +54,7 @@ export interface ObjectStatistics {
 }
 
 export interface ObjectStatisticsResult {
-  /** Without the objects that do not exist, or whose node did not answer. */
+  /** Omits objects that do not exist, and those whose node did not answer. */
   readonly byKey: ReadonlyMap<string, ObjectStatistics>;
   readonly silentNodes: readonly string[];
 }
@@ -83,11 +82,11 @@ export interface NodeStatistics {
   readonly isRunning: boolean;
   readonly isDrained: boolean;
   /**
-   * What `GET /api/nodes` says of a running node apart from `counters`, by its names: os_pid, uptime, fd_total,
-   * mem_limit, mem_alarm, run_queue, processors. Null: the node did not answer.
+   * The fields of a running node in `GET /api/nodes`, except `counters`: os_pid, uptime, fd_total, mem_limit,
+   * mem_alarm, run_queue, processors. Null if the node did not answer.
    */
   readonly facts: Readonly<Record<string, unknown>> | null;
-  /** mem_used, disk_free, fd_used, sockets_used, proc_used, gc_num, io_*, churn: what has `_details`. */
+  /** The fields that have `_details`: mem_used, disk_free, fd_used, sockets_used, proc_used, gc_num, io_* and churn. */
   readonly counters: Counters;
 }
 
@@ -100,11 +99,11 @@ export interface StatisticsOperations {
   /** Ages in seconds that histories can have, for `sample_retention_policies` of the overview. */
   readonly retention: Readonly<Record<'global' | 'basic' | 'detailed', readonly number[]>>;
   objects(kind: ObjectKind, keys: readonly string[] | 'all', history: History | null): Promise<ObjectStatisticsResult>;
-  /** @param vhosts null: the whole cluster; otherwise only what belongs to these, and `churnRates` is empty */
+  /** @param vhosts limits the totals to these vhosts and leaves `churnRates` empty; null for the whole cluster */
   totals(vhosts: readonly string[] | null, history: History | null): Promise<TotalStatistics>;
   /** Drops all samples. @param node null for all members. @throws AdminRefusal no-node */
   reset(node: string | null): Promise<{ readonly silentNodes: readonly string[] }>;
-  /** All members, in the order in which they joined; those that are down too. */
+  /** Returns all members in the order in which they joined, including those that are down. */
   nodes(history: History | null): Promise<readonly NodeStatistics[]>;
   /** Null: the node did not answer. @throws AdminRefusal no-node */
   memory(node: string): Promise<MemoryBreakdown | null>;

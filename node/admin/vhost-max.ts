@@ -2,7 +2,7 @@
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import { AdminRefusal } from './operations.ts';
 
-/** @throws AdminRefusal invalid if there is no room for those of the vhosts that do not exist yet */
+/** @throws AdminRefusal invalid if creating the missing vhosts would exceed the limit */
 export function checkVhostMax(view: MetadataView, names: readonly string[], vhostsMax: number): void {
   const missing = [...new Set(names)].filter((name) => view.get('vhosts', name) === null);
   const firstRefused = missing[Math.max(vhostsMax - view.size('vhosts'), 0)];

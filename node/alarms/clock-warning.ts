@@ -1,15 +1,14 @@
 /**
  * Raises a warning while the clocks of the nodes differ by more than a second.
  *
- * In: differences from `ClusterTime`, once a second. Out: one text in `Warnings`.
- * Messages expire correctly all the same, but timestamps in logs and message
- * headers are wrong, and time when all nodes are down may not count.
+ * In: differences from `ClusterTime`, once a second. Out: one text in `Warnings`. Messages still expire correctly, but
+ * timestamps in logs and message headers are wrong. Downtime of the whole cluster may also not count towards TTLs.
  */
 import type { ClockDifference } from '../../cluster/time/agreement.ts';
 import type { Warnings } from './warnings.ts';
 
 const NAME = 'clocks';
-/** Differences are measured with some milliseconds of error: a smaller change does not replace the text. */
+/** The measured differences vary by some milliseconds, so a change below this does not replace the text. */
 const CHANGE_MS = 1000;
 
 export class ClockWarning {

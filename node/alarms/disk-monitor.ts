@@ -94,7 +94,7 @@ export class DiskMonitor {
     return { freeBytes: this.lastFreeBytes, limitBytes: this.limitBytes, isRaised: this.isRaised };
   }
 
-  /** Judges the last reading too, because `check` does nothing while another check is running. */
+  /** Also evaluates the last reading, because `check` does nothing while another check is running. */
   private async checkAfterChange(): Promise<void> {
     await this.check();
     if (this.lastFreeBytes !== null) this.judge(this.lastFreeBytes);

@@ -1,8 +1,7 @@
 /**
- * Keeps one warning about definitions that this node cannot use as they are:
- * an exchange of an unknown type, invalid queue arguments, a binding without its
- * queue. Earlier releases imported them unchecked. They prevent no start, and
- * the warning is over when they are deleted or replaced.
+ * Maintains one warning about definitions that this node cannot use: an exchange of an unknown type, invalid queue
+ * arguments, a binding without its queue. Earlier releases imported them unchecked. They do not prevent a start. The
+ * warning ends when they are deleted or replaced.
  *
  * In: the metadata, once as a whole and then by its changes. Out: `Warnings`.
  */
@@ -41,7 +40,10 @@ export class MetadataWarnings implements MetadataListener {
     this.warnings = warnings;
   }
 
-  /** Checks every row; yields now and then so that the caller can let others run. Subscribe before. */
+  /**
+   * Checks every row, and yields periodically so that the event loop can run. Subscribe to the metadata before the
+   * call.
+   */
   *load(): Generator<void> {
     let rows = 0;
     for (const table of CHECKED_TABLES) {

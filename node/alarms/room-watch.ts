@@ -9,7 +9,10 @@ import type { Repeater } from './alarm-setter.ts';
 import type { Warnings } from './warnings.ts';
 
 const LOOK_INTERVAL_MS = 1000;
-/** Checks without a shortage that clear a warning. One is too few: reconnecting clients take each free place. */
+/**
+ * The number of checks without a shortage that clears a warning. One is not enough, because reconnecting clients take
+ * each free descriptor.
+ */
 const CALM_LOOKS = 10;
 
 /** The numbers that RabbitMQ's `status` shows; -1 if unknown. */

@@ -1,8 +1,8 @@
 /**
  * Publishes messages of the broker itself, such as events and log lines, to exchanges.
  *
- * They are published at the end of the turn, so they can be announced from anywhere, and a limited number in each
- * turn. Nobody waits for them: if there are too many, or the queues do not keep up, they are dropped, and the log says so.
+ * Publishing happens at the end of the turn, so any code may announce a message. The number per turn is limited. There
+ * is no back-pressure: if there are too many, or the queues do not keep up, they are dropped, and the log says so.
  */
 import { encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';

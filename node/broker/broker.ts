@@ -297,7 +297,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     return new Announcer(this.session, this.topology, this.session.router, this.parts.onNote);
   }
 
-  /** Publishes messages that a replica here holds to their queue again. Resolves with their number. @throws Refusal */
+  /** Republishes the messages of a local replica to their queue. Resolves with their number. @throws Refusal */
   republish(queueId: number, source: MessageSource): Promise<number> {
     const destination = this.topology.queuesById.get(queueId);
     if (destination === undefined) return Promise.reject(new Refusal('not-found', 'the queue is deleted'));

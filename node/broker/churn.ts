@@ -1,13 +1,13 @@
 /**
- * How many connections, channels and queues were created and closed on this node since it started. Plain numbers,
- * raised in place and read by statistics.
+ * Counts the connections, channels and queues that were created and closed on this node since its start. Statistics
+ * read the numbers.
  */
 export class Churn {
   connectionsCreated = 0;
   connectionsClosed = 0;
   channelsCreated = 0;
   channelsClosed = 0;
-  /** By clients, including declarations of queues that existed; not the passive ones. */
+  /** Declarations by clients, including those of existing queues. Passive declarations do not count. */
   queuesDeclared = 0;
   /** Queues that this node led when they were created or deleted. */
   queuesCreated = 0;

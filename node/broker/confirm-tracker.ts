@@ -40,7 +40,7 @@ export class ConfirmTracker {
   /** Peak of the previous burst, or of the current one if that is higher. */
   private usualMost = 1;
   private liveBytes = 0;
-  /** Memory of the pending transient messages, counted once for each missing answer above `PLAIN_ANSWERS`. */
+  /** The memory of pending transient messages. A message counts once for each missing answer beyond `PLAIN_ANSWERS`. */
   fanOutBytes = 0;
 
   /** Number of pending tokens. */

@@ -77,7 +77,7 @@ const FOREIGN_POLICY_KEYS: ReadonlySet<string> = new Set([
 export function policyProblem(policy: PolicyDefinition, isOperator: boolean): string | null {
   const entries = Object.entries(policy.definition);
   const own = entries.filter(([key]) => !FOREIGN_POLICY_KEYS.has(key));
-  // With foreign keys only, a valid key takes their place, so that the pattern and apply-to are still checked.
+  // If the policy has only foreign keys, add a valid one, so that the pattern and apply-to are still checked.
   const definition = own.length === 0 && entries.length > 0 ? { 'max-length': 1 } : Object.fromEntries(own);
   const wrong = whatIsWrongWithPolicy({ ...policy, definition }, isOperator);
   return wrong === null ? null : `Validation failed: ${wrong}`;

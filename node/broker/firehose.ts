@@ -195,8 +195,8 @@ export function propertiesTable(message: Message): FieldTable {
 }
 
 /**
- * RabbitMQ sends all numbers as signed 32-bit integers, timestamps too; here one that does not fit is sent as 64 bits. The
- * Java client 5.0 ends the connection at type B.
+ * RabbitMQ sends all numbers as signed 32-bit integers, even timestamps. Warren uses 64 bits if a number does not fit.
+ * Type B is avoided because the Java client 5.0 closes the connection when it gets one.
  */
 function integer(value: number | string): FieldValue {
   return typeof value === 'number' && value === (value | 0) ? { t: 'I', v: value } : { t: 'l', v: value };

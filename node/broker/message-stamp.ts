@@ -12,7 +12,7 @@ import { isReadable } from './readable-properties.ts';
 const TIME_HEADER = 'timestamp_in_ms';
 const NODE_HEADER = 'x-routed-by';
 
-/** Null: not added. `overwrite` replaces what the client has set, `keep` does not. */
+/** How a header is added: `overwrite` replaces the client's value, `keep` does not, and null adds no header. */
 export type StampMode = 'overwrite' | 'keep' | null;
 
 export class MessageStamp {

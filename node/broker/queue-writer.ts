@@ -31,8 +31,9 @@ import type { QueueDestination } from './vhost.ts';
 export const PENDING_COUNT_MAX = 65_536;
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 /**
- * The same for the copies of transient messages to many queues. They take almost no room on a link, so a full link does
- * not limit the work that they cause in one turn. Persistent messages are exempt, because they gain from large commits.
+ * The limit for copies of transient messages that go to many queues. Copies take almost no room on a link, so the
+ * link's back-pressure does not limit their work per turn. Persistent messages are exempt, because they gain from large
+ * commits.
  */
 export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 

@@ -1,11 +1,10 @@
 /**
- * Publishes messages that a replica on this node holds, and its leader lacks, to
- * their queue again. They are appended to the queue and delivered as redelivered.
+ * Republishes messages that a local replica has and its leader lacks. They are appended to the queue and delivered as
+ * redelivered.
  *
- * In: a replica's log to read from. Out: the number of messages, when the queue
- * has confirmed all of them. Reads and publishes in batches; each batch waits for
- * the confirms of the one before it. After a failure some messages may have been
- * published: nothing is taken out of the replica here.
+ * In: a replica's log to read from. Out: the number of messages, when the queue has confirmed all of them. Reads and
+ * publishes in batches; each batch waits for the confirms of the one before it. After a failure, some messages may
+ * already be published. This file never removes messages from the replica.
  */
 import { LaneReading, type ReadableLog } from '../../cluster/replicas/lane-reading.ts';
 import type { PositionSet } from '../../proto/base/position-set.ts';

@@ -36,7 +36,7 @@ export class Vhost {
   readonly internalQueues = new Map<string, QueueDestination>();
   /** By the key of the metadata's table. */
   readonly bindings = new Map<string, Binding>();
-  /** Bindings whose exchange or queue is missing: only in damaged metadata. By the same key. */
+  /** Bindings whose exchange or queue is missing, by the same key. They occur only in damaged metadata. */
   readonly danglingBindings = new Map<string, BindingDefinition>();
   /** Readers of the firehose on this node. Call `Topology.expireRoutes` after a change. */
   taps: readonly FirehoseTap[] = [];

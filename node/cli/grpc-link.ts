@@ -170,7 +170,7 @@ export class GrpcLink implements AdminLink {
       if (proofs.some((proof) => isProofOf(key, 'server', both, proof))) return;
       throw new LinkFault('wrong-cookie', `the node at ${address} has another cookie`);
     };
-    // A node on another host sends its proof last. One that was found by its record is on this host.
+    // A node on another host sends its proof last. A node that was found through its record is on this host.
     const isServerFirst = Boolean(instanceId) || bytesOf(challenge, 'serverProof').length > 0;
     if (isServerFirst) checkServer(challenge);
     const clientProof = makeProof(key, 'client', both);

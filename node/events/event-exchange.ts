@@ -1,9 +1,9 @@
 /**
  * The event exchange: tells clients what happens in the cluster, as RabbitMQ's plugin rabbitmq_event_exchange.
  *
- * Every node sees all changes of the metadata, and one of them publishes each: the first that is up, in the order of
- * their ids. All nodes agree on it, because the state of nodes is part of the metadata. What clients do is published by
- * their own node. While nothing is bound to the exchange and there is no observer, no event is made.
+ * Every node sees all changes of the metadata, but only the live node with the lowest id publishes them. All nodes
+ * agree on that node, because liveness is part of the metadata. Events of clients are published by the client's node.
+ * While nothing is bound to the exchange and there is no observer, no event is made.
  */
 import type { Change } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';

@@ -1,8 +1,8 @@
 /**
  * The log exchange: publishes the node's log to `amq.rabbitmq.log`, with the level as routing key. Off by default.
  *
- * It takes the place of the log before the node starts. Lines that are logged before the exchange can be used are not
- * published. Lines have the text and the fields of the log, without secrets.
+ * It wraps the log before the node starts. Lines that are logged before the exchange can be used are not published.
+ * Lines have the text and the fields of the log, without secrets.
  *
  * Source: log exchange of RabbitMQ 3.13.7.
  */

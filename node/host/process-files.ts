@@ -19,7 +19,10 @@ export class ProcessFiles {
     this.log = log;
   }
 
-  /** Writes the pid file before the start, unless it names a running process, which may own the data directory. */
+  /**
+   * Writes the pid file before the start. It is left alone if it names a running process, which may own the data
+   * directory.
+   */
   announceStart(): void {
     const { pidFile } = this.config;
     if (pidFile === null) return;

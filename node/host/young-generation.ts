@@ -18,7 +18,10 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 export const DEFAULT_GROWTH = 2;
 /** Longest acceptable pause. Doubling the young generation is expected to double the pause. */
 const PAUSE_MS_MAX = 8;
-/** Decay of the longest recorded pause per collection. It halves after 34 collections, within a second under load. */
+/**
+ * The factor by which the longest recorded pause decays with each collection. The pause is halved after 34 collections,
+ * which takes less than a second under load.
+ */
 const FADING = 0.98;
 /** Size of unwritten messages from which a small young generation grows quickly. */
 const MUCH_UNWRITTEN_BYTES = 256 * 1024;

@@ -1,6 +1,6 @@
 /**
- * Distributes the lines of a node to the console, the files and the recent lines in memory. The first level that is
- * set decides: that of `set_log_level`, of the line's category, of the output.
+ * Distributes the lines of a node to the console, the files and the recent lines in memory. The level of
+ * `set_log_level` takes precedence over that of the line's category, which takes precedence over that of the output.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { RecentLog } from '../admin/inspection/recent-log.ts';

@@ -182,7 +182,7 @@ function visibleCopies(headers: FieldTable): readonly FieldValue[] {
   return copies.v.filter((key) => key.t === 'S').slice(0, COPIES_LISTED_MAX);
 }
 
-/** Clients send back what they got as an integer of any width. An entry without a count is one death. */
+/** Clients may send a count back as an integer of any width. An entry without a count stands for one death. */
 function countOf(entry: FieldTable): number {
   const count = findField(entry, 'count');
   const value = count !== null && 'bBsuIil'.includes(count.t) && 'v' in count ? Number(count.v) : 1;

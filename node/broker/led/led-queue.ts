@@ -85,7 +85,7 @@ export class LedQueue implements DeadlineItem {
 
   /** Returns whether a repeated publish is already committed, by a previous leader or by this one (rule 20). */
   hasTaken(publisherId: number, sequence: number): boolean {
-    // The log cannot tell a rejected publish from an accepted one before a later sequence, so it is published again.
+    // If the queue can reject, a later sequence in the log does not prove that this publish was accepted.
     if (this.queue.settings.overflow !== 'drop-head') return false;
     const { startLast, watermark, mayConfirm } = this.leader;
     const position = this.leader.admit(publisherId, sequence);

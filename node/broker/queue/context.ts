@@ -50,7 +50,7 @@ export interface QueueOwner {
    * @param onEnd receives null when all running nodes have applied it, or the reason why the queue stays
    */
   requestDelete(queue: Queue, reason: 'removed' | 'unused' | 'expired', onEnd: (failure: string | null) => void): void;
-  /** The connection that owns an exclusive queue has ended: the metadata is about to delete the queue. */
+  /** Returns whether the connection that owns an exclusive queue has ended. The queue is then about to be deleted. */
   hasEnded(owner: QueueDefinition['owner']): boolean;
   /** Logs a text for operators. Never call it per message. */
   note(queue: Queue, text: string): void;

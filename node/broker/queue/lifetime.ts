@@ -47,7 +47,7 @@ export class Lifetime {
     else answer();
   }
 
-  /** The metadata has deleted the queue, or refused to. */
+  /** Called when the metadata has deleted the queue, or has refused to. */
   onDeleted(): void {
     if (this.underWay === 0) this.queue.waiters.askAtEnd();
   }

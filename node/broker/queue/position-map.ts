@@ -11,7 +11,9 @@
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
-/** Maximum number of entries of one Map. Fewer than the messages between two minor garbage collections. */
+/**
+ * The maximum number of entries in one Map. It is below the number of messages between two minor garbage collections.
+ */
 export const SHARD_SPAN = 512;
 
 type Shard = Map<number, QueuedMessage>;

@@ -198,7 +198,7 @@ export interface ConsumerStatus {
   readonly oldestUnsettledMs: number | null;
   /** Longest time that a delivery may stay unsettled; 0 for no limit. */
   readonly ackTimeoutMs: number;
-  /** The client's side can take more: its socket and its channel have room. */
+  /** Whether the client can take more deliveries: its socket and its channel have room. */
   readonly isOpen: boolean;
   readonly description: ConsumerDescription;
 }

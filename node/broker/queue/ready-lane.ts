@@ -57,7 +57,7 @@ export class ReadyLane {
   /** Null until it is needed. */
   private requeuedPaging: ReturnedPaging | null = null;
   private head = new RingQueue<QueuedMessage>();
-  /** No message from this position on was ever delivered, also before a restart. */
+  /** Messages from this position on were never delivered, not even before a restart. */
   handedOutBelow = 0;
   private tail = new RingQueue<QueuedMessage>();
   private headBytes = 0;

@@ -1,4 +1,7 @@
-/** Connects to the node that the command line means, and checks that this node answers before a command is sent. */
+/**
+ * Connects to the node that the command line selects. Before a command is sent, it checks that the right node has
+ * answered.
+ */
 import { textOf } from '../../admin/admin-codec.ts';
 import { type AdminLink, LinkFault } from '../admin-link.ts';
 import type { CliWorld } from '../command.ts';
@@ -48,7 +51,8 @@ function placeOf(options: CliOptions, world: CliWorld): NodePlace {
   try {
     return findNode(options, world);
   } catch (error) {
-    // A missing cookie is reported first: to a user who may not read the data directory, a running node looks down.
+    // Report a missing cookie first. To a user who may not read the data directory, a running node would seem to be
+    // down.
     if (error instanceof LinkFault) findCookie(options, world, null);
     throw error;
   }

@@ -42,7 +42,8 @@ export const objectFamilies: ReadonlyMap<string, readonly ListedMetric[]> = new 
   ],
   ['channel_queue_metrics', listed(queueRows, deliveryMetrics)],
   ['channel_queue_exchange_metrics', listed(queueRows, [queuePublished])],
-  // It has only Erlang's reductions. The name is accepted so that existing scrape configurations work.
+  // This family has only Erlang's reductions, so it is empty here. Its name is accepted so that existing scrape
+  // configurations work.
   ['channel_process_metrics', []],
 ]);
 
