@@ -10,7 +10,10 @@ export interface ObjectMetric<R> extends MetricHead {
   value(row: R): number | null;
   /** Replaces the labels of the row. */
   labels?(row: R): Labels;
-  /** The aggregated value: the sum or maximum of the current objects, none, or a total that includes ended objects. */
+  /**
+   * How the metric is aggregated: as the sum or the maximum over the current objects, as a total that includes ended
+   * objects, or not at all.
+   */
   readonly aggregate: 'sum' | 'max' | 'none' | ((totals: Totals) => number);
 }
 

@@ -124,7 +124,7 @@ function detailedName(name: string): string {
   return name.replace('_', '_detailed_');
 }
 
-/** A pattern that only RabbitMQ's engine understands is not a reason to refuse the start or the scrape. */
+/** A pattern that only RabbitMQ's engine understands must not fail the start or the scrape. */
 function hiddenQueuesOf({ options }: MetricSources): Pattern | null {
   const text = options.config.values.prometheusQueueFilter;
   if (text === '') return null;

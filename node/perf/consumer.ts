@@ -127,8 +127,8 @@ export class PerfConsumer implements ConnectionUser {
   }
 
   /**
-   * Acknowledges the last few deliveries, fewer than --ack-every, if no others have arrived since the last
-   * call. Called periodically.
+   * Acknowledges the remaining deliveries (fewer than --ack-every) if none has arrived since the last call. Called
+   * periodically.
    */
   acknowledgeRest(): void {
     if (this.unackedCount > 0 && this.lastTag === this.tagAtLastLook) this.acknowledge(true);

@@ -63,8 +63,8 @@ interface PendingCall {
 const answerTimeoutMs = 30_000;
 const closeTimeoutMs = 5_000;
 /**
- * While more than this waits to be written, nothing is read. It limits the acknowledgements for a server that
- * does not read.
+ * Reading pauses while more than this waits to be written. That bounds the buffered acknowledgements if the server does
+ * not read.
  */
 const unwrittenBytesMax = 1024 * 1024;
 const basicClass = 60;

@@ -129,7 +129,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     try {
       this.publishContent(taken, args, bodyBytes);
     } catch (error) {
-      // Nothing has been done yet: a backend has to decide whether the client may publish.
+      // A backend has to decide whether the client may publish. No state has changed yet.
       if (!(error instanceof Undecided)) throw error;
       this.channel.waitFor(error.decided, PUBLISH_ID, () => this.publishTaken(taken, args, bodyBytes));
     }

@@ -207,7 +207,7 @@ export class Channel implements QuestionOwner {
     timer = this.host.timers.after(LEFT_QUEUES_MS_MAX, send);
   }
 
-  /** The client sent channel.close while this side was closing the channel. */
+  /** Handles a channel.close of the client that arrives while the broker is closing the channel. */
   closeAgain(): void {
     if (this.isWaiting) {
       this.isWaiting = false;

@@ -14,7 +14,7 @@ import type { ChannelPace } from './channel-pace.ts';
 import { LeftQueues } from './left-queues.ts';
 import { connectionError, DropConnection, expectedChannelOpen, unexpectedFrame } from './method-errors.ts';
 
-/** The cost of opening a channel, expressed as bytes of published input. A new channel also keeps 1.7 KB. */
+/** The cost of opening a channel, expressed as bytes of published input. A new channel also takes 1.7 KB of memory. */
 export const CHANNEL_INPUT_BYTES = 4096;
 
 export interface ChannelsHost extends ChannelHost {

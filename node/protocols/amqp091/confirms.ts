@@ -92,7 +92,7 @@ export class Confirms implements Flushable {
     this.turn.markDirty(this);
   }
 
-  /** The next publish reached no queue: it is acked alone, before any later frame. */
+  /** Records that the next publish reached no queue. It is acked individually, before any later frame. */
   acceptAlone(): void {
     this.counters.confirm++;
     const tag = ++this.last;

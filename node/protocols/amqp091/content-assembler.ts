@@ -7,8 +7,8 @@
  * The body is collected in parts of at most 256 KiB. They grow as bytes arrive, so an announced size costs no memory.
  * Bodies of 1 MiB or more use parts from a pool, because allocating, zeroing and collecting so much memory is slow.
  *
- * A body above the size limit is counted but not kept (behaviour 105). After a body that is longer than announced,
- * the channel waits for more of it forever, as in RabbitMQ (behaviour 40).
+ * A body above the size limit is counted but not kept (behaviour 105). If a body is longer than announced, the channel
+ * keeps waiting for its end, as in RabbitMQ (behaviour 40).
  *
  * Source: AMQP 0-9-1 §4.2.6 (content framing), behaviours 36 to 40.
  */

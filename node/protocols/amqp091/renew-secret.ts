@@ -24,7 +24,10 @@ export async function renewSecret(connection: Connection, secret: string): Promi
   connection.fail(connectionError(ReplyCode.notAllowed, text, MethodId.connectionUpdateSecret));
 }
 
-/** Vhost and consumers are checked only when they are opened. Returns what a new token no longer allows, or null. */
+/**
+ * Returns the error if a new token no longer allows the vhost or a consumer, otherwise null. These permissions are
+ * otherwise checked only when the vhost or the consumer is opened.
+ */
 async function lostPermission(connection: Connection): Promise<string | null> {
   const { rights, vhost } = connection.identity;
   if (rights.expiresAtMs === Number.POSITIVE_INFINITY) return null;
