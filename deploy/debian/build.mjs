@@ -80,7 +80,9 @@ function write(place, text) {
   writeFileSync(join(root, place), text, { mode: 0o644 });
 }
 
-/** Returns the systemd unit. In the package, start-warren chooses the files that the general unit names. */
+/**
+ * Returns the systemd unit for the package. It runs start-warren, which finds the data and configuration files itself.
+ */
 function unit() {
   return readFileSync(join(checkout, 'deploy/systemd/warren.service'), 'utf8')
     .replace(/^Environment=RABBITMQ_(CONFIG_FILES|ENABLED_PLUGINS_FILE)=.*\n/gm, '')

@@ -16,7 +16,7 @@ import { runCli } from './run.ts';
 
 let isOutputClosed = false;
 
-/** Comes after the command's end, too. */
+/** Handles the result of a write to standard output. It may be called after the command has ended. */
 function onOutput(error: Error | null): void {
   if (error !== null) isOutputClosed = true;
   if (error === null || isReaderGone(error) || process.exitCode === ExitCode.output) return;

@@ -395,8 +395,8 @@ class PatternParser implements EscapeContext {
 }
 
 /**
- * Wraps the alternatives of a group, so that a surrounding look-behind does not treat them as its own. Only
- * its own may differ in length.
+ * Wraps the alternatives of a group in one node. A look-behind allows different lengths only for its own top-level
+ * alternatives.
  */
 function oneItem(node: PatternNode): PatternNode {
   return node.type === 'alternation' ? { type: 'sequence', items: [node] } : node;

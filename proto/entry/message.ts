@@ -55,8 +55,8 @@ export class Message {
   readonly bodyBytes: number;
   isFramed: boolean;
   /**
-   * Parts of the tail that belong to a pool. Only set if at most one queue will ever have this message. The
-   * last user may then return them to the pool. If nobody does, they are garbage-collected.
+   * Parts of the tail that belong to a pool. Only set if at most one queue will ever have this message. The last user
+   * may then return them to the pool. Otherwise, they are garbage-collected.
    */
   lentParts: readonly Buffer[];
   /** The publisher. A replicated log detects repetitions by (publisher id, sequence). Both are 0 if there is none. */
@@ -114,7 +114,7 @@ export class Message {
   /**
    * True if the front end has set publisher id and sequence itself. They stay the same on the way to every queue, and a
    * queue confirms the message without adding it if it has accepted this or a higher sequence of the publisher. So a
-   * publisher may use its next sequence only when it will not repeat the last one. Needs feature level 3.
+   * publisher may go on to its next sequence only when it will never repeat the previous one. Needs feature level 3.
    */
   get isIdempotent(): boolean {
     return this.publisherId >= IDEMPOTENT_ID_MIN;

@@ -3,7 +3,7 @@
  * record on disk and frame to another node (rule 3 of replication). Together with its Message it forms the
  * *entry* that is stored and sent to other nodes.
  *
- * Only the queue that contains it changes it, and its log where a field says so.
+ * Only its queue changes it, except for the fields that are marked as owned by the log.
  */
 import type { Message } from './message.ts';
 

@@ -1,5 +1,5 @@
 /**
- * What nodes tell each other about their clocks, as bytes and back:
+ * Encodes and decodes the frame in which nodes report their clocks:
  *
  *   clock   wall clock, time of messages, time reached in the last life (u64 each, Unix milliseconds), flags (u8: 1 agreed,
  *           2 in use)
@@ -18,9 +18,9 @@ export interface ClockFrame {
   readonly timeMs: number;
   /** On its disk when it started; 0: nothing. */
   readonly reachedMs: number;
-  /** Its time is the cluster's; else it is its own idea. */
+  /** Whether its message time is the agreed time of the cluster. */
   readonly isAgreed: boolean;
-  /** Messages already expire by it, although it was not agreed when the node began to serve. */
+  /** Whether it already expires messages by its time, because it began to serve before the time was agreed. */
   readonly isInUse: boolean;
 }
 
@@ -28,7 +28,7 @@ export function encodeClock({ wallMs, timeMs, reachedMs, isAgreed, isInUse }: Cl
   const writer = new ByteWriter(32);
   writer.u8(FrameKind.clock);
   writer.u8(VERSION);
-  // A clock before 1970 is as wrong as one that says 1970.
+  // A clock before 1970 is sent as 1970, which is wrong enough to be noticed.
   for (const ms of [wallMs, timeMs, reachedMs]) writer.u64(Math.max(0, ms));
   writer.u8((isAgreed ? 1 : 0) + (isInUse ? 2 : 0));
   return writer.finish();

@@ -85,7 +85,10 @@ export type MemberOperation = (typeof MEMBER_OPERATIONS)[number];
 
 export interface MemberRequestFrame {
   readonly number: number;
-  /** Whether it was requested before, perhaps from another controller. Then it is no error if it is already done. */
+  /**
+   * Whether it was requested before, possibly from another controller. If so, it is no error if the change is already
+   * made.
+   */
   readonly isRepetition: boolean;
   readonly operation: MemberOperation;
   readonly nodeId: string;
@@ -106,7 +109,7 @@ export interface MemberAnswerFrame {
   readonly text: string;
 }
 
-/** Presents a node that searches for a cluster, or one that it asks. */
+/** Describes a node that searches for a cluster, or a node that answers such a search. */
 export interface DiscoveryFrame {
   readonly name: string;
   readonly kind: 'disc' | 'ram';

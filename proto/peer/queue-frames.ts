@@ -24,7 +24,9 @@ import type { QueuedMessage } from '../entry/queued-message.ts';
 
 export const QUEUE_FRAME_VERSION = 1;
 
-/** Maximum number of messages that one holder can hold, or that one record can settle. A channel allows as many. */
+/**
+ * The maximum number of messages that one holder can hold, or that one record can settle. A channel has the same limit.
+ */
 export const HELD_MAX = 2_000_000;
 /** Maximum size of one part of a body. */
 export const PART_BYTES_MAX = 256 * 1024;

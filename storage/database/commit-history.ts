@@ -28,7 +28,7 @@ import { writeNow } from './write-now.ts';
  * all of them.
  */
 const TRACES_MAX = 8192;
-/** Traces deleted with each commit. A commit adds one, so any higher number is enough. */
+/** The number of traces that each commit deletes. A commit adds only one, so any number above 1 is enough. */
 const FORGOTTEN_PER_COMMIT_MAX = 64;
 
 export interface CommitHistoryOptions extends DamagePolicy {
@@ -142,7 +142,7 @@ export async function loadCommits(kv: KeyValueDatabase, options: CommitHistoryOp
   return new CommitHistory(records[0]?.number ?? oldestKept, oldestKept, next, writeBufferBytes);
 }
 
-/** Returns the oldest commit after which none is missing. The next commits delete the traces before it. */
+/** Returns the oldest commit from which the history has no gap. The next commits delete the traces before it. */
 function continuousFrom(records: readonly CommitRecord[], next: number): number {
   let from = next;
   for (let i = records.length - 1; i >= 0 && records[i]!.number === from - 1; i--) from--;

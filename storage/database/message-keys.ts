@@ -14,8 +14,8 @@
  *   t q | generation | queue | lane | chain | ...   like m and p, for transient messages; with the generation of the start
  *                                          that wrote them
  *
- * Every commit writes the keys a and c again. They make the tables of LevelDB overlap, so the records of a
- * growing backlog are written about twice. Leaving them out would save little.
+ * Every commit writes the keys a and c again. They make the tables of LevelDB overlap, so the records of a growing
+ * backlog are written about twice. Writing them less often would save little.
  */
 import { DamageError } from './key-value.ts';
 

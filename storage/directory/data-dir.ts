@@ -80,7 +80,7 @@ export interface DataDir {
    * lowered.
    */
   raiseVersion(version: number): Promise<void>;
-  /** Admits other processes. Call it after both databases were closed. */
+  /** Releases the lock for other processes. Call it after both databases were closed. */
   unlock(): Promise<void>;
 }
 

@@ -57,9 +57,9 @@ export function maskedCrc(bytes: Buffer, start: number, end: number): number {
  * valid checksums at every position. Otherwise, bytes that look like long records would make the search
  * quadratic.
  *
- * Without its first and last inversion, a checksum is linear. So the checksum of a part is the difference of
- * two checksums: of all bytes up to its end, and of all bytes up to its start, the latter continued over as
- * many zero bytes as the part has.
+ * Without its first and last inversion, a checksum is linear. So the checksum of a part is the difference of two
+ * checksums. The first covers all bytes up to the end of the part. The second covers all bytes up to its start,
+ * followed by as many zero bytes as the part has.
  *
  * Source: zlib's crc32_combine (x2nmodp, multmodp).
  */

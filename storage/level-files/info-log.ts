@@ -14,14 +14,15 @@ const TAIL_BYTES = 64 * 1024;
 const READ_ONCE_BYTES = 256 * 1024 * 1024;
 
 /**
- * resting: no table was being rewritten; rewriting: the run ended meanwhile; unreadable: a table could not be
+ * How the run ended. resting: outside a compaction; rewriting: during a compaction; unreadable: a table could not be
  * read.
  */
 type RunEnd = 'resting' | 'rewriting' | 'unreadable';
 
 /**
- * Returns a size limit: a database up to this size must be checked completely before LevelDB opens it. 0 if the last
- * run did not end during a compaction. Infinity if two runs in succession did, or if one has found damage.
+ * Returns a size limit: a database up to this size must be checked completely before LevelDB opens it. The limit is 0
+ * if the last run did not end during a compaction. It is Infinity if two consecutive runs did, or if a run has found
+ * damage.
  */
 export async function suspectedBytes(path: string): Promise<number> {
   const end = runEnd(await tailOf(join(path, 'LOG')));

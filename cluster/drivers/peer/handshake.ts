@@ -105,7 +105,7 @@ abstract class LinkHandshake implements StreamSink {
     this.over({ reason: 'closed', text: reason === '' ? 'closed by the other end' : reason }, false);
   }
 
-  /** @param proof the proof of this node, for an end that has proved itself */
+  /** @param proof this node's proof; sent only if the other end has proved itself */
   refuse(refusal: Refusal, proof?: Buffer): void {
     if (this.isOver) return;
     this.stream.finish(this.context.codec.encode(farewellOf(refusal, proof)));
