@@ -9,7 +9,7 @@
 import type { DamagePolicy } from '../database/damage.ts';
 import type { QueueWalk } from './accept-loss.ts';
 
-/** Number of positions and records that are listed. The total is added. */
+/** The maximum number of positions and records that are listed. The report also gives their total. */
 const NAMED_MAX = 8;
 
 export class LaneLoss {

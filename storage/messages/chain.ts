@@ -29,10 +29,7 @@ import { SettledSet } from './settled-set.ts';
 export const RECORD_BYTES_MAX = 256 * 1024;
 /** A record is rewritten if at most this share of its messages is live... */
 const REWRITE_LIVE_SHARE = 0.5;
-/**
- * ...and if this many other records of its lane were deleted since the last check, which means that consumers
- * have moved on.
- */
+/** ...and if this many other records of its lane were deleted since the last check. Consumers have then moved on. */
 const REWRITE_AFTER_RECORDS = 16;
 
 interface TouchedRecord {

@@ -47,8 +47,8 @@ export interface RecoveredLane {
   readonly count: number;
   readonly bodyBytes: number;
   /**
-   * The answer of `QueueLogListener.handedOutBelow` at the last stop, if that was a normal one. Otherwise it
-   * is above every position, because nobody knows what was delivered.
+   * The answer of `QueueLogListener.handedOutBelow` at the last stop, if that was a normal one. Otherwise it is above
+   * every position, because the deliveries are unknown.
    */
   readonly handedOutBelow: number;
 }

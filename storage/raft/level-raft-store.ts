@@ -43,7 +43,7 @@ export class LevelRaftStore implements RaftStore, CommitSource {
   readonly database: Database;
   private loaded: RaftLoaded | null;
   private readonly extent: RaftExtent;
-  /** Entries below this are deleted. Those from here to `firstIndex` still have to be. */
+  /** Entries below this index are deleted. Those from here to `firstIndex` still have to be deleted. */
   private deletedTo: number;
   /** The existing rows, to keep `extent.rows` exact. Each is its database key as text. */
   private readonly rowNames: Set<string>;

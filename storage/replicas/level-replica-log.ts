@@ -36,7 +36,7 @@ import type {
 import { ReplicaTables } from './replica-tables.ts';
 import { ReplicaUpkeep } from './replica-upkeep.ts';
 
-/** Number of watermarks and settles that may wait for the next commit. One more causes a commit. */
+/** The number of watermarks and settles that may wait for the next commit. Exceeding it starts a commit. */
 const UNWRITTEN_MARKS_MAX = 1024;
 
 export class LevelReplicaLog implements ReplicaLog, CommitSource {
@@ -67,7 +67,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private isStateChanged = false;
   private isRemoved = false;
   private isOnDisk: boolean;
-  /** The current commit is the first one without the removed log. */
+  /** Whether the current commit is the first one after the log's removal. */
   private isSkipped = false;
   private isGone = false;
   /** True while keys that this log needs are being deleted in the background. Writes wait until that has finished. */

@@ -64,7 +64,7 @@ export class ReplicaChain {
   private readonly recent: RecentRecords;
   /** Records without live messages. The next commit deletes them. */
   private deadRecords: number[] = [];
-  /** Approximate number of settled messages that were not collected. */
+  /** The approximate number of settled messages that were not collected yet. */
   uncollectedCount = 0;
   /** Increased by every truncation and insertion. A read that finds another version starts again. */
   version = 0;

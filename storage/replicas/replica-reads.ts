@@ -195,7 +195,7 @@ async function gather(
       const { bodyBytes } = reader;
       bytes += entry.length;
       if (reader.isInParts && position <= chain.adoptedLast) {
-        chain.ownParts.add(position, position); // for the case that the survey has not found it yet
+        chain.ownParts.add(position, position); // in case the survey has not found it yet
         bytes += bodyBytes;
       }
       found.push({ position, chain, entry, bodyBytes, tail: NO_PARTS });

@@ -73,10 +73,7 @@ export interface RecoveredReplica {
   readonly sync: SyncMark | null;
 }
 
-/**
- * The changes of a diff sync, which are made in one batch (rule 25). The log must have been truncated to its
- * `last` before.
- */
+/** The changes of a diff sync, which are made in one batch (rule 25). Truncate the log to the sync's `last` first. */
 export interface SyncStart {
   /** P. The log has at least this length afterwards. */
   readonly position: number;
@@ -175,7 +172,8 @@ export interface ReplicaLog {
    * Returns all live messages at or below `until`, including holes and wanted messages. May include positions
    * without a message.
    *
-   * @param lane returns only messages of this lane that are here, because the lane of a hole is unknown
+   * @param lane limits the result to stored messages of this lane. Holes are then left out, because their lane is
+   * unknown
    */
   live(until: number, lane?: number | null): PositionSet;
   /**
