@@ -62,7 +62,7 @@ export type FoundingDecision =
   /** Become a candidate: give this node's promise to itself, and ask the others for theirs. */
   | { readonly type: 'become-candidate' }
   | { readonly type: 'promise'; readonly promise: FoundingPromise }
-  /** Take back the promise, or the own candidacy. */
+  /** Withdraw this node's promise or candidacy. */
   | { readonly type: 'withdraw' }
   | { readonly type: 'wait'; readonly text: string };
 

@@ -134,7 +134,7 @@ export function placeQueue(
   nodes: readonly PlacementNode[],
   leader: string,
 ): Placement | null {
-  if (nodes.length < 2) return null; // a single node has nothing to agree on
+  if (nodes.length < 2) return null; // a single node needs no record
   if (wish === null) return { replicas: [leader], minInSync: 1, promoteOnFailure: 'when-synced' };
   const staying = nodes.filter((node) => !isLeaving(node));
   const named = wish.mode === 'nodes' ? namedNodes(wish, staying).filter(isAlive) : [];

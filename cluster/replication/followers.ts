@@ -39,7 +39,7 @@ export class Followers {
     const { frames, next, isIncomplete } = answerJoin(replica, join, role.uncompared.includes(nodeId));
     const { session: number, incarnation, assignment } = join;
     const session = new FollowerSession(nodeId, replica.queueId, role.epoch, number, incarnation, assignment, next);
-    session.owesSinceMs = nowMs; // it has to report what it has stored
+    session.owesSinceMs = nowMs; // the follower must report its stored position
     session.isDisputing = isIncomplete && !role.isUncleanAllowed;
     this.sessions.set(nodeId, session);
     this.broken.delete(nodeId);

@@ -99,13 +99,13 @@ export const systemDescriptors: DescriptorReaders = {
       return descriptor;
     } catch (error) {
       const isNoneLeft = error instanceof Error && 'code' in error && error.code === 'EMFILE';
-      return isNoneLeft ? Infinity : -1; // else a system without it
+      return isNoneLeft ? Infinity : -1; // -1: this system does not report it
     }
   },
   used: () => {
     try {
       // Since Linux 6.2, the size of the folder is the count. Listing it is slow with many connections.
-      return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1; // the listing uses one
+      return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1; // the listing uses one itself
     } catch {
       return -1; // expected: not Linux, or no free descriptor
     }

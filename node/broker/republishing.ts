@@ -69,7 +69,7 @@ export class Republishing implements PublisherSink {
 
   private publish(items: readonly QueuedMessage[], isEnd: boolean): void {
     this.isEnd = isEnd || items.length === 0;
-    this.pending = 1; // until the loop is over
+    this.pending = 1; // keeps the count above 0 until the loop ends
     const targets = [this.writer.target(this.destination)];
     for (const { position, message } of items) {
       this.next = position + 1;

@@ -14,9 +14,9 @@ const VERSION = 1;
 
 export interface ClockFrame {
   readonly wallMs: number;
-  /** By which messages expire there. */
+  /** The node's message time. */
   readonly timeMs: number;
-  /** On its disk when it started; 0: nothing. */
+  /** The message time on the node's disk when it started; 0 if there was none. */
   readonly reachedMs: number;
   /** Whether its message time is the agreed time of the cluster. */
   readonly isAgreed: boolean;

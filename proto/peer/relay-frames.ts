@@ -18,7 +18,7 @@ import type { PeerIdentity } from './peer-identity.ts';
 import { atMost, decode, readList, readText, whole, writeText } from './raft-frames.ts';
 
 const VERSION = 1;
-/** An identity with empty texts. */
+/** The size of an identity whose texts are empty. */
 const PEER_BYTES_MIN = 33;
 
 export interface RelayPeersFrame {

@@ -209,7 +209,7 @@ async function mendTables(path: string, damagedTables: readonly DamagedTable[]):
   let isListed = true;
   for (const table of damagedTables) isListed = (await mendTable(table.path, table.bytes)) && isListed;
   if (isListed) return;
-  await removeOrphans(path); // their contents were deleted later
+  await removeOrphans(path); // the repair would restore their deleted data
   await LevelDatabase.repair(path);
 }
 

@@ -9,7 +9,7 @@ export interface KeyRun {
   readonly last: Buffer;
   /** Disk space of the run. */
   readonly size: number;
-  /** The deleted part of that. */
+  /** The deleted part of that space. */
   readonly dead: number;
 }
 

@@ -75,7 +75,7 @@ export interface RecoveredReplica {
 
 /** The changes of a diff sync, which are made in one batch (rule 25). Truncate the log to the sync's `last` first. */
 export interface SyncStart {
-  /** P. The log has at least this length afterwards. */
+  /** The sync point P. Afterwards, the log has at least this length. */
   readonly position: number;
   /** History of the whole log: the leader's up to P, unchanged above it. */
   readonly history: readonly EpochStart[];

@@ -18,13 +18,13 @@ import { descriptorOf, ownDescriptorLimits } from './descriptors.ts';
 const PIECE_BYTES = 100;
 
 export interface StrangerBounds {
-  /** Number of strangers. */
+  /** The maximum number of strangers. */
   readonly connectionsMax: number;
   /** How long a connection may take to prove who it is. */
   readonly provingMs: number;
   /** Number of streams on one connection, including completed and reset ones. */
   readonly streamsMax: number;
-  /** Bytes of messages on one connection. */
+  /** The maximum bytes of messages on one connection. */
   readonly bytesMax: number;
 }
 

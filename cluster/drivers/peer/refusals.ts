@@ -37,7 +37,7 @@ export type RefusalReason =
   | 'lossy';
 
 export interface Refusal {
-  /** Other versions of Warren may use other words. */
+  /** Other versions of Warren may use other codes. */
   readonly reason: RefusalReason | (string & {});
   readonly text: string;
 }

@@ -27,7 +27,7 @@ export interface LogLine {
 export interface LogFilter {
   /** The least severe level that is wanted. */
   readonly level: LineLevel;
-  /** Part of the text, in any case. */
+  /** A text that the line must contain, ignoring case. */
   readonly text: string;
   readonly count: number;
 }

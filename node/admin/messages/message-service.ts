@@ -101,7 +101,8 @@ export class MessageService implements MessageOperations {
     const session = await this.sessionOf(actor);
     const flags = { isPassive: false, isDurable: false, isExclusive: false, isAutoDelete: false };
     await session.declareQueue({ name: ALIVENESS_QUEUE, ...flags, arguments: [] });
-    await whenDecided(() => session.queueForReading(ALIVENESS_QUEUE)); // before a message is left in the queue
+    // Check the read permission first, so that a refusal leaves no message in the queue.
+    await whenDecided(() => session.queueForReading(ALIVENESS_QUEUE));
     const body = Buffer.from('test_message');
     await this.publish(actor, { exchange: '', routingKey: ALIVENESS_QUEUE, properties: {}, body });
     const taken = await this.get(actor, ALIVENESS_QUEUE, 1);

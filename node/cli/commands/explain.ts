@@ -91,7 +91,7 @@ export const explainCommands = [
 
 async function explain({ link, args, options, print, isJson }: CommandContext): Promise<void> {
   const [kind, ...words] = args;
-  const { method, request } = subjects.get(kind!)!; // `check` has seen it
+  const { method, request } = subjects.get(kind!)!; // `check` has validated it
   const reply = await link.call(method, request(words, options));
   const findings = messagesOf(reply, 'findings');
   const summary = textOf(reply, 'summary');

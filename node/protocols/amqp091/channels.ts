@@ -194,7 +194,7 @@ export class Channels implements Ending {
 
   private keepPace(): void {
     const { host } = this;
-    if (this.byNumber.size <= this.mostOpen) return; // it reuses the memory of a closed channel
+    if (this.byNumber.size <= this.mostOpen) return; // a reopened channel reuses the memory of a closed one
     this.mostOpen = this.byNumber.size;
     const pauseMs = this.pace.open(this.mostOpen);
     if (pauseMs === 0 || this.isPausing) return;

@@ -44,7 +44,7 @@ export class Transaction {
   private publishes: TransactionPublish[] = [];
   private settles: TransactionSettle[] = [];
   private publishBytes = 0;
-  /** The next transaction continues to fill it. */
+  /** The current buffer for copies. The next transaction continues to fill it. */
   private slab: Buffer = NO_BYTES;
   private slabAt = 0;
 
