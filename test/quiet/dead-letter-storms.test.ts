@@ -48,7 +48,7 @@ for (const isPersistent of [true, false]) {
   });
 }
 
-test(`basic.nack of ${REJECTED} messages at once into a queue with room for ${ROOM} that refuses the others`, {
+test(`${REJECTED} messages are rejected at once, and their dead-letter queue accepts only ${ROOM}`, {
   skip,
 }, async (t) => {
   const warren = await LimitedWarren.start(t);

@@ -36,12 +36,12 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   private readonly items = new LazyMap<number, QueuedMessage>();
   private readonly waiting = new RingQueue<QueuedMessage>();
   /**
-   * Messages that wait for their commit. Otherwise, a publish that is repeated after a failover would be dead-lettered
-   * twice.
+   * Messages that are not committed yet. They are dead-lettered only after their commit, because a publish that is
+   * repeated after a failover would otherwise be dead-lettered twice.
    */
   private uncommitted: QueuedMessage[] = [];
   private readonly isReplicated: boolean;
-  /** By position, for messages that are not published yet. Null for a message that is requeued. */
+  /** The reason of each dead letter that is not published yet, by position. Null for a message passed to `revive`. */
   private readonly reasons = new LazyMap<number, DeathReason | null>();
   private totalBytes = 0;
   private begunCount = 0;
