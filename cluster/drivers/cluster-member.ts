@@ -199,8 +199,10 @@ export class ClusterMember {
   }
 
   /**
-   * Checks a node of another cluster. Returns why it must not serve, if a member of this cluster has its name but
-   * another disk. Returns null without a majority, because this node may then not know that the member was removed.
+   * Checks a node of another cluster. It must not serve if a member of this cluster has the same name and another disk.
+   * Without a majority the check passes, because this node may not know that the member was removed.
+   *
+   * @returns the reason for the refusal, or null
    */
   whySuperseded({ nodeId, name }: PeerIdentity): string | null {
     const { view } = this.metadata;
@@ -212,8 +214,8 @@ export class ClusterMember {
 
   /**
    * Ends this node because another cluster says that its data directory is outdated. It ends even if it already serves
-   * clients, because messages that it confirms would be lost. The warning is ignored unless this node is the only
-   * member of its cluster and its configuration names other nodes.
+   * clients, because messages that it confirms would be lost. This applies only if the node is the only member of its
+   * cluster and its configuration names other nodes.
    *
    * @returns whether the node ends
    */

@@ -71,14 +71,14 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private readonly addresses: AddressCache;
   private listener: QueueLogListener | null = null;
   private readonly uncommitted = new RingQueue<QueuedMessage>();
-  /** Settled ranges that are not in the log yet: first, last, ... */
+  /** Settled ranges that are not in the log yet, as pairs of first and last position. */
   private settling: number[] = [];
   /** Position of the last settle in the log. */
   private settledAt = -1;
   /** True if messages were appended in this turn. Settles are then sent with them. */
   private hasPublished = false;
   private isSettlingPersistent = false;
-  /** Purged ranges that are not in the log yet: first, last, ... */
+  /** Purged ranges that are not in the log yet, as pairs of first and last position. */
   private purging: number[] = [];
   private barriers: WaitingBarrier[] = [];
   /**

@@ -44,7 +44,11 @@ export class BodySender {
     for (const session of sessions) this.readNext(session);
   }
 
-  /** Adds ranges that a follower requests. @param ranges first, last, ... @returns false if there are too many */
+  /**
+   * Adds ranges that a follower requests.
+   * @param ranges pairs of first and last position
+   * @returns false if there are too many
+   */
   fetch(session: FollowerSession, ranges: readonly number[]): boolean {
     const { fetches } = session;
     if (fetches.length + ranges.length > 2 * FETCH_RANGES_MAX) return false;

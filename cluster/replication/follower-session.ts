@@ -34,7 +34,7 @@ export class FollowerSession implements FrameHead {
   isDisputing = false;
   /** Position up to which the follower's requests for missing messages were answered. */
   fetched = UNKNOWN;
-  /** Ranges that it has requested: first, last, ... */
+  /** Ranges that the follower has requested, as pairs of first and last position. */
   readonly fetches: number[] = [];
 
   constructor(

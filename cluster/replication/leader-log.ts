@@ -193,7 +193,7 @@ export class LeaderLog implements ReplicaOwner {
     return this.append(OperationKind.requeue, isPersistent, counts);
   }
 
-  /** Forgets publishers that will not return. @param ids first, last, ... */
+  /** Forgets publishers that will not return. @param ids ranges, as pairs of first and last id */
   forget(ids: readonly number[]): number {
     return this.append(OperationKind.forget, true, ids);
   }

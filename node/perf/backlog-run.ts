@@ -123,7 +123,7 @@ class BacklogRun {
     return { figures, lines: [row('ready', integer(ready))], isBad: false };
   }
 
-  /** @param isOfAnother true if another run published the messages. Their numbers are known, but not their count. */
+  /** @param isOfAnother true if another run published the messages. `count` is then the number that is expected. */
   private async drain(count: number, isOfAnother: boolean): Promise<Part> {
     const { crew } = this;
     const { options, supervisor } = this.context;

@@ -67,7 +67,7 @@ export class Operation {
   readonly sequence: number;
   /** The entry of a publish. It may be a view into a larger buffer, so copy it before keeping it for long. */
   readonly entry: Buffer;
-  /** settle, purge: first, last, ...; requeue: position, count, ...; forget: first id, last id. */
+  /** Pairs: first and last position (settle, purge), position and count (requeue), first and last id (forget). */
   readonly numbers: readonly number[];
 
   constructor(

@@ -201,7 +201,7 @@ test('a match that exceeds its steps is too complex, with the same result on eve
   assert.equal(outcomeOf('^(a+)+\\1$', `${'a'.repeat(60)}!`), 'too-complex');
   assert.equal(outcomeOf('^(a+)+\\1$', 'aaaa'), 'match');
   assert.equal(outcomeOf('abc', 'xxabc', 3), 'too-complex');
-  // All nodes must count the same number of steps, so this test fails if it changes.
+  // Nodes of all releases must agree on the number of steps, so the expected numbers are fixed.
   const enough = (pattern: string, subject: string): number => {
     for (let steps = 1; ; steps++) if (outcomeOf(pattern, subject, steps) !== 'too-complex') return steps;
   };

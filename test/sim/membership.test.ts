@@ -1,6 +1,6 @@
 /**
- * Scripted lives of a cluster: what an operator does to its members, which answers clients get, and how long
- * this takes. Time is simulated.
+ * Scripted changes and failures of a cluster's members: which answers clients get, and how long they take. Time is
+ * simulated.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -70,7 +70,7 @@ function cutOff(world: MetadataWorld, nodes: readonly SimNode[], node: SimNode):
   }
 }
 
-test('a declaration on any node is answered within some milliseconds, when every node has it', () => {
+test('a declaration on any node is answered within 50 ms, and every node has the queue by then', () => {
   const { world, nodes } = cluster(3);
   for (const [i, node] of nodes.entries()) {
     const outcome = declare(world, node, `q${i}`);
@@ -80,7 +80,7 @@ test('a declaration on any node is answered within some milliseconds, when every
   }
 });
 
-test('a paused node delays others by half a second once, and then knows that it is behind', () => {
+test('a paused node delays only the first change, by half a second, and then knows that it is behind', () => {
   const { world, nodes } = cluster(3);
   const slow = nodes.find((node) => node !== world.controller)!;
   const node = others(nodes, slow)[0]!;

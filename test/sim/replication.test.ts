@@ -1,5 +1,5 @@
 /**
- * Scripted lives of replicated queues: which node leads them, and how long changes take. Time is simulated.
+ * Scripted scenarios for replicated queues: which node leads them, and how long changes take. Time is simulated.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

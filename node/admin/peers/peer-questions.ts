@@ -54,7 +54,7 @@ export class PeerQuestions implements PeerListener {
     this.answerer = answerer;
   }
 
-  /** Answers the questions whose field `about` is `subject`, for a part that starts later. Replaces its last answerer. */
+  /** Sets the answerer for questions whose field `about` is `subject`. A part may call it after `serve`. */
   serveAbout(subject: string, answerer: ReportAnswerer): void {
     this.answerersBySubject.set(subject, answerer);
   }
@@ -101,7 +101,7 @@ export class PeerQuestions implements PeerListener {
 
   private onAnswer(nodeId: string, frame: Uint8Array): void {
     const { number, text } = decodeReport(frame);
-    if (this.questions.get(number)?.nodeId !== nodeId) return; // too late
+    if (this.questions.get(number)?.nodeId !== nodeId) return; // the question has timed out
     this.settle(number, text === 'null' ? null : parse(text));
   }
 

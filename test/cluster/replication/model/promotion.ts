@@ -59,7 +59,7 @@ function bestOfAll({ register, options }: World, reports: readonly ReplicaReport
 }
 
 /**
- * Messages that the promoted replica lacks are lost, or another member has them.
+ * Records which messages the promoted replica lacks. They count as lost, unless an absent member may have them.
  * @param isMember whether it was in the in-sync set
  */
 export function noteLosses(world: World, command: Extract<Command, { type: 'promote' }>, isMember: boolean): void {
