@@ -63,6 +63,8 @@ export class FrontEnds {
   private readonly room: ConnectionRoom;
   private readonly watch: RoomWatch;
   private readonly stopWatch: () => void;
+  /** False while the ports for clients are closed by an operator. */
+  isListening = true;
   /** Shown in `status`; set when the admin service listens. */
   adminListeners: () => readonly ListenerStatus[] = () => [];
   /** Shown in `status`; set when the HTTP services are open. */
@@ -139,6 +141,7 @@ export class FrontEnds {
 
   /** Closes or reopens all ports for clients. Connections stay open. @throws ListenFault */
   async setListening(isOn: boolean): Promise<void> {
+    this.isListening = isOn;
     for (const ports of [...this.listeners, ...this.protocolPorts]) await ports.setListening(isOn);
   }
 

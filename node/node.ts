@@ -44,6 +44,7 @@ import { inCategory } from './logging/category.ts';
 import { HttpServices } from './management/http-services.ts';
 import { NodeMetrics } from './metrics/node-metrics.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
+import { OnDemandHttpConsumers } from './protocols/http-consume/on-demand.ts';
 import { OnDemandRetained } from './protocols/mqtt/retained/on-demand.ts';
 import { SystemTimers } from './protocols/timers.ts';
 import { referencedTimers } from './referenced-timers.ts';
@@ -224,6 +225,16 @@ export class WarrenNode implements RunningNode {
         prometheus: null,
       };
       let cookieFile: string | null = null;
+      const httpConsumers = new OnDemandHttpConsumers({
+        nodeId: stores.nodeId,
+        values,
+        broker,
+        view: metadata.view,
+        questions: peers?.questions ?? null,
+        timers: new SystemTimers(),
+        log,
+        isListening: () => frontEnds.isListening,
+      });
       const operations = adminOperations({
         options,
         name,
@@ -239,6 +250,7 @@ export class WarrenNode implements RunningNode {
         placement,
         peers,
         retained,
+        httpConsumers: () => httpConsumers.load(),
         atStop: (stop) => void stopParts.push(stop),
       });
       const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers, spans });
@@ -253,6 +265,7 @@ export class WarrenNode implements RunningNode {
         tls,
       });
       stopParts.push(() => http.close());
+      stopParts.push(() => httpConsumers.stop());
       frontEnds.httpListeners = () => http.status();
       ports.management = http.portOf('rabbitmq_management');
       ports.prometheus = http.portOf('rabbitmq_prometheus');

@@ -13,6 +13,7 @@ import { authSettings } from './settings/auth.ts';
 import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
 import { eventSettings } from './settings/events.ts';
+import { httpConsumeSettings } from './settings/http-consume.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
 import { managementSettings } from './settings/management.ts';
@@ -40,6 +41,7 @@ export const settings = {
   ...definitionSettings,
   ...limitSettings,
   ...managementSettings,
+  ...httpConsumeSettings,
   ...prometheusSettings,
   ...telemetrySettings,
   ...nodeSettings,

@@ -9,10 +9,10 @@ import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted, AcceptSteps } from '../protocols/accept/acceptor.ts';
 import { Handshakes } from '../protocols/handshakes.ts';
 import { Listener, type ListenerAddress } from '../protocols/listener.ts';
-import { HEADER_BYTES_MAX, HttpConnection } from './http/connection.ts';
+import { HEADER_BYTES_MAX, HttpConnection, type HttpContext } from './http/connection.ts';
 import { HttpRoom } from './http/room.ts';
 
-export type HttpClient = Pick<HttpConnection, 'address' | 'options'>;
+export type HttpClient = Pick<HttpConnection, 'address' | 'options' | 'transportOf'>;
 export type RequestHandler = (request: IncomingMessage, response: ServerResponse, client: HttpClient) => void;
 
 export interface HttpListenerParts extends Pick<AcceptContext, 'timers' | 'log'> {
@@ -23,7 +23,7 @@ export interface HttpListenerParts extends Pick<AcceptContext, 'timers' | 'log'>
 
 export class HttpListener {
   private readonly parts: HttpListenerParts;
-  private readonly context: AcceptContext;
+  private readonly context: HttpContext;
   private readonly server: Server;
   private readonly connections = new Map<Duplex, HttpConnection>();
   private listener: Listener | null = null;

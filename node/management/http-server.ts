@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import { type FastifyBaseLogger, type FastifyReply, type FastifyRequest, fastify, type HTTPMethods } from 'fastify';
 import type { BrokerOperations } from '../admin/operations.ts';
 import { answerOfError } from './errors.ts';
-import { type BrowserPolicy, checkOrigin, responseHeaders } from './http/browser-policy.ts';
+import { type BrowserPolicy, checkOrigin, checkOriginOfGet, responseHeaders } from './http/browser-policy.ts';
 import { acceptsGzip, complete, type EncodedAnswer, streamed, withoutBody } from './http/encoding.ts';
 import { RequestBodies } from './http/request-bodies.ts';
 import type { HttpClient, RequestHandler } from './http-listener.ts';
@@ -64,11 +64,17 @@ export async function createRequestHandler(options: HttpServerOptions): Promise<
   for (const [path, routes] of byPath(options.routes)) {
     const url = options.pathPrefix + path;
     for (const route of routes) {
-      app.route({ method: route.method, url, handler: (request, reply) => server.handle(route, request, reply) });
+      app.route({
+        method: route.method,
+        url,
+        exposeHeadRoute: route.hasSideEffects !== true,
+        handler: (request, reply) => server.handle(route, request, reply),
+      });
     }
-    const methods = routes.map(({ method }) => method);
-    const allow = allowed(methods);
-    const others = METHODS.filter((method) => !methods.some((own) => own === method));
+    const methods = methodsOf(routes);
+    const allow = [...methods, 'OPTIONS'].join(', ');
+    const others = METHODS.filter((method) => !methods.includes(method));
+    if (methods.includes('GET') && !methods.includes('HEAD')) others.push('HEAD');
     app.route({
       method: others,
       url,
@@ -125,14 +131,16 @@ class Routes {
     const isChange = !isRead && route.tag !== null && route.isUnaudited !== true;
     const bodies = route.tag === null ? this.loginBodies : this.bodies;
     if (!isRead && route.takesAnyOrigin !== true) checkOrigin(options.browserPolicy, request);
-    const user = route.tag === null ? NOBODY : await this.login(route, request);
+    const inQuery = route.takesLoginInQuery === true ? authorizationInQuery(request) : null;
+    if (route.hasSideEffects === true && inQuery === null) checkOriginOfGet(options.browserPolicy, request);
+    const user = route.tag === null ? NOBODY : await this.login(route, request, inQuery);
     let answer: EncodedAnswer;
     try {
-      if (route.tag !== null) checkTag(user, route.tag);
+      if (route.tag !== null && route.tag !== 'any') checkTag(user, route.tag);
       await options.catchUp();
       const { vhost } = paramsOf(request);
       if (vhost !== undefined && route.takesAnyVhost !== true) this.checkVhost(user, vhost);
-      const run = (body: Buffer) => this.run(route, request, user, body);
+      const run = (body: Buffer) => this.run(route, reply, user, body);
       answer = await (isRead ? run(NO_BODY) : bodies.with(reply.raw, this.clientOf(request).options.requestMs, run));
     } catch (error) {
       if (isChange) this.noteChange(request, user, answerOfError(error).status);
@@ -163,7 +171,8 @@ class Routes {
     return this.send(await complete(answer, false), reply);
   }
 
-  private async run(route: Route, request: FastifyRequest, user: ApiUser, rawBody: Buffer): Promise<EncodedAnswer> {
+  private async run(route: Route, reply: FastifyReply, user: ApiUser, rawBody: Buffer): Promise<EncodedAnswer> {
+    const { request } = reply;
     const { operations } = this.options;
     const client = this.clientOf(request);
     const isCompressed = client.options.isCompressed && acceptsGzip(request.headers['accept-encoding']);
@@ -176,6 +185,7 @@ class Routes {
       user,
       address: client.address,
       isHttps: isHttps(route, request),
+      transport: () => client.transportOf(reply.raw),
     };
     if (route.isShared === true) {
       const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url]);
@@ -196,25 +206,24 @@ class Routes {
     return this.clients.get(request.raw)!;
   }
 
-  private async login(route: Route, request: FastifyRequest): Promise<ApiUser> {
+  /** @param inQuery credentials that take precedence over those that a browser adds */
+  private async login(route: Route, request: FastifyRequest, inQuery: string | null): Promise<ApiUser> {
     const { login, sessions } = this.options;
     if (login === null) throw new Error('a route needs a login, but this server has none');
     const { headers } = request;
     const { address } = this.clientOf(request);
     const isFromUi = headers[UI_HEADER] !== undefined;
     // In the UI, the session takes precedence over a password that the browser has remembered.
-    if (sessions !== undefined && headers.cookie !== undefined && (isFromUi || headers.authorization === undefined)) {
+    const usesSession = inQuery === null && (isFromUi || headers.authorization === undefined);
+    if (sessions !== undefined && headers.cookie !== undefined && usesSession) {
       const user = await sessions.userOf({ headers, address });
       if (user !== null && (route.method === 'GET' || isFromUi)) return user;
       if (user !== null)
         throw new ApiError(403, 'forbidden', 'a change with a session cookie: expected the header X-Warren-UI');
     }
-    const inQuery = route.takesLoginInQuery === true ? queryOf(request).get('auth') : null;
-    return login
-      .userOf(inQuery === null ? headers.authorization : `Basic ${inQuery}`, address)
-      .catch((error: unknown) => {
-        throw isFromUi && error instanceof ApiError && error.status === 401 ? loginRequired() : error;
-      });
+    return login.userOf(inQuery ?? headers.authorization, address, route.tag !== 'any').catch((error: unknown) => {
+      throw isFromUi && error instanceof ApiError && error.status === 401 ? loginRequired() : error;
+    });
   }
 
   private checkVhost(user: ApiUser, vhost: string): void {
@@ -241,6 +250,15 @@ function queryOf({ url }: FastifyRequest): URLSearchParams {
   return new URLSearchParams(queryAt === -1 ? '' : url.slice(queryAt + 1));
 }
 
+/** Returns the credentials of the query in the form of the header `Authorization`. */
+function authorizationInQuery(request: FastifyRequest): string | null {
+  const query = queryOf(request);
+  const token = query.get('access_token');
+  if (token !== null) return `Bearer ${token}`;
+  // A plus sign of base64 that was not percent-encoded has become a space.
+  return query.has('auth') ? `Basic ${query.get('auth')?.replaceAll(' ', '+')}` : null;
+}
+
 function paramsOf(request: FastifyRequest): ApiRequest['params'] {
   return request.params as ApiRequest['params']; // the router produces only strings
 }
@@ -260,8 +278,9 @@ function byPath(routes: readonly Route[]): ReadonlyMap<string, readonly Route[]>
   return found;
 }
 
-function allowed(methods: readonly string[]): string {
-  const read = methods.includes('GET') ? ['HEAD', 'GET'] : [];
-  const change = ['POST', 'PUT', 'DELETE'].filter((method) => methods.includes(method));
-  return [...read, ...change, 'OPTIONS'].join(', ');
+/** Returns the methods of a path in the order of RabbitMQ's header `Allow`. */
+function methodsOf(routes: readonly Route[]): readonly string[] {
+  const hasHead = routes.some(({ method, hasSideEffects }) => method === 'GET' && hasSideEffects !== true);
+  const own = ['GET', 'POST', 'PUT', 'DELETE'].filter((name) => routes.some(({ method }) => method === name));
+  return hasHead ? ['HEAD', ...own] : own;
 }

@@ -50,16 +50,19 @@ export class Login {
   }
 
   /** @throws ApiError 400, 401 or 429 */
-  async userOf(authorization: string | undefined, address: string): Promise<ApiUser> {
+  async userOf(authorization: string | undefined, address: string, needsTag = true): Promise<ApiUser> {
     if (this.isTokenOnly && !/^bearer /i.test(authorization ?? '')) {
       throw new ApiError(401, 'not_authorised', 'HTTP access denied: basic auth disabled, expected a Bearer token');
     }
     if (authorization === undefined) throw new MissingCredentials();
-    return this.userWith(credentialsOf(authorization), address);
+    return this.userWith(credentialsOf(authorization), address, needsTag);
   }
 
-  /** @throws ApiError 401 or 429 */
-  async userWith({ name, password }: Credentials, address: string): Promise<ApiUser> {
+  /**
+   * @param needsTag false for a route that any user may call. It must ask `rights` instead of `mayEnter`.
+   * @throws ApiError 401 or 429
+   */
+  async userWith({ name, password }: Credentials, address: string, needsTag = true): Promise<ApiUser> {
     if (this.isTokenOnly && name !== '') throw notAuthorised('passwords are disabled, expected a login with OAuth 2');
     const result = await this.access.authenticate(name, password, address);
     if (result.type === 'refused') {
@@ -71,6 +74,7 @@ export class Login {
     const rightsKey =
       rights instanceof UserRights ? '' : hash('sha256', JSON.stringify([address, name, password]), 'base64');
     const user = new LoggedIn(result.user, result.tags, rights, rightsKey);
+    if (!needsTag) return user;
     // `checkTag` refuses the request.
     if (!user.has('management')) this.onRefused(refusedLoginText(user.name, 'the user has no management tag'), address);
     const permissions = rights instanceof SplitRights ? rights.permissions : rights;

@@ -6,6 +6,7 @@
  */
 import { noRights, type Rights } from '../access/access.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
+import type { RequestTransport } from '../protocols/http-consume/operations.ts';
 import type { JsonObject, JsonValue } from './json-input.ts';
 
 /** Tags of users. An administrator may do everything; `monitoring` and `policymaker` include `management`. */
@@ -52,6 +53,8 @@ export interface ApiRequest {
   readonly address: string;
   /** True if the client uses HTTPS, to this node or to a proxy in front of it. */
   readonly isHttps: boolean;
+  /** Returns the connection of the request, for a route that must know when its response ends. */
+  transport(): RequestTransport;
 }
 
 export type AnswerBody =
@@ -120,8 +123,8 @@ export interface Route {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** With parameters: `/api/queues/:vhost/:name`. GET answers HEAD too. */
   readonly path: string;
-  /** The least tag that is needed; null: no login. */
-  readonly tag: UserTag | null;
+  /** The least tag that is needed. `any`: a login, but no tag; it requires `takesAnyVhost`. Null: no login. */
+  readonly tag: UserTag | 'any' | null;
   /**
    * A path with the parameter `vhost` is for administrators and for users who may enter that virtual host, which must
    * exist. True: the route checks this itself.
@@ -136,8 +139,10 @@ export interface Route {
   readonly takesAnyBody?: boolean;
   /** Accepts the forms of other sites. Only for routes without login. */
   readonly takesAnyOrigin?: boolean;
-  /** Also accepts the credentials of Basic authentication in the query parameter `auth`. */
+  /** Also accepts credentials in the query: those of Basic authentication in `auth`, or a token in `access_token`. */
   readonly takesLoginInQuery?: boolean;
+  /** Changes something although its method is GET. It does not answer HEAD, and pages of other sites may not call it. */
+  readonly hasSideEffects?: boolean;
   /** Changes no object although its method is not GET, so it is not written to the audit log. */
   readonly isUnaudited?: boolean;
   /** Identical requests of a user get the same answer for 1 to 5 s, unless something was changed. */

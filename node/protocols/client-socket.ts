@@ -155,7 +155,7 @@ export class TcpClientSocket implements ClientSocket, ReadTaker {
 }
 
 /** Returns the name of a connection in RabbitMQ's format. */
-export function connectionName({ peerHost, peerPort, host, port }: ClientSocket): string {
+export function connectionName({ peerHost, peerPort, host, port }: ConnectionEnds): string {
   return `${peerHost}:${peerPort} -> ${host}:${port}`;
 }
 

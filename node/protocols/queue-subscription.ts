@@ -24,11 +24,11 @@ const ATTEMPTS_MAX = 100;
 const RETRY_MS = 50;
 
 export abstract class QueueSubscription implements ConsumerSink {
+  readonly session: Session;
   readonly request: SubscribeRequest;
   readonly holder: HolderId;
   queue: Queue;
   state: 'subscribing' | 'active' | 'cancelled' | 'released' = 'subscribing';
-  private readonly session: Session;
   private readonly timers: Timers;
   private isFlowOpen = true;
   private isAnnounced = false;
@@ -95,11 +95,13 @@ export abstract class QueueSubscription implements ConsumerSink {
     if (!this.request.isAutoAck) this.queue.settle(this.holder, epoch, position, outcome);
   }
 
-  /** Ends the subscription. Held deliveries can still be settled. */
-  cancel(): void {
+  /**
+   * Ends the subscription. Held deliveries can still be settled.
+   * @param onCancelled called after the last delivery, unless `release` is called first
+   */
+  cancel(onCancelled?: () => void): void {
     this.end('cancelled');
-    // The answer does not matter: `release` follows in any case.
-    this.queue.cancel(this.holder, { onQueueReply: () => undefined }, 0);
+    this.queue.cancel(this.holder, { onQueueReply: () => onCancelled?.() }, 0);
   }
 
   /** Ends the subscription and requeues the unsettled deliveries. */

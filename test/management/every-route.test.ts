@@ -93,7 +93,7 @@ test('a route refuses every user without its tag, and only reading needs no logi
     const { method, tag } = route;
     if (tag === null) assert.equal(method, 'GET', route.path);
     for (const [user, granted] of [[null, []] as const, ...Object.entries(GRANTS)]) {
-      const isAllowed = tag === null || granted.some((own) => own === tag);
+      const isAllowed = tag === null || (tag === 'any' && user !== null) || granted.some((own) => own === tag);
       if (isAllowed && method !== 'GET') continue;
       const own = isAllowed ? { user: user ?? '', username: user ?? '', node: names.node } : names;
       const { status } = await send(user, method, samplePath(route.path, { ...own, vhost: '/' }), validBody(route));
@@ -134,7 +134,7 @@ function* oddRequests(route: Route, names: Readonly<Record<string, string>>): Ge
   for (const name of Object.keys(route.body ?? {}))
     for (const odd of ODD_VALUES) yield [path, { ...body, [name]: odd }];
   if (body !== undefined) for (const odd of ODD_BODIES) yield [path, odd];
-  yield [path, body];
+  yield [route.query?.['wait'] === undefined ? path : `${path}?wait=0`, body];
 }
 
 test('odd names and wrong types never cause a server error, markup in a response or a changed prototype', async (t) => {

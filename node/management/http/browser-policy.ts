@@ -80,12 +80,28 @@ export function checkOrigin(policy: BrowserPolicy, request: Request): void {
   throw new ApiError(403, 'forbidden', `a page of another site may not change anything: ${expected}`);
 }
 
+/**
+ * Checks a GET that changes something. Any page can send one, for example for an image.
+ * @throws ApiError 403
+ */
+export function checkOriginOfGet(policy: BrowserPolicy, request: Request): void {
+  const { headers } = request;
+  // A browser adds neither of these by itself, and a page of another site needs a preflight for them.
+  if (headers['x-requested-with'] !== undefined || /^bearer /i.test(headers.authorization ?? '')) return;
+  // Without HTTPS, only the Referer shows the page. A page can suppress it, but cannot pretend to be no browser.
+  const isUnlabelled = headers.origin === undefined && headers['user-agent']?.startsWith('Mozilla/') === true;
+  const origin = isUnlabelled ? (/^https?:\/\/[^/]+/.exec(headers.referer ?? '')?.[0] ?? 'null') : headers.origin;
+  if (!isCrossOrigin({ headers: { ...headers, origin } }) || isNamedOrigin(policy, headers.origin ?? '')) return;
+  const expected = 'expected an origin that is named in management.cors.allow_origins, or the header X-Requested-With';
+  throw new ApiError(403, 'forbidden', `a page of another site may not take messages: ${expected}`);
+}
+
 function isNamedOrigin({ allowedOrigins }: BrowserPolicy, origin: string): boolean {
   return origin !== '*' && allowedOrigins.includes(origin);
 }
 
 /** Browsers send Sec-Fetch-Site only over HTTPS and to localhost. Other programs send neither header. */
-function isCrossOrigin({ headers }: Request): boolean {
+function isCrossOrigin({ headers }: Pick<Request, 'headers'>): boolean {
   const site = headers['sec-fetch-site'];
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
   if (headers.origin === undefined) return false;

@@ -3,10 +3,14 @@
  * in favour of a new connection. Received bytes do not extend the deadline, so sending slowly gains nothing.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { TLSSocket } from 'node:tls';
 import type { HttpOptions } from '../../config/settings/http.ts';
 import type { AcceptContext, Accepted } from '../../protocols/accept/acceptor.ts';
 import type { PendingHandshake } from '../../protocols/handshakes.ts';
+import type { RequestTransport } from '../../protocols/http-consume/operations.ts';
 import type { TimerHandle } from '../../protocols/timers.ts';
+import { TlsSession } from '../../protocols/tls-client-socket.ts';
+import type { HttpRoom } from './room.ts';
 
 export const HEADER_BYTES_MAX = 16 * 1024;
 /** Time for the headers of the first request. */
@@ -16,14 +20,20 @@ export const LINGER_MS = 5000;
 /** Maximum number of unanswered requests. Node.js starts all pipelined requests at once. */
 export const PIPELINED_MAX = 16;
 
+export interface HttpContext extends AcceptContext {
+  readonly room: HttpRoom;
+}
+
 export class HttpConnection implements PendingHandshake {
   readonly options: HttpOptions;
   private readonly accepted: Accepted;
-  private readonly context: AcceptContext;
+  private readonly context: HttpContext;
   private readonly responses = new Set<ServerResponse>();
+  /** Called if the connection closes. A response that waits behind another one gets no event then. */
+  private readonly aborts = new Set<() => void>();
   private timer: TimerHandle | null = null;
 
-  constructor(accepted: Accepted, options: HttpOptions, context: AcceptContext) {
+  constructor(accepted: Accepted, options: HttpOptions, context: HttpContext) {
     this.accepted = accepted;
     this.options = options;
     this.context = context;
@@ -51,6 +61,21 @@ export class HttpConnection implements PendingHandshake {
     return true;
   }
 
+  transportOf(response: ServerResponse): RequestTransport {
+    const { socket, ends } = this.accepted;
+    const ended = new Promise<boolean>((resolve) => {
+      const abort = (): void => resolve(false);
+      if (socket.destroyed) return abort();
+      this.aborts.add(abort);
+      response.prependOnceListener('finish', () => {
+        this.aborts.delete(abort);
+        resolve(!socket.destroyed);
+      });
+    });
+    const tls = isTls(socket) && !socket.destroyed ? new TlsSession(socket).status() : null;
+    return { ends, tls, connectionsMax: this.context.room.countMax, ended };
+  }
+
   /** Handles a fault of the network, or bytes that are not valid HTTP. */
   onError(error: NodeJS.ErrnoException): void {
     const { socket } = this.accepted;
@@ -67,6 +92,7 @@ export class HttpConnection implements PendingHandshake {
     this.cancelDeadline();
     this.accepted.socket.destroy();
     this.accepted.leave();
+    for (const abort of this.aborts) abort();
   }
 
   private onAnswered(response: ServerResponse): void {
@@ -90,6 +116,10 @@ export class HttpConnection implements PendingHandshake {
     this.timer?.cancel();
     this.context.handshakes.end(this);
   }
+}
+
+function isTls(socket: Accepted['socket']): socket is TLSSocket {
+  return 'encrypted' in socket;
 }
 
 /**

@@ -67,7 +67,7 @@ export async function streamed(answer: Answer, isCompressed: boolean): Promise<E
   if (isWhole(pieces)) return complete(answer, isCompressed);
   const { status, headers } = withoutBody(answer);
   const stream = Readable.from(pieces, { objectMode: false });
-  if (!isCompressed) return { status, headers, body: stream };
+  if (!isCompressed || headers['cache-control']?.includes('no-transform')) return { status, headers, body: stream };
   // The reader of the returned stream gets the errors.
   return {
     status,

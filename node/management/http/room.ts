@@ -19,12 +19,15 @@ export class HttpRoom {
     this.evict = evict;
   }
 
+  get countMax(): number {
+    return Math.min(CONNECTIONS_MAX, this.limits.total * DESCRIPTOR_SHARE_MAX);
+  }
+
   /** Returns false if the new connection must be closed. Otherwise, `leave` must be called when it has ended. */
   enter(descriptor: number): boolean {
-    const { total, clients, links } = this.limits;
+    const { clients, links } = this.limits;
     if (descriptor >= links) return false;
-    const countMax = Math.min(CONNECTIONS_MAX, total * DESCRIPTOR_SHARE_MAX);
-    const isFull = this.count >= countMax || descriptor >= (clients + links) / 2;
+    const isFull = this.count >= this.countMax || descriptor >= (clients + links) / 2;
     if (isFull && !this.evict()) return false;
     this.count++;
     return true;

@@ -69,11 +69,12 @@ export function isList({ method, summary }: Route): boolean {
 function operationOf(route: Route): JsonObject {
   const { method, path, summary, tag, query = {}, body } = route;
   const listParameters = isList(route) ? Object.keys(LIST_PARAMETERS).filter((name) => !(name in query)) : [];
+  const description = tag === 'any' ? 'Needs a login, but no user tag.' : `Needs the user tag ${tag}.`;
   return {
     operationId: `${method}${path}`.toLowerCase().replace(PATH_PARAMETER, 'by_$1').replace(/\W+/g, '_'),
     tags: [resourceOf(route)],
     summary,
-    ...(tag === null ? { security: [] } : { description: `Needs the user tag ${tag}.`, 'x-user-tag': tag }),
+    ...(tag === null ? { security: [] } : { description, 'x-user-tag': tag }),
     parameters: [
       ...[...path.matchAll(PATH_PARAMETER)].map(([, name = '']) => ({
         name,

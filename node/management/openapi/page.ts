@@ -63,7 +63,7 @@ function article(route: Route): string {
     row(name, `body, ${type}${isRequired === true ? ', required' : ''}`, text),
   );
   return `<article>
-<h3><span class="method ${method}">${method}</span> <code>${escaped(templateOf(route))}</code> <small>${tag ?? 'no login'}</small></h3>
+<h3><span class="method ${method}">${method}</span> <code>${escaped(templateOf(route))}</code> <small>${tag === 'any' ? 'any user' : (tag ?? 'no login')}</small></h3>
 <p>${escaped(summary)}${isList(route) ? ' <a href="#list-parameters">Parameters of lists</a>' : ''}</p>
 ${table([...queryRows(query), ...bodyRows])}
 </article>`;

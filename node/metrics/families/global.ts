@@ -60,7 +60,10 @@ function publishMetrics(meters: BrokerMeters, totals: Totals): Metric[] {
 
 type DeliveryKey = keyof Totals['queues']['classic'] & keyof ProtocolTotals['channels'];
 
-/** A queue does not know the protocol of a consumer on another node, so MQTT deliveries are counted by connections. */
+/**
+ * A queue does not know the protocol of a consumer on another node. MQTT has its own queues, so its deliveries are
+ * counted by connections. Other protocols share queues with AMQP, and their deliveries have its label.
+ */
 function deliveryMetrics(
   { queueTypes }: BrokerMeters,
   { amqpQueues, protocols }: Totals,
@@ -69,7 +72,7 @@ function deliveryMetrics(
   const series = [
     ...Object.entries(amqpQueues).map(([type, counters]) => ({ protocol: DEFAULT_PROTOCOL, type, counters })),
     ...[...protocols]
-      .filter(([protocol]) => protocol !== DEFAULT_PROTOCOL)
+      .filter(([protocol]) => protocol.startsWith('mqtt'))
       .map(([protocol, { channels }]) => ({ protocol, type: mqttQueueType, counters: channels })),
   ];
   const total = (name: string, help: string, ...keys: DeliveryKey[]): Metric => {

@@ -7,6 +7,7 @@ import { classic, commandLines, conf, settings } from './config.ts';
 import { definitions } from './definitions.ts';
 import { entries } from './entries.ts';
 import { frames, largeFrames } from './frames.ts';
+import { consumeTokens } from './http-consume.ts';
 import { levelBlocks, levelFiles } from './level-files.ts';
 import { levelTables } from './level-tables.ts';
 import { messageRows } from './message-rows.ts';
@@ -44,6 +45,7 @@ export const targets: readonly Target[] = [
   definitions,
   certificates,
   proxyHeaders,
+  consumeTokens,
   conf,
   settings,
   classic,
