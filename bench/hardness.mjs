@@ -41,7 +41,9 @@ if (options.list) {
   process.exit(0);
 }
 const hasMqtt = options.uri === undefined || options['mqtt-port'] !== undefined;
-const possible = Object.keys(offenders).filter((name) => hasMqtt || !offenders[name].isMqtt);
+const possible = Object.keys(offenders)
+  .filter((name) => hasMqtt || !offenders[name].isMqtt)
+  .filter((name) => options.uri === undefined || !offenders[name].needsOwnBroker);
 const names = options.only?.split(',') ?? [...possible, alarmsName];
 const unknown = names.filter((name) => name !== alarmsName && offenders[name] === undefined);
 if (unknown.length > 0) {

@@ -107,12 +107,12 @@ export const consuming = {
 };
 
 /** Returns a client whose channel 1 has declared a queue with `count` messages of 100 bytes. */
-async function fill(world, queue, count) {
+export async function fill(world, queue, count, bodyBytes = 100) {
   const client = await world.open();
   client.write(Buffer.concat([frames.declareQueue(1, queue), frames.selectConfirms(1)]));
   await client.until(id.selectOk);
   const size = Math.min(count, 500);
-  const batch = frames.repeat(frames.publish(1, { routingKey: queue, body: Buffer.alloc(100) }), size);
+  const batch = frames.repeat(frames.publish(1, { routingKey: queue, body: Buffer.alloc(bodyBytes) }), size);
   for (let sent = 0; sent < count; sent += size) await client.send(batch, Number.POSITIVE_INFINITY);
   client.write(Buffer.concat([frames.openChannel(2), frames.declareQueue(2, queue, { passive: true })]));
   await client.until(id.declareOk, 2, 60_000);

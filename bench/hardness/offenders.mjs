@@ -2,10 +2,20 @@
 import { connecting } from './connecting.mjs';
 import { consuming } from './consuming.mjs';
 import { declaring } from './declaring.mjs';
+import { httpConsuming } from './http-consuming.mjs';
 import { mqtt } from './mqtt/offenders.mjs';
 import { publishing } from './publishing.mjs';
 import { reading } from './reading.mjs';
 import { shapes } from './shapes.mjs';
 
-/** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt}. */
-export const offenders = { ...connecting, ...reading, ...publishing, ...consuming, ...declaring, ...shapes, ...mqtt };
+/** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt, needsOwnBroker}. */
+export const offenders = {
+  ...connecting,
+  ...reading,
+  ...publishing,
+  ...consuming,
+  ...declaring,
+  ...shapes,
+  ...mqtt,
+  ...httpConsuming,
+};

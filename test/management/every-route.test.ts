@@ -49,7 +49,7 @@ const VALID_BY_NAME: Readonly<Record<string, unknown>> = {
 const VALID_BY_TYPE = { string: 'q', integer: 1, boolean: true, object: {}, array: [] };
 
 function validBody({ method, body = {} }: Route): Readonly<Record<string, unknown>> | undefined {
-  const required = Object.entries(body).filter(([, field]) => field.isRequired === true);
+  const required = Object.entries(body).filter(([name, field]) => field.isRequired === true || name === 'tokens');
   return method === 'GET'
     ? undefined
     : Object.fromEntries(required.map(([name, { type }]) => [name, VALID_BY_NAME[name] ?? VALID_BY_TYPE[type]]));
@@ -70,9 +70,10 @@ async function startSample(t: TestContext) {
   const agent = new Agent({ keepAlive: true });
   t.after(() => agent.destroy());
 
-  /** Unlike `fetch`, sends the path unchanged. It is also several times faster. */
-  const send = (user: string | null, method: string, path: string, body: unknown) =>
+  /** Unlike `fetch`, does not normalise the path. It is also several times faster. Long polls do not wait. */
+  const send = (user: string | null, method: string, target: string, body: unknown) =>
     new Promise<{ status: number; type: string; text: string }>((resolve, reject) => {
+      const path = /^\/api\/consume\/[^?]*$/.test(target) ? `${target}?wait=0` : target;
       const payload = typeof body === 'string' ? body : (JSON.stringify(body) ?? '');
       const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(payload) };
       const auth = user === null ? null : `${user}:pw`;
@@ -134,7 +135,7 @@ function* oddRequests(route: Route, names: Readonly<Record<string, string>>): Ge
   for (const name of Object.keys(route.body ?? {}))
     for (const odd of ODD_VALUES) yield [path, { ...body, [name]: odd }];
   if (body !== undefined) for (const odd of ODD_BODIES) yield [path, odd];
-  yield [route.query?.['wait'] === undefined ? path : `${path}?wait=0`, body];
+  yield [path, body];
 }
 
 test('odd names and wrong types never cause a server error, markup in a response or a changed prototype', async (t) => {

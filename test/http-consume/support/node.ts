@@ -12,6 +12,9 @@ export async function startConsumeNode(context: Parameters<typeof startApiNode>[
   connection.on('error', () => {}); // the node stops first
   const channel = await connection.createConfirmChannel();
   let lastNumber = 0;
+  let readCount = 0;
+  /** The API repeats its answer to an identical request for some seconds. */
+  const read = (path: string) => api.ok('GET', `/api/${path}?read=${++readCount}`);
 
   /** Declares a new queue with these messages. */
   const queueWith = async (texts: readonly string[] = [], declared: Options.AssertQueue = {}) => {
@@ -19,7 +22,7 @@ export async function startConsumeNode(context: Parameters<typeof startApiNode>[
     await channel.assertQueue(name, declared);
     await publish(channel, name, texts);
     const counts = async () => {
-      const row = await api.ok('GET', `/api/queues/%2F/${name}`);
+      const row = await read(`queues/%2F/${name}`);
       return [row.messages_ready, row.messages_unacknowledged, row.consumers];
     };
     return {
@@ -33,14 +36,15 @@ export async function startConsumeNode(context: Parameters<typeof startApiNode>[
     };
   };
 
-  /** Adds a user without tags, who may read the queues that match `read`. */
-  const addUser = async (user: string, read: string | null = '.*'): Promise<Login> => {
+  /** Adds a user without tags, who may read the queues that match `pattern`. */
+  const addUser = async (user: string, pattern: string | null = '.*'): Promise<Login> => {
     await api.ok('PUT', `/api/users/${user}`, { password: 'pw', tags: '' });
-    if (read !== null) await api.ok('PUT', `/api/permissions/%2F/${user}`, { configure: '', write: '', read });
+    if (pattern !== null)
+      await api.ok('PUT', `/api/permissions/%2F/${user}`, { configure: '', write: '', read: pattern });
     return { user, password: 'pw' };
   };
 
   const httpConnections = async () =>
-    (await api.ok('GET', '/api/connections')).filter(({ protocol }: { protocol: string }) => /^HTTP/.test(protocol));
+    (await read('connections')).filter(({ protocol }: { protocol: string }) => /^HTTP/.test(protocol));
   return { node, api, channel, queueWith, addUser, httpConnections };
 }
