@@ -22,6 +22,7 @@ const FEATURES = {
   cluster_time: { level: 2, description: 'Message TTLs do not depend on the clock of the leader' },
   compared_logs: { level: 2, description: 'Replicas compare their logs when no leader is left' },
   counted_deaths: { level: 2, description: 'A message that a client publishes again can be dead-lettered again' },
+  idempotency_keys: { level: 3, description: 'Queues store a repeated HTTP publish with an Idempotency-Key once' },
   internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },

@@ -11,6 +11,7 @@
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import { encodeFrame, type JoinFrame, LIST_ITEMS_MAX, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { EpochHistory } from './epoch-history.ts';
+import { PUBLISHERS_MAX } from './publisher-table.ts';
 import type { Replica } from './replica.ts';
 
 /**
@@ -82,7 +83,7 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
   for (const { position: at, count } of replica.log.counts(position)) counts.push(at, count);
   const { queueId, epoch, session } = join;
   const pairsMax = 2 * LIST_ITEMS_MAX;
-  const parts = Math.max(1, Math.ceil(ranges.length / pairsMax), Math.ceil(counts.length / pairsMax));
+  const parts = Math.max(1, Math.ceil(ranges.length / pairsMax), Math.ceil(counts.length / pairsMax), Math.ceil(publishers.length / PUBLISHERS_MAX));
   const history = replica.history.upTo(position);
   const frames: Buffer[] = [];
   for (let part = 0; part < parts; part++) {
@@ -97,7 +98,7 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
         position,
         history,
         live: ranges.slice(part * pairsMax, (part + 1) * pairsMax),
-        publishers: part === 0 ? publishers : [],
+        publishers: publishers.slice(part * PUBLISHERS_MAX, (part + 1) * PUBLISHERS_MAX),
         counts: counts.slice(part * pairsMax, (part + 1) * pairsMax),
       }),
     );

@@ -6,9 +6,13 @@
  * the log also rolls back the table. In a diff sync, it is replaced by the leader's table. It holds at most
  * `PUBLISHERS_MAX` publishers. Beyond that, the ones that have been idle longest are forgotten. These are the
  * same on every replica, because the log determines them.
+ *
+ * Idempotency keys are rows of this table too. They have their own limits, so that they never displace a publisher.
  */
 import { invariant } from '../../proto/base/invariant.ts';
+import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import { type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
+import { type KeyRemoval, RecentKeys } from '../../proto/entry/recent-keys.ts';
 
 export const PUBLISHERS_MAX = 10_000;
 /** Highest id that fits into an operation. */
@@ -45,8 +49,12 @@ class Undo {
   }
 }
 
-export class PublisherTable {
+export class PublisherTable implements KeyRemoval {
   private entries = new Map<number, Entry>();
+  /** Null while there are none. */
+  private keys: RecentKeys | null = null;
+  /** Position of the operation that is adding a key. */
+  private keyAt = 0;
   /** Oldest first. [undoFrom, length) is in use. */
   private undo: Undo[] = [];
   private undoFrom = 0;
@@ -59,6 +67,7 @@ export class PublisherTable {
 
   /** Returns the position of the publish if the log already contains `sequence`, or -1 if it is new. */
   positionOf(publisherId: number, sequence: number): number {
+    if (publisherId >= KEYED_ID_MIN) return this.keys?.positionOf(publisherId, sequence) ?? -1;
     const entry = this.entries.get(publisherId);
     return entry === undefined || sequence > entry.sequence ? -1 : entry.position;
   }
@@ -66,7 +75,9 @@ export class PublisherTable {
   /** Applies one operation of the log. */
   append(operation: Operation): void {
     if (operation.kind === OperationKind.publish) {
-      if (operation.publisherId !== 0) this.put(operation.position, operation.publisherId, operation.sequence);
+      const { position, publisherId, sequence } = operation;
+      if (publisherId >= KEYED_ID_MIN) this.putKey(position, publisherId, sequence);
+      else if (publisherId !== 0) this.put(position, publisherId, sequence);
     } else if (operation.kind === OperationKind.forget) this.forget(operation);
   }
 
@@ -84,6 +95,25 @@ export class PublisherTable {
     this.entries.set(publisherId, new Entry(sequence, at));
   }
 
+  private putKey(at: number, id: number, sequence: number): void {
+    this.keys ??= new RecentKeys();
+    if (this.keys.positionOf(id, sequence) >= 0) return; // a quorum queue has appended an old message again
+    this.keyAt = at;
+    this.keys.add(id, sequence, at, this);
+    this.undo.push(new Undo(at, id, -1, -1));
+  }
+
+  onKeyRemoved(id: number, sequence: number, position: number): void {
+    this.undo.push(new Undo(this.keyAt, id, sequence, position));
+  }
+
+  private setKeys(rows: PublisherRow[]): void {
+    this.keys = rows.length === 0 ? null : new RecentKeys();
+    for (const { publisherId, sequence, position } of rows.sort((a, b) => a.position - b.position)) {
+      this.keys?.restore(publisherId, sequence, position);
+    }
+  }
+
   private makeRoom(at: number): void {
     const oldest = [...this.entries].sort((a, b) => a[1].position - b[1].position).slice(0, FORGOTTEN_AT_ONCE);
     for (const [publisherId, entry] of oldest) this.drop(at, publisherId, entry);
@@ -95,6 +125,13 @@ export class PublisherTable {
       for (const [publisherId, entry] of this.entries) {
         if (publisherId >= numbers[i]! && publisherId <= numbers[i + 1]!) this.drop(position, publisherId, entry);
       }
+      if (this.keys === null) continue;
+      const kept: PublisherRow[] = [];
+      for (const row of this.keys.rows()) {
+        if (row.publisherId < numbers[i]! || row.publisherId > numbers[i + 1]!) kept.push(row);
+        else this.undo.push(new Undo(position, row.publisherId, row.sequence, row.position));
+      }
+      this.setKeys(kept);
     }
   }
 
@@ -105,11 +142,16 @@ export class PublisherTable {
 
   /** Undoes the effects of all operations above `last`. */
   truncate(last: number): void {
+    const formerKeys = new Map<number, PublisherRow>();
     while (this.undo.length > this.undoFrom && this.undo[this.undo.length - 1]!.at > last) {
       const { publisherId, sequence, position } = this.undo.pop()!;
-      if (sequence < 0) this.entries.delete(publisherId);
+      if (publisherId >= KEYED_ID_MIN) formerKeys.set(publisherId, { publisherId, sequence, position });
+      else if (sequence < 0) this.entries.delete(publisherId);
       else this.entries.set(publisherId, new Entry(sequence, position));
     }
+    if (formerKeys.size === 0) return;
+    const unchanged = this.keys?.rows().filter(({ publisherId }) => !formerKeys.has(publisherId)) ?? [];
+    this.setKeys([...unchanged, ...formerKeys.values()].filter(({ sequence }) => sequence >= 0));
   }
 
   /**
@@ -132,6 +174,7 @@ export class PublisherTable {
   /** Returns the whole table as it was at a position at or above the last commit, for a diff sync (rule 24). */
   all(position: number): PublisherRow[] {
     const ids = new Set(this.entries.keys());
+    for (const { publisherId } of this.keys?.rows() ?? []) ids.add(publisherId);
     for (let i = this.undoFrom; i < this.undo.length; i++) ids.add(this.undo[i]!.publisherId);
     return this.rowsAt(position, ids).filter((row) => row.sequence >= 0);
   }
@@ -144,7 +187,7 @@ export class PublisherTable {
     }
     const rows: PublisherRow[] = [];
     for (const publisherId of publisherIds) {
-      const now = later.get(publisherId) ?? this.entries.get(publisherId);
+      const now = later.get(publisherId) ?? this.entries.get(publisherId) ?? this.keys?.get(publisherId);
       if (now === undefined) rows.push({ publisherId, sequence: -1, position: -1 });
       else rows.push({ publisherId, sequence: now.sequence, position: now.position });
     }
@@ -153,8 +196,10 @@ export class PublisherTable {
 
   /** Replaces the table with that of another log. Earlier changes cannot be undone any more. */
   replace(rows: readonly PublisherRow[]): void {
-    invariant(rows.length <= PUBLISHERS_MAX, 'a table of publishers is bounded');
-    this.entries = new Map(rows.map((row) => [row.publisherId, new Entry(row.sequence, row.position)]));
+    const publishers = rows.filter(({ publisherId }) => publisherId < KEYED_ID_MIN);
+    invariant(publishers.length <= PUBLISHERS_MAX, 'a table of publishers is bounded');
+    this.entries = new Map(publishers.map((row) => [row.publisherId, new Entry(row.sequence, row.position)]));
+    this.setKeys(rows.filter(({ publisherId }) => publisherId >= KEYED_ID_MIN));
     this.undo = [];
     this.undoFrom = 0;
   }

@@ -29,6 +29,8 @@ export const HEADER_FRAME_PREFIX_BYTES = 19;
 export const MESSAGE_OVERHEAD_BYTES = 400;
 /** Publisher ids from here on, up to 48 bits, are those of idempotent publishers. */
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
+/** The upper half of these ids stands for idempotency keys, see recent-keys.ts. */
+export const KEYED_ID_MIN = IDEMPOTENT_ID_MIN + 2 ** 46;
 /** Content that fills most of its buffer is not copied, because copying a large one would need twice the memory. */
 const WASTE_FACTOR_MAX = 1.25;
 
@@ -114,7 +116,8 @@ export class Message {
   /**
    * True if the front end has set publisher id and sequence itself. They stay the same on the way to every queue, and a
    * queue confirms the message without adding it if it has accepted this or a higher sequence of the publisher. So a
-   * publisher may go on to its next sequence only when it will never repeat the previous one. Needs feature level 3.
+   * publisher may go on to its next sequence only when it will never repeat the previous one. An idempotency key
+   * (`KEYED_ID_MIN`) is compared for equality instead. Needs feature level 3.
    */
   get isIdempotent(): boolean {
     return this.publisherId >= IDEMPOTENT_ID_MIN;

@@ -91,7 +91,7 @@ export async function readSequences(kv: KeyValueDatabase, policy: DamagePolicy):
   for (const { key, sequence } of rows.sort((a, b) => a.position - b.position)) {
     const queueId = queueIdOf(key);
     const sequences = byQueue.get(queueId) ?? new StoredSequences(queueId);
-    sequences.written.add(key.readUIntBE(PUBLISHER_AT, 6), sequence);
+    sequences.written.restore(key.readUIntBE(PUBLISHER_AT, 6), sequence);
     byQueue.set(queueId, sequences);
   }
   return { byQueue, damagedKeys };

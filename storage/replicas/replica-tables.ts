@@ -5,6 +5,7 @@
  * Calls only record changes, and `writeRows` adds them to a batch. After a commit without a sync, the next
  * synced commit writes the same operations, publishers and pages again.
  */
+import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import type { Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { KeySpace, Prefix } from '../database/message-keys.ts';
@@ -109,7 +110,9 @@ export class ReplicaTables {
       const key = rowKey(Prefix.publishers, this.queueId, publisherId);
       if (row === null) batch.delete(key);
       else putNumbers(batch, key, row.sequence, row.position);
-      if (!isSync) unsyncedRows.set(publisherId, row);
+      // Keys come and go without end. If a power failure restores a deleted one, the next key removes it again.
+      if (row === null && publisherId >= KEYED_ID_MIN) unsyncedRows.delete(publisherId);
+      else if (!isSync) unsyncedRows.set(publisherId, row);
     }
     changedRows.clear();
   }

@@ -105,7 +105,7 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a diff sync includes the table of publishers (rule 20)',
     file: DIFF_SYNC,
-    from: 'publishers: part === 0 ? publishers : []',
+    from: 'publishers: publishers.slice(part * PUBLISHERS_MAX, (part + 1) * PUBLISHERS_MAX)',
     to: 'publishers: []',
     by: { test: 'cluster/replication/log-stories.test.js' },
   },

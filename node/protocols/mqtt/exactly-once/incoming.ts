@@ -8,7 +8,7 @@
  * are forwarded at once and have no identity.
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
-import { IDEMPOTENT_ID_MIN, type Message } from '../../../../proto/entry/message.ts';
+import { IDEMPOTENT_ID_MIN, KEYED_ID_MIN, type Message } from '../../../../proto/entry/message.ts';
 import { ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { ExactlyOnceClient } from '../interfaces/exactly-once.ts';
 import type { Journal, JournalRow } from './journal.ts';
@@ -17,6 +17,7 @@ import type { Journal, JournalRow } from './journal.ts';
 export const ACTIVE_SLOTS_MAX = 64;
 /** Publisher ids of one journal. Every packet id may keep a slot from an earlier connection. */
 const SLOTS_PER_JOURNAL = 65_536;
+const SLOT_IDS = KEYED_ID_MIN - IDEMPOTENT_ID_MIN;
 /** Limits of unanswered packets, and of messages that wait for the journal. Above them, the client is not read. */
 export const UNANSWERED_MAX = 4096;
 export const WAITING_BYTES_MAX = 4 * 1024 * 1024;
@@ -186,7 +187,7 @@ export class Incoming {
       const message = exchange.message!;
       exchange.message = null;
       this.waitingBytes -= message.memoryBytes;
-      message.publisherId = IDEMPOTENT_ID_MIN + ((journal.id * SLOTS_PER_JOURNAL + exchange.slot) % IDEMPOTENT_ID_MIN);
+      message.publisherId = IDEMPOTENT_ID_MIN + ((journal.id * SLOTS_PER_JOURNAL + exchange.slot) % SLOT_IDS);
       message.sequence = exchange.stamp;
       this.client.forward(exchange.packetId, message, exchange.isRetained);
     }
