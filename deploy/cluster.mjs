@@ -134,7 +134,7 @@ async function startAgain(plan, cookieFile) {
 async function reusablePorts({ name }) {
   const { ports } = currentNodes.find(({ nodeName }) => nodeName === name);
   const free = {};
-  for (const service of ['amqp', 'mqtt', ...Object.keys(httpServices)]) {
+  for (const service of ['amqp', 'httpPublish', 'mqtt', ...Object.keys(httpServices)]) {
     if (ports[service] && (await isFree(ports[service]))) free[service] = ports[service];
   }
   return free;
@@ -178,6 +178,8 @@ function start(node, plan, cookieFile, ports = {}) {
       `${prefix}.tcp.port=${ports[service] ?? 0}`,
     ]),
     `mqtt.listeners.tcp.default=127.0.0.1:${ports.mqtt ?? 0}`,
+    'warren.http_publish.ip=127.0.0.1',
+    `warren.http_publish.port=${ports.httpPublish ?? 0}`,
     'log.console.level=warning',
     // The demo has no node to spare, so it must not mistake a busy machine for a second failure.
     ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),

@@ -120,6 +120,8 @@ export class FrontEnds {
     return {
       amqp: portOf('amqp'),
       amqps: portOf('amqp/ssl'),
+      httpPublish: portOf('http/publish'),
+      httpsPublish: portOf('https/publish'),
       mqtt: portOf('mqtt'),
       mqtts: portOf('mqtt/ssl'),
       webMqtt: portOf('http/web-mqtt'),

@@ -36,6 +36,8 @@ export interface StartNodeOptions {
   readonly admin?: boolean;
   /** Whether to serve MQTT and MQTT over WebSocket, on free ports unless `config` sets them. Default false. */
   readonly mqtt?: boolean;
+  /** Whether to serve HTTP publishing, on a free port unless `config` sets it. Default false. */
+  readonly httpPublish?: boolean;
   /** Default silent. */
   readonly log?: LogLevel | Log;
   /** Settings as in rabbitmq.conf: `{ 'max_message_size': '1MB' }`. */
@@ -111,6 +113,10 @@ function entriesOf(options: StartNodeOptions): readonly Entry[] {
   if (!has(/^mqtt\.listeners\.tcp/)) entries.push(entry('mqtt.listeners.tcp.default', `${address}:0`));
   if (!has(/^web_mqtt\.tcp\.ip/)) entries.push(entry('web_mqtt.tcp.ip', host));
   if (!has(/^web_mqtt\.tcp\.port/)) entries.push(entry('web_mqtt.tcp.port', '0'));
+  if (!has(/^warren\.http_publish\.ip/)) entries.push(entry('warren.http_publish.ip', host));
+  if (options.httpPublish === true && !has(/^warren\.http_publish\.port/)) {
+    entries.push(entry('warren.http_publish.port', '0'));
+  }
   if (options.dataDir === undefined) entries.push(entry('warren.ephemeral', 'true'));
   else entries.push(entry('warren.data_dir', options.dataDir));
   return entries;

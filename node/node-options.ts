@@ -55,6 +55,9 @@ export interface NodeOptions {
 export interface ClientPorts {
   readonly amqp: number | null;
   readonly amqps: number | null;
+  /** HTTP publishing, without and with TLS. */
+  readonly httpPublish: number | null;
+  readonly httpsPublish: number | null;
   readonly mqtt: number | null;
   readonly mqtts: number | null;
   /** MQTT over WebSocket. */

@@ -14,6 +14,7 @@ data:
     cluster_formation.target_cluster_size_hint = 3
     # By default, the entry point of the image accepts guest from other hosts.
     loopback_users.guest = true
+    # For HTTP publishing: warren.http_publish.port = 15680
   # For MQTT, add rabbitmq_mqtt and rabbitmq_web_mqtt.
   enabled_plugins: |
     [rabbitmq_management,rabbitmq_prometheus].

@@ -19,6 +19,8 @@ spec:
         - port: mqtts
         - port: web-mqtt
         - port: web-mqtt-tls
+        - port: http-publish
+        - port: https-publish
         - port: management
         - port: management-tls
     - from:

@@ -27,6 +27,12 @@ spec:
     - name: web-mqtt-tls
       port: 15676
       targetPort: web-mqtt-tls
+    - name: http-publish
+      port: 15680
+      targetPort: http-publish
+    - name: https-publish
+      port: 15681
+      targetPort: https-publish
     - name: management
       port: 15672
       targetPort: management

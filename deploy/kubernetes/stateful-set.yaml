@@ -89,6 +89,10 @@ spec:
               containerPort: 15675
             - name: web-mqtt-tls
               containerPort: 15676
+            - name: http-publish
+              containerPort: 15680
+            - name: https-publish
+              containerPort: 15681
             - name: management
               containerPort: 15672
             - name: management-tls

@@ -9,6 +9,8 @@ const ALIASES: ReadonlyMap<string, string> = new Map([
   ['web-mqtt', 'http/web-mqtt'],
   ['web-mqtt/ssl', 'https/web-mqtt'],
   ['web-mqtt/tls', 'https/web-mqtt'],
+  ['http-publish', 'http/publish'],
+  ['https-publish', 'https/publish'],
   ['prometheus', 'http/prometheus'],
 ]);
 

@@ -14,6 +14,7 @@ import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
 import { eventSettings } from './settings/events.ts';
 import { httpConsumeSettings } from './settings/http-consume.ts';
+import { httpPublishSettings } from './settings/http-publish.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
 import { managementSettings } from './settings/management.ts';
@@ -34,6 +35,7 @@ export const settings = {
   ...networkSettings,
   ...tlsSettings,
   ...mqttSettings,
+  ...httpPublishSettings,
   ...clusterSettings,
   ...userSettings,
   ...vhostDefaultSettings,

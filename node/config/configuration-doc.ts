@@ -7,6 +7,7 @@ import { ignoredKeysByReason } from './reference/ignored-keys.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
+import { httpPublishSettings } from './settings/http-publish.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
 import { mqttSettings } from './settings/mqtt.ts';
@@ -21,6 +22,7 @@ const sections: readonly { readonly title: string; readonly settings: object }[]
   { title: 'Listeners and client connections', settings: networkSettings },
   { title: 'TLS for client connections', settings: tlsSettings },
   { title: 'MQTT', settings: mqttSettings },
+  { title: 'HTTP publishing', settings: httpPublishSettings },
   { title: 'Cluster', settings: clusterSettings },
   { title: 'Users', settings: userSettings },
   { title: 'Defaults for virtual hosts', settings: vhostDefaultSettings },

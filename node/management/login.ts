@@ -8,6 +8,7 @@ import { hash } from 'node:crypto';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Access, Rights } from '../access/access.ts';
 import { AskedRights } from '../access/asked-rights.ts';
+import { type Credentials, parseAuthorization } from '../access/authorization.ts';
 import { UserRights } from '../access/internal-permissions.ts';
 import { SplitRights } from '../access/split-rights.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
@@ -22,12 +23,6 @@ const REFUSALS: Readonly<Record<UserTag, string>> = {
   policymaker: 'User not authorised to access object',
   management: 'Not management user',
 };
-
-export interface Credentials {
-  /** Empty for a token. */
-  readonly name: string;
-  readonly password: string;
-}
 
 export type AccessOfUsers = Pick<Access, 'authenticate'>;
 
@@ -135,16 +130,13 @@ class LoggedIn implements ApiUser {
 }
 
 function credentialsOf(authorization: string): Credentials {
-  const [scheme = '', encoded = ''] = authorization.split(/ +/);
-  if (scheme.toLowerCase() === 'bearer') return { name: '', password: encoded };
-  const text = Buffer.from(encoded, 'base64').toString('utf8');
-  const colon = text.indexOf(':');
-  if (scheme.toLowerCase() !== 'basic' || colon === -1) {
+  const credentials = parseAuthorization(authorization);
+  if (credentials === null) {
     throw new ApiError(
       400,
       'bad_request',
       'Authorization: expected Basic and the base64 form of name:password, or Bearer and a token',
     );
   }
-  return { name: text.slice(0, colon), password: text.slice(colon + 1) };
+  return credentials;
 }

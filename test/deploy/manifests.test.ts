@@ -88,6 +88,8 @@ test('the container has the ports that a node opens, and services and network po
     mqtts: 8883,
     'web-mqtt': 15675,
     'web-mqtt-tls': 15676,
+    'http-publish': 15680,
+    'https-publish': 15681,
     management: 15672,
     'management-tls': 15671,
     prometheus: 15692,
@@ -110,6 +112,8 @@ test('the container has the ports that a node opens, and services and network po
     'mqtts',
     'web-mqtt',
     'web-mqtt-tls',
+    'http-publish',
+    'https-publish',
     'management',
     'management-tls',
   ]);

@@ -4,7 +4,7 @@
  * password or token, and neither does the cookie.
  */
 import { createCipheriv, createDecipheriv, hash, randomBytes } from 'node:crypto';
-import type { Credentials } from '../login.ts';
+import type { Credentials } from '../../access/authorization.ts';
 import type { Grant } from './oauth-client.ts';
 
 export interface SessionSecrets extends Credentials {

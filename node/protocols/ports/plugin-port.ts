@@ -8,7 +8,7 @@ import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { Listener } from '../listener.ts';
 import type { PortPlan } from './port-plans.ts';
-import type { ProtocolService } from './service.ts';
+import type { PortService } from './service.ts';
 
 /** Time for the connections of a closed port to end gracefully. */
 const LINGER_MS = 1000;
@@ -17,12 +17,12 @@ export class PluginPort {
   readonly plan: PortPlan;
   readonly steps: AcceptSteps;
   private readonly context: FrontEndContext;
-  private readonly service: () => Promise<ProtocolService>;
+  private readonly service: () => Promise<PortService>;
   private readonly sockets = new Set<Socket>();
   private listener: Listener | null = null;
   private acceptor: Acceptor | null = null;
 
-  constructor(plan: PortPlan, steps: AcceptSteps, context: FrontEndContext, service: () => Promise<ProtocolService>) {
+  constructor(plan: PortPlan, steps: AcceptSteps, context: FrontEndContext, service: () => Promise<PortService>) {
     this.plan = plan;
     this.steps = steps;
     this.context = context;
@@ -93,6 +93,10 @@ export class PluginPort {
 
   private async load(): Promise<void> {
     const service = await this.service();
+    if ('accept' in service) {
+      this.acceptor = service.accept;
+      return;
+    }
     const serve = (socket: ClientSocket): void => service.serve(socket);
     if (this.plan.webSocket === null) {
       this.acceptor ??= streamAcceptor(serve);

@@ -15,7 +15,7 @@ import { ListenFault } from '../listener.ts';
 import { PluginPort } from './plugin-port.ts';
 import type { PortPlan } from './port-plans.ts';
 import type { PluginProtocol, ProtocolPlugin } from './registry.ts';
-import type { ProtocolService, ServiceParts } from './service.ts';
+import type { PortService, ServiceParts } from './service.ts';
 
 export interface ProtocolPortsParts extends ServiceParts {
   readonly plugins: Plugins;
@@ -33,7 +33,7 @@ export class ProtocolPorts {
   private isListening = true;
   private isClosed = false;
   private changing: Promise<void> = Promise.resolve();
-  private service: Promise<ProtocolService> | null = null;
+  private service: Promise<PortService> | null = null;
 
   constructor(protocol: PluginProtocol, parts: ProtocolPortsParts) {
     this.protocol = protocol;
@@ -73,7 +73,7 @@ export class ProtocolPorts {
   private change(cause: 'start' | 'command'): Promise<void> {
     const done = this.changing.then(async () => {
       for (const plugin of this.protocol.plugins) {
-        const isWanted = this.parts.plugins.isEnabled(plugin.name);
+        const isWanted = plugin.isBuiltIn === true || this.parts.plugins.isEnabled(plugin.name);
         if (isWanted && !this.enabled.has(plugin)) await this.enable(plugin, cause);
         if (!isWanted && this.enabled.has(plugin)) this.disable(plugin);
       }
@@ -149,7 +149,7 @@ export class ProtocolPorts {
     });
   }
 
-  private startService(): Promise<ProtocolService> {
+  private startService(): Promise<PortService> {
     this.service ??= this.protocol.start(this.parts).catch((fault: unknown) => {
       this.service = null;
       throw fault;

@@ -1,9 +1,10 @@
 /** The protocols that have their own ports, and the plugins that open those ports. */
 import type { TableName } from '../../../cluster/metadata/definitions.ts';
 import type { NodeConfig } from '../../config/config.ts';
+import { httpPublishSettingsOf } from '../../config/settings/http-publish.ts';
 import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from '../../config/settings/mqtt.ts';
-import { type PortPlan, tcpPlans, webSocketPlans } from './port-plans.ts';
-import type { ProtocolService, ServiceParts } from './service.ts';
+import { httpPublishPlans, type PortPlan, tcpPlans, webSocketPlans } from './port-plans.ts';
+import type { PortService, ServiceParts } from './service.ts';
 
 export interface PluginProtocol {
   /** Identifies the protocol in the counts of login attempts. */
@@ -12,11 +13,13 @@ export interface PluginProtocol {
   readonly table: TableName | null;
   readonly plugins: readonly ProtocolPlugin[];
   /** Loads the code of the protocol. */
-  start(parts: ServiceParts): Promise<ProtocolService>;
+  start(parts: ServiceParts): Promise<PortService>;
 }
 
 export interface ProtocolPlugin {
   readonly name: string;
+  /** True if it is not a plugin of RabbitMQ: its settings alone open its ports. */
+  readonly isBuiltIn?: true;
   /** The beginning of `ConnectionStatus.protocol` of its connections. */
   readonly connectionProtocol: string;
   ports(values: NodeConfig): readonly PortPlan[];
@@ -44,6 +47,19 @@ export const pluginProtocols: readonly PluginProtocol[] = [
             loginBytesMax: values['mqtt.packetBytesMaxBeforeLogin'],
             bodyBytesMax: Math.min(values.maxMessageBytes, values['mqtt.packetBytesMax']),
           }),
+      },
+    ],
+  },
+  {
+    name: 'http_publish',
+    table: null,
+    start: async (parts) => new (await import('../http-publish/front-end.ts')).HttpPublishFrontEnd(parts),
+    plugins: [
+      {
+        name: 'http_publish',
+        isBuiltIn: true,
+        connectionProtocol: 'HTTP publish',
+        ports: (values) => httpPublishPlans(httpPublishSettingsOf(values)),
       },
     ],
   },

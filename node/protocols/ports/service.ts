@@ -5,6 +5,7 @@ import type { MessageTime } from '../../../proto/base/clock.ts';
 import type { PeerQuestions } from '../../admin/peers/peer-questions.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { NodeConfig } from '../../config/config.ts';
+import type { Acceptor } from '../accept/acceptor.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import type { OnDemandRetained } from '../mqtt/retained/on-demand.ts';
@@ -35,3 +36,11 @@ export interface ProtocolService {
   /** Called when the node stops, after the connections have closed. */
   stop(): Promise<void> | void;
 }
+
+/** A protocol on top of HTTP, whose parser reads from the socket itself. */
+export interface HttpService extends Pick<ProtocolService, 'stop'> {
+  /** Must limit the time until the login. */
+  readonly accept: Acceptor;
+}
+
+export type PortService = ProtocolService | HttpService;

@@ -19,6 +19,7 @@ export interface LocalNode {
   readonly cookieFile: string;
   readonly ports: {
     readonly amqp: number;
+    readonly httpPublish: number;
     readonly mqtt: number;
     readonly webMqtt: number;
     readonly admin: number;

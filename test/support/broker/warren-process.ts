@@ -49,7 +49,7 @@ export class WarrenProcess {
     pid: 0,
     nodeName: '',
     cookieFile: '',
-    ports: { amqp: 0, mqtt: 0, webMqtt: 0, admin: 0, management: 0, prometheus: 0 },
+    ports: { amqp: 0, httpPublish: 0, mqtt: 0, webMqtt: 0, admin: 0, management: 0, prometheus: 0 },
   };
   private said = '';
 
@@ -153,6 +153,7 @@ export interface Ready {
   readonly cookieFile: string;
   readonly ports: {
     readonly amqp: number;
+    readonly httpPublish: number;
     readonly mqtt: number;
     readonly webMqtt: number;
     readonly admin: number;

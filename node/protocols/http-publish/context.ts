@@ -1,0 +1,16 @@
+/** What the connections of HTTP publishing share. */
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { MessageTime } from '../../../proto/base/clock.ts';
+import type { HttpPublishSettings } from '../../config/settings/http-publish.ts';
+import type { FrontEndContext } from '../front-end-context.ts';
+import type { Stats } from './stats.ts';
+
+export interface HttpPublishContext {
+  readonly node: FrontEndContext;
+  readonly settings: HttpPublishSettings;
+  readonly view: MetadataView;
+  readonly time: MessageTime;
+  readonly stats: Stats;
+  /** Increases with every change of an internal user. Connections then check their credentials again. */
+  usersVersion: number;
+}
