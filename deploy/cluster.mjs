@@ -22,6 +22,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
+const ownProgram = fileURLToPath(new URL('../bin/warren', import.meta.url));
 const nodesMax = 9;
 const readyWithinMs = 60_000;
 const pollMs = 50;
@@ -38,7 +39,7 @@ const { values } = parseArgs({
     'data-dir': { type: 'string' },
     set: { type: 'string', multiple: true, default: [] },
     'ready-file': { type: 'string' },
-    program: { type: 'string', default: fileURLToPath(new URL('../bin/warren', import.meta.url)) },
+    program: { type: 'string', default: ownProgram },
   },
 });
 const count = Number(values.nodes);
@@ -178,8 +179,10 @@ function start(node, plan, cookieFile, ports = {}) {
       `${prefix}.tcp.port=${ports[service] ?? 0}`,
     ]),
     `mqtt.listeners.tcp.default=127.0.0.1:${ports.mqtt ?? 0}`,
-    'warren.http_publish.ip=127.0.0.1',
-    `warren.http_publish.port=${ports.httpPublish ?? 0}`,
+    // Another program may be a former release, which would refuse these keys.
+    ...(values.program === ownProgram
+      ? ['warren.http_publish.ip=127.0.0.1', `warren.http_publish.port=${ports.httpPublish ?? 0}`]
+      : []),
     'log.console.level=warning',
     // The demo has no node to spare, so it must not mistake a busy machine for a second failure.
     ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),

@@ -4,6 +4,9 @@ import { control } from '../clustered/support/local-cluster.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { type Ready, WarrenProcess } from '../support/broker/warren-process.ts';
 
+/** Former releases refuse these keys. */
+const NEW_SETTINGS = { 'warren.http_publish.ip': '127.0.0.1', 'warren.http_publish.port': '0' };
+
 export interface Place {
   readonly name: string;
   readonly amqp: number;
@@ -56,7 +59,7 @@ export class UpgradedNode {
       ...(program === null ? {} : { program }),
       dataDir: join(this.folder, this.place.name),
       words: ['--node-name', this.place.name, '--cookie-file', join(this.folder, 'cookie')],
-      settings: this.settings,
+      settings: { ...this.settings, ...(program === null ? NEW_SETTINGS : {}) },
     });
   }
 

@@ -10,6 +10,8 @@ import { connect } from 'amqplib';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { Load, POLICIES } from '../chaos/load.ts';
 import { publish } from '../clustered/support/local-cluster.ts';
+import { HttpPublisher, pathOf, publishOnce } from '../http-publish/support/client.ts';
+import { takeAll } from '../http-publish/support/node.ts';
 import { amqpClient } from '../management/objects/support.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { RawMqttClient } from '../mqtt/support/client.ts';
@@ -145,6 +147,26 @@ test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and ge
   assert.equal((await after.receive()).qos, 2);
   await device.subscribe('state');
   assert.equal((await device.receive()).retain, true);
+});
+
+test('an upgraded node publishes HTTP requests at once, and accepts an Idempotency-Key after the last upgrade', async (context) => {
+  const nodes = await startOldCluster(context, 3, oldRelease('level2'));
+  const [first, second, last] = nodes;
+  assert.ok(first !== undefined && second !== undefined && last !== undefined);
+  const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
+  const { channel } = await amqpClient(last.place.amqp, '/');
+  await channel.assertQueue('orders', { arguments: { 'x-queue-type': 'quorum' } });
+  const path = pathOf('', 'orders');
+
+  await upgrade(first);
+  const http = new HttpPublisher(first.ready.ports.httpPublish);
+  assert.equal((await http.post(`${path}?delivery_mode=2`, 'early')).status, 204);
+  const { status, text } = await http.post(path, 'keyed', { 'idempotency-key': 'k' });
+  assert.deepEqual([status, /idempotency_keys: upgrade all nodes/.test(text)], [503, true]);
+
+  for (const node of [second, last]) await upgrade(node);
+  for (const node of nodes) await publishOnce([new HttpPublisher(node.ready.ports.httpPublish)], path, 'keyed', 'k');
+  assert.deepEqual(await takeAll((await amqpClient(last.place.amqp, '/')).channel, 'orders'), ['early', 'keyed']);
 });
 
 /** Sessions, wills, shared subscriptions and retained messages need formats that older members cannot read. */

@@ -8,6 +8,7 @@ import { definitions } from './definitions.ts';
 import { entries } from './entries.ts';
 import { frames, largeFrames } from './frames.ts';
 import { consumeTokens } from './http-consume.ts';
+import { httpBodies, httpForms, httpUrls } from './http-publish.ts';
 import { levelBlocks, levelFiles } from './level-files.ts';
 import { levelTables } from './level-tables.ts';
 import { messageRows } from './message-rows.ts';
@@ -31,6 +32,9 @@ export const targets: readonly Target[] = [
   properties,
   mqttPackets,
   mqttMapping,
+  httpUrls,
+  httpForms,
+  httpBodies,
   entries,
   numbers,
   queueStates,

@@ -1,0 +1,76 @@
+/** Idempotency keys in the table of publishers: their limits, and their rollback with the log (decision 0037). */
+import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
+import { test } from 'node:test';
+import { PublisherTable } from '../../../cluster/replication/publisher-table.ts';
+import { LastSequences } from '../../../proto/entry/last-sequences.ts';
+import { Operation, type PublisherRow } from '../../../proto/entry/operation.ts';
+import { KEY_MINUTES, KEYS_MAX, keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
+import { Random } from '../../fuzz/core/random.ts';
+
+const NO_BYTES = Buffer.alloc(0);
+const NOW_MINUTES = Date.UTC(2030, 0) / 60_000;
+
+function keyOf(name: number, minute = 0): [id: number, sequence: number] {
+  const digest = hash('sha256', String(name), 'buffer');
+  return [keyedIdOf(digest), keyedSequenceOf(digest, (NOW_MINUTES + minute) * 60_000)];
+}
+
+function publish(table: PublisherTable, position: number, [id, sequence]: readonly [number, number]): void {
+  table.append(Operation.publish(1, position, true, id, sequence, NO_BYTES));
+}
+
+const sorted = (rows: Iterable<PublisherRow>) => [...rows].sort((a, b) => a.position - b.position);
+
+test('a key is known for an hour, and only with all bits of its hash', () => {
+  const sequences = new LastSequences();
+  const [id, sequence] = keyOf(1);
+  sequences.add(id, sequence);
+  const isKnownAt = (minute: number) => sequences.has(...keyOf(1, minute));
+  assert.deepEqual([-5, 0, KEY_MINUTES, KEY_MINUTES + 1].map(isKnownAt), [true, true, true, false]);
+  assert.deepEqual([sequences.has(id, sequence - 2 ** 22), sequences.has(id, sequence + 2 ** 22)], [false, false]);
+  assert.deepEqual(sequences.add(...keyOf(2, KEY_MINUTES + 1)), [id]);
+});
+
+test('a full table forgets its oldest key but no publisher, and a truncation restores the key', () => {
+  const table = new PublisherTable();
+  publish(table, 0, [7, 1]);
+  for (let i = 1; i <= KEYS_MAX + 1; i++) publish(table, i, keyOf(i));
+  const positions = () => [table.positionOf(7, 1), ...[1, 2, KEYS_MAX + 1].map((i) => table.positionOf(...keyOf(i)))];
+  assert.deepEqual(positions(), [0, -1, 2, KEYS_MAX + 1]);
+  table.truncate(KEYS_MAX);
+  assert.deepEqual(positions(), [0, 1, 2, -1]);
+});
+
+test('after truncations and restarts, the table and its stored rows equal those of a replica that had none', () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const random = new Random(seed);
+    const table = new PublisherTable();
+    const log: [number, number][] = [];
+    const disk = new Map<number, PublisherRow>();
+    let committed = 0;
+    const commit = (): void => {
+      committed = log.length;
+      for (const row of table.commit(committed - 1)) {
+        if (row.sequence < 0) disk.delete(row.publisherId);
+        else disk.set(row.publisherId, row);
+      }
+    };
+    for (let step = 0, minute = 0; step < 2000; step++) {
+      minute += random.below(200) === 0 ? 70 : random.below(2);
+      log.push(keyOf(random.below(300), minute - random.below(3)));
+      publish(table, log.length - 1, log.at(-1)!);
+      const event = random.below(30);
+      if (event === 0) {
+        log.length -= random.below(log.length - committed + 1);
+        table.truncate(log.length - 1);
+      } else if (event < 3) commit();
+      if (event === 2) table.replace([...disk.values()]);
+    }
+    commit();
+    const steady = new PublisherTable();
+    for (const [position, key] of log.entries()) publish(steady, position, key);
+    const expected = sorted(steady.all(log.length));
+    assert.deepEqual([sorted(table.all(log.length)), sorted(disk.values())], [expected, expected], `seed ${seed}`);
+  }
+});
