@@ -67,6 +67,7 @@ export async function startBroker({ program, settings = {}, nodeFlags = [], fold
   const wandering = isRealTime ? wander(pid) : null;
   return {
     address: { host: '127.0.0.1', port: ports.amqp, mqttPort: ports.mqtt, managementPort: ports.management },
+    address: { host: '127.0.0.1', port: ports.amqp, httpPublishPort: ports.httpPublish, mqttPort: ports.mqtt },
     pid,
     isRunning,
     output: () => output,

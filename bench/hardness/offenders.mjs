@@ -3,12 +3,14 @@ import { connecting } from './connecting.mjs';
 import { consuming } from './consuming.mjs';
 import { declaring } from './declaring.mjs';
 import { httpConsuming } from './http-consuming.mjs';
+import { httpPublish } from './http-publish.mjs';
 import { mqtt } from './mqtt/offenders.mjs';
 import { publishing } from './publishing.mjs';
 import { reading } from './reading.mjs';
 import { shapes } from './shapes.mjs';
 
 /** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt, needsOwnBroker}. */
+/** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt, isHttpPublish}. */
 export const offenders = {
   ...connecting,
   ...reading,
@@ -18,4 +20,5 @@ export const offenders = {
   ...shapes,
   ...mqtt,
   ...httpConsuming,
+  ...httpPublish,
 };

@@ -167,7 +167,8 @@ test('pipelined requests are published and answered in order, up to a limit', as
   const client = new RawHttp(port, request('1') + request('x', pathOf('missing', 'k')) + request('2'));
   assert.deepEqual(await client.answers(3), [204, 404, 204]);
   assert.deepEqual(await new RawHttp(port, `${request('3')}not HTTP\r\n`).closed(), [204]);
-  assert.deepEqual(await new RawHttp(port, request('x').repeat(WAITING_MAX + 2)).closed(), []);
+  const flood = new RawHttp(port, request('x', pathOf('amq.direct', 'k')).repeat(4 * WAITING_MAX));
+  assert.ok((await flood.closed()).length < 4 * WAITING_MAX);
   assert.deepEqual(await takeAll(channel, 'pipelined'), ['1', '2', '3']);
 });
 

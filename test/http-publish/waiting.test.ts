@@ -56,7 +56,7 @@ test('204 waits for the confirm, also when the node stops, and back-pressure del
   assert.deepEqual([(await channels())[0], client.statuses], [{ state: 'flow', messages_unconfirmed: 1 }, []]);
   first.confirm();
   assert.deepEqual(await client.answers(), [204]);
-  assert.deepEqual((await channels())[0], { state: 'flow', messages_unconfirmed: 0 });
+  await eventually({ state: 'flow', messages_unconfirmed: 0 }, async () => (await channels())[0]);
   first.setFlow(true);
   const second = await publishAt(1);
 
