@@ -131,7 +131,7 @@ test('each package is imported only by the files that may use it', () => {
     [/^uplot(\/|$)/, /^node\/management\/ui\/charts\//],
     [/^pino$/, /^node\/log-pino\.ts$/],
     [/^fastify$/, /^node\/management\/http-server\.ts$/],
-    [/^@fastify\/busboy$/, /^node\/management\/routes\/administration\/upload\.ts$/],
+    [/^@fastify\/busboy$/, /^node\/protocols\/multipart\.ts$/],
   ];
   check(production, (file) => {
     for (const name of file.imports) {

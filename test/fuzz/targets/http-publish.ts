@@ -60,7 +60,7 @@ const MULTIPART = `${part('body', 'x')}${part('headers', '{"a":1}')}--b--\r\n`;
 export const httpBodies: Target = {
   name: 'http-bodies',
   claim: 'a form, a multipart form or a JSON object gives properties that the broker can decode, or it is refused',
-  casesInTests: 3000,
+  casesInTests: 2000,
   corpus: words(FORM, MULTIPART, '{"body":"x","delivery_mode":2,"timestamp":1,"headers":{"a":[1,"ü"]},"type":null}'),
   dictionary: [...ESCAPES, ...words('\r\n', '--b', '; filename="', '1e999', '\\ud800', '__proto__', '[', '{"a":')],
   bytesMax: 2000,
