@@ -44,8 +44,6 @@ const hasMqtt = options.uri === undefined || options['mqtt-port'] !== undefined;
 const possible = Object.keys(offenders)
   .filter((name) => hasMqtt || !offenders[name].isMqtt)
   .filter((name) => options.uri === undefined || !offenders[name].needsOwnBroker);
-  .filter((name) => options.uri === undefined || !offenders[name].isHttpPublish)
-  .filter((name) => hasMqtt || !offenders[name].isMqtt);
 const names = options.only?.split(',') ?? [...possible, alarmsName];
 const unknown = names.filter((name) => name !== alarmsName && offenders[name] === undefined);
 if (unknown.length > 0) {

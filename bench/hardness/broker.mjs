@@ -66,8 +66,13 @@ export async function startBroker({ program, settings = {}, nodeFlags = [], fold
   }
   const wandering = isRealTime ? wander(pid) : null;
   return {
-    address: { host: '127.0.0.1', port: ports.amqp, mqttPort: ports.mqtt, managementPort: ports.management },
-    address: { host: '127.0.0.1', port: ports.amqp, httpPublishPort: ports.httpPublish, mqttPort: ports.mqtt },
+    address: {
+      host: '127.0.0.1',
+      port: ports.amqp,
+      mqttPort: ports.mqtt,
+      managementPort: ports.management,
+      httpPublishPort: ports.httpPublish,
+    },
     pid,
     isRunning,
     output: () => output,

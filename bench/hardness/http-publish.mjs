@@ -122,6 +122,6 @@ const all = {
 export const httpPublish = Object.fromEntries(
   Object.entries(all).map(([name, offender]) => [
     `http-${name}`,
-    { ...offender, settings: { ...settings, ...offender.settings }, isHttpPublish: true },
+    { ...offender, settings: { ...settings, ...offender.settings }, needsOwnBroker: true },
   ]),
 );

@@ -10,7 +10,6 @@ import { reading } from './reading.mjs';
 import { shapes } from './shapes.mjs';
 
 /** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt, needsOwnBroker}. */
-/** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt, isHttpPublish}. */
 export const offenders = {
   ...connecting,
   ...reading,

@@ -83,7 +83,12 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
   for (const { position: at, count } of replica.log.counts(position)) counts.push(at, count);
   const { queueId, epoch, session } = join;
   const pairsMax = 2 * LIST_ITEMS_MAX;
-  const parts = Math.max(1, Math.ceil(ranges.length / pairsMax), Math.ceil(counts.length / pairsMax), Math.ceil(publishers.length / PUBLISHERS_MAX));
+  const parts = Math.max(
+    1,
+    Math.ceil(ranges.length / pairsMax),
+    Math.ceil(counts.length / pairsMax),
+    Math.ceil(publishers.length / PUBLISHERS_MAX),
+  );
   const history = replica.history.upTo(position);
   const frames: Buffer[] = [];
   for (let part = 0; part < parts; part++) {
