@@ -1,0 +1,28 @@
+/** The content of an ERROR frame. Source: STOMP 1.2, "ERROR". */
+export class StompError extends Error {
+  /** The header `message`. Clients compare it, so it is RabbitMQ's text where one exists. `message` is the body. */
+  readonly summary: string;
+  /** False if the connection stays open, as it does in RabbitMQ after a frame that was ignored. */
+  readonly isFatal: boolean;
+
+  constructor(summary: string, detail: string, isFatal = false) {
+    super(detail);
+    this.name = 'StompError';
+    this.summary = summary;
+    this.isFatal = isFatal;
+  }
+}
+
+/** After this error, the beginning of the next frame is unknown. */
+export function malformed(detail: string): StompError {
+  return new StompError('Invalid frame', detail, true);
+}
+
+export function invalidHeader(name: string, value: string, expected: string): StompError {
+  return new StompError('Invalid header', `header ${name} is ${quoted(value)}, expected ${expected}`);
+}
+
+/** Returns the beginning of a client's text, for an error message. */
+export function quoted(text: string): string {
+  return JSON.stringify(text.length > 100 ? `${text.slice(0, 100)}...` : text);
+}

@@ -1,0 +1,200 @@
+/**
+ * Splits the byte stream of one STOMP client into frames. Knows neither sockets nor destinations.
+ *
+ * In: chunks, split anywhere. The parser and its sink take them over, so their buffers must not be reused.
+ * Out: one `onFrame` per frame, in order. Line ends between frames are heart-beats and are skipped.
+ *
+ *   bytes  [ parsed | head \n | body \0 | next frames ... | free ]
+ *                   ^at       ^at + headBytes             ^end
+ *
+ * `bytes` is a chunk, or a buffer of the parser if a frame continues in the next chunk. That buffer grows with the bytes
+ * that arrive, not with the announced length. Bytes before `end` never change.
+ *
+ * Source: STOMP 1.2, "Augmented BNF".
+ */
+import { equalsRange } from '../base/equals-range.ts';
+import { malformed, StompError } from './errors.ts';
+import { decodeHead, type FrameHead, type StompVersion } from './frame-head.ts';
+
+/** Command and headers together. As AMQP properties, they must fit into a frame of the default size. */
+export const HEAD_BYTES_MAX = 64 * 1024;
+/** A longer head is not remembered for the next frame. */
+const REPEATED_HEAD_BYTES_MAX = 1024;
+/** An incomplete frame gets a buffer of at most this many times the bytes that have arrived. */
+const GROWTH_FACTOR = 2;
+
+const NUL = 0x00;
+const LF = 0x0a;
+const CR = 0x0d;
+const NO_BYTES = Buffer.alloc(0);
+
+export interface FrameSink {
+  /** `bytes[start, end)` is the body. It stays valid, but keeps a larger buffer in memory. */
+  onFrame(head: FrameHead, bytes: Buffer, start: number, end: number): void;
+}
+
+export class FrameParser {
+  private readonly sink: FrameSink;
+  private frameBytesMax: number;
+  private version: StompVersion | null = null;
+  private bytes: Buffer = NO_BYTES;
+  private at = 0;
+  private end = 0;
+  /** The head of the current frame, once it is complete. */
+  private head: FrameHead | null = null;
+  private headBytes = 0;
+  /** Bytes of the current frame that were searched for the end of its head or body. */
+  private searchedBytes = 0;
+  private lastHead: FrameHead | null = null;
+  private lastHeadBytes: Buffer = NO_BYTES;
+  private isStopped = false;
+  private isParsing = false;
+  private isBroken = false;
+
+  /** @param frameBytesMax the largest frame until `agree` is called */
+  constructor(sink: FrameSink, frameBytesMax: number) {
+    this.sink = sink;
+    this.frameBytesMax = frameBytesMax;
+  }
+
+  /** Number of bytes that were pushed and not yet passed to the sink. */
+  get bufferedBytes(): number {
+    return this.end - this.at;
+  }
+
+  /** Sets the terms for the frames after the login. */
+  agree(version: StompVersion, frameBytesMax: number): void {
+    this.version = version;
+    this.frameBytesMax = frameBytesMax;
+    this.lastHead = null;
+  }
+
+  /**
+   * Parses a chunk, or keeps it if the parser is stopped.
+   * @throws StompError, and whatever the sink throws. After that, all input is ignored.
+   */
+  push(chunk: Buffer): void {
+    if (this.isBroken) return;
+    if (this.at < this.end) this.append(chunk);
+    else this.setBytes(chunk, chunk.length);
+    this.run();
+  }
+
+  /** Passes on no further frame until `resume`. */
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  /** @throws as `push` */
+  resume(): void {
+    this.isStopped = false;
+    this.run();
+  }
+
+  private run(): void {
+    if (this.isParsing) return;
+    this.isParsing = true;
+    try {
+      while (!this.isStopped && this.parseFrame()) {
+        // Each round passes on one frame.
+      }
+    } catch (error) {
+      // The sink handles the errors that leave the connection open.
+      this.isBroken = true;
+      this.head = null;
+      this.at = this.end;
+      throw error;
+    } finally {
+      this.isParsing = false;
+      if (this.at === this.end) this.setBytes(NO_BYTES, 0);
+    }
+  }
+
+  /** Returns false if the frame is incomplete. */
+  private parseFrame(): boolean {
+    this.head ??= this.parseHead();
+    const { head, bytes } = this;
+    if (head === null) return false;
+    const bodyStart = this.at + this.headBytes;
+    const bodyEnd = head.contentLength < 0 ? this.findNul() : bodyStart + head.contentLength;
+    if (bodyEnd - this.at >= this.frameBytesMax) throw this.tooLarge();
+    if (bodyEnd >= this.end) return false;
+    if (bytes[bodyEnd] !== NUL) throw malformed(`expected NUL after the ${head.contentLength} bytes of content-length`);
+    this.at = bodyEnd + 1;
+    this.head = null;
+    this.searchedBytes = 0;
+    this.sink.onFrame(head, bytes, bodyStart, bodyEnd);
+    return true;
+  }
+
+  private parseHead(): FrameHead | null {
+    const { bytes, end, lastHeadBytes } = this;
+    while (this.at < end && (bytes[this.at] === LF || bytes[this.at] === CR || bytes[this.at] === NUL)) this.at++;
+    const { at } = this;
+    const repeatedEnd = at + lastHeadBytes.length;
+    if (this.lastHead !== null && repeatedEnd <= end && equalsRange(lastHeadBytes, bytes, at, repeatedEnd)) {
+      this.headBytes = lastHeadBytes.length;
+      return this.lastHead;
+    }
+    const headEnd = this.findHeadEnd();
+    if (headEnd < 0) return null;
+    const head = decodeHead(bytes, at, headEnd - (bytes[headEnd - 2] === CR ? 2 : 1), this.version);
+    this.headBytes = headEnd - at;
+    this.remember(head);
+    return head;
+  }
+
+  /** Returns the offset after the empty line, or -1. */
+  private findHeadEnd(): number {
+    const { bytes, at } = this;
+    const bytesMax = Math.min(HEAD_BYTES_MAX, this.frameBytesMax);
+    const end = Math.min(this.end, at + bytesMax);
+    for (let i = at + this.searchedBytes; i < end; i++) {
+      const byte = bytes[i]!;
+      if (byte > LF) continue;
+      if (byte === NUL) throw malformed('NUL in the headers, expected an empty line before the end of the frame');
+      if (byte === LF && (bytes[i - 1] === LF || (bytes[i - 1] === CR && bytes[i - 2] === LF))) return i + 1;
+    }
+    this.searchedBytes = end - at;
+    if (end - at < bytesMax) return -1;
+    throw malformed(`the headers of a frame are too long, expected an empty line within ${bytesMax} bytes`);
+  }
+
+  /** Returns the offset of the NUL after the body, or `end`. */
+  private findNul(): number {
+    const { bytes, at, end } = this;
+    const filled = end === bytes.length ? bytes : bytes.subarray(0, end);
+    const found = filled.indexOf(NUL, at + Math.max(this.headBytes, this.searchedBytes));
+    this.searchedBytes = end - at;
+    return found < 0 ? end : found;
+  }
+
+  /** Keeps a head that the next frame may repeat. Only a SEND without a receipt is likely to. */
+  private remember(head: FrameHead): void {
+    const { at, headBytes } = this;
+    if (head.command !== 'SEND' || head.headers.has('receipt') || headBytes > REPEATED_HEAD_BYTES_MAX) return;
+    this.lastHead = head;
+    this.lastHeadBytes = Buffer.from(this.bytes.subarray(at, at + headBytes));
+  }
+
+  private append(chunk: Buffer): void {
+    if (this.end + chunk.length > this.bytes.length) {
+      const restBytes = this.bufferedBytes;
+      const larger = Buffer.allocUnsafe(Math.max(restBytes + chunk.length, restBytes * GROWTH_FACTOR));
+      this.bytes.copy(larger, 0, this.at, this.end);
+      this.setBytes(larger, restBytes);
+    }
+    this.end += chunk.copy(this.bytes, this.end);
+  }
+
+  private setBytes(bytes: Buffer, end: number): void {
+    this.bytes = bytes;
+    this.at = 0;
+    this.end = end;
+  }
+
+  private tooLarge(): StompError {
+    const setting = this.version === null ? 'before the login' : '(stomp.max_frame_size)';
+    return new StompError('Frame too big', `expected a frame of at most ${this.frameBytesMax} bytes ${setting}`, true);
+  }
+}
