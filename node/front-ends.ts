@@ -126,6 +126,10 @@ export class FrontEnds {
       mqtts: portOf('mqtt/ssl'),
       webMqtt: portOf('http/web-mqtt'),
       webMqtts: portOf('https/web-mqtt'),
+      stomp: portOf('stomp'),
+      stomps: portOf('stomp/ssl'),
+      webStomp: portOf('http/web-stomp'),
+      webStomps: portOf('https/web-stomp'),
     };
   }
 

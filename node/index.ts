@@ -36,6 +36,8 @@ export interface StartNodeOptions {
   readonly admin?: boolean;
   /** Whether to serve MQTT and MQTT over WebSocket, on free ports unless `config` sets them. Default false. */
   readonly mqtt?: boolean;
+  /** The same for STOMP and STOMP over WebSocket. */
+  readonly stomp?: boolean;
   /** Whether to serve HTTP publishing, on a free port unless `config` sets it. Default false. */
   readonly httpPublish?: boolean;
   /** Default silent. */
@@ -77,6 +79,7 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     plugins: new Plugins([
       ...(options.plugins ?? []),
       ...(options.mqtt === true ? ['rabbitmq_mqtt', 'rabbitmq_web_mqtt'] : []),
+      ...(options.stomp === true ? ['rabbitmq_stomp', 'rabbitmq_web_stomp'] : []),
       ...pluginsOfSettings(Object.keys(options.config ?? {})),
       ...(config.isSet.has('managementPort') || config.isSet.has('managementTlsPort') ? ['rabbitmq_management'] : []),
       ...(config.isSet.has('prometheusPort') || config.isSet.has('prometheusTlsPort') ? ['rabbitmq_prometheus'] : []),
@@ -110,9 +113,11 @@ function entriesOf(options: StartNodeOptions): readonly Entry[] {
   if (!has(/^listeners\.tcp/) || options.port !== undefined || options.host !== undefined) {
     entries.push(entry('listeners.tcp.default', `${address}:${options.port ?? 0}`));
   }
-  if (!has(/^mqtt\.listeners\.tcp/)) entries.push(entry('mqtt.listeners.tcp.default', `${address}:0`));
-  if (!has(/^web_mqtt\.tcp\.ip/)) entries.push(entry('web_mqtt.tcp.ip', host));
-  if (!has(/^web_mqtt\.tcp\.port/)) entries.push(entry('web_mqtt.tcp.port', '0'));
+  for (const name of ['mqtt', 'stomp']) {
+    if (!has(RegExp(`^${name}.listeners.tcp`))) entries.push(entry(`${name}.listeners.tcp.default`, `${address}:0`));
+    if (!has(RegExp(`^web_${name}.tcp.ip`))) entries.push(entry(`web_${name}.tcp.ip`, host));
+    if (!has(RegExp(`^web_${name}.(tcp.)?port`))) entries.push(entry(`web_${name}.tcp.port`, '0'));
+  }
   if (!has(/^warren\.http_publish\.ip/)) entries.push(entry('warren.http_publish.ip', host));
   if (options.httpPublish === true && !has(/^warren\.http_publish\.port/)) {
     entries.push(entry('warren.http_publish.port', '0'));

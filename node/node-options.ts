@@ -63,6 +63,11 @@ export interface ClientPorts {
   /** MQTT over WebSocket. */
   readonly webMqtt: number | null;
   readonly webMqtts: number | null;
+  readonly stomp: number | null;
+  readonly stomps: number | null;
+  /** STOMP over WebSocket. */
+  readonly webStomp: number | null;
+  readonly webStomps: number | null;
 }
 
 export interface NodePorts extends ClientPorts {

@@ -8,6 +8,7 @@
  * The decision uses only the headers, before grpc-js sees the call or its message is read. A refusal is a single
  * frame. The two methods that prove the cookie are open to everyone; their messages must be small and uncompressed.
  */
+import { basicCredentials, type Credentials } from '../access/basic-credentials.ts';
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
@@ -76,7 +77,7 @@ export class AdminGate {
   }
 
   private askForPassword(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, serve: () => void): void {
-    const login = loginOf(headers.authorization);
+    const login = basicCredentials(headers.authorization);
     if (login === null) {
       const text = 'authenticate first: this call has no token that is valid for this connection';
       this.refuse(stream, new NotAdmitted(text));
@@ -94,7 +95,7 @@ export class AdminGate {
   }
 
   /** @throws NotAdmitted; AdminRefusal app-stopped while the broker is stopped */
-  private async checkPassword(peer: string, login: Login): Promise<void> {
+  private async checkPassword(peer: string, login: Credentials): Promise<void> {
     const { operations, isEncrypted, log } = this.options;
     if (!isEncrypted) throw new NotAdmitted('passwords are taken on the listener with TLS only');
     const address = peer.slice(0, peer.lastIndexOf(':'));
@@ -118,18 +119,4 @@ export class AdminGate {
     };
     stream.respond(answer, { endStream: true });
   }
-}
-
-interface Login {
-  readonly name: string;
-  readonly password: string;
-}
-
-/** Returns null if the header is missing or is not Basic authentication. */
-function loginOf(value: string | undefined): Login | null {
-  const encoded = value === undefined ? undefined : /^basic +([A-Za-z0-9+/=]+)$/i.exec(value)?.[1];
-  if (encoded === undefined) return null;
-  const text = Buffer.from(encoded, 'base64').toString('utf8');
-  const colon = text.indexOf(':');
-  return colon < 0 ? null : { name: text.slice(0, colon), password: text.slice(colon + 1) };
 }

@@ -23,6 +23,7 @@ import { networkSettings } from './settings/network.ts';
 import { nodeSettings } from './settings/node.ts';
 import { prometheusSettings } from './settings/prometheus.ts';
 import { statisticsSettings } from './settings/statistics.ts';
+import { stompSettings } from './settings/stomp.ts';
 import { telemetrySettings } from './settings/telemetry.ts';
 import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
@@ -35,6 +36,7 @@ export const settings = {
   ...networkSettings,
   ...tlsSettings,
   ...mqttSettings,
+  ...stompSettings,
   ...httpPublishSettings,
   ...clusterSettings,
   ...userSettings,

@@ -14,6 +14,7 @@ import { mqttSettings } from './settings/mqtt.ts';
 import { networkSettings } from './settings/network.ts';
 import { nodeSettings } from './settings/node.ts';
 import { statisticsSettings } from './settings/statistics.ts';
+import { stompSettings } from './settings/stomp.ts';
 import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
 import { vhostDefaultSettings } from './settings/vhost-defaults.ts';
@@ -22,6 +23,7 @@ const sections: readonly { readonly title: string; readonly settings: object }[]
   { title: 'Listeners and client connections', settings: networkSettings },
   { title: 'TLS for client connections', settings: tlsSettings },
   { title: 'MQTT', settings: mqttSettings },
+  { title: 'STOMP', settings: stompSettings },
   { title: 'HTTP publishing', settings: httpPublishSettings },
   { title: 'Cluster', settings: clusterSettings },
   { title: 'Users', settings: userSettings },
@@ -70,7 +72,7 @@ const withoutEffect = `## RabbitMQ settings without effect
 Warren accepts these settings of RabbitMQ 3.13 and ignores them. For each one that is set, the log has a warning with the
 reason. \`*\` stands for one word, \`**\` for any number of words. All other keys of RabbitMQ 3.13 are listed above.
 
-A time-out or size of AMQP, TLS, HTTP, MQTT, statistics or an authentication backend that is outside the supported range is also
+A time-out or size of AMQP, TLS, HTTP, MQTT, STOMP, statistics or an authentication backend that is outside the supported range is also
 ignored with a warning. Encrypted values (\`encrypted:...\`) are not decrypted.
 
 | Reason | Settings |

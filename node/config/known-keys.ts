@@ -18,6 +18,7 @@ function tlsOptions(...names: readonly string[]): readonly string[] {
     'management.ssl',
     'prometheus.ssl',
     'web_mqtt.ssl',
+    'web_stomp.ssl',
     'auth_*.ssl_options',
     'management.listener.ssl_opts',
     'definitions.tls',
@@ -51,6 +52,10 @@ export const knownKeys: readonly KnownKeys[] = [
       'mqtt.tcp_listen_options.**',
       'web_mqtt.num_acceptors.*',
       'web_mqtt.use_file_handle_cache',
+      'stomp.num_acceptors.*',
+      'stomp.tcp_listen_options.**',
+      'web_stomp.num_acceptors.*',
+      'web_stomp.use_file_handle_cache',
     ],
   },
   {
@@ -167,19 +172,23 @@ export const knownKeys: readonly KnownKeys[] = [
   },
   {
     reason: 'a WebSocket port takes one request per connection, with up to 16 KiB of headers',
-    patterns: ['web_mqtt.cowboy_opts.*'],
+    patterns: ['web_mqtt.cowboy_opts.*', 'web_stomp.cowboy_opts.*'],
   },
   {
     reason: 'WebSocket messages are not compressed',
-    patterns: ['web_mqtt.ws_opts.compress'],
+    patterns: ['web_mqtt.ws_opts.compress', 'web_stomp.ws_opts.compress'],
   },
   {
     reason: 'MQTT has no such setting here; docs/configuration.md lists those that it has',
     patterns: ['mqtt.**', 'web_mqtt.**'],
   },
   {
+    reason: 'STOMP has no such setting here; docs/configuration.md lists those that it has',
+    patterns: ['stomp.**', 'web_stomp.**'],
+  },
+  {
     reason: 'this protocol is not built yet',
-    patterns: ['stomp.**', 'web_stomp.**', 'amqp1_0.**', 'stream.**'],
+    patterns: ['amqp1_0.**', 'stream.**'],
   },
   {
     reason: 'the management API and the metrics have no such setting here',

@@ -16,7 +16,9 @@ export const DEFAULT_PLUGINS: readonly string[] = ['rabbitmq_management', 'rabbi
 /** Returns the protocol plugins that have one of these settings. They are also enabled if there is no plugins file. */
 export function pluginsOfSettings(settingNames: Iterable<string>): readonly string[] {
   const groups = [...settingNames].map((name) => name.split('.')[0]);
-  return ['mqtt', 'web_mqtt'].filter((group) => groups.includes(group)).map((group) => `rabbitmq_${group}`);
+  return ['mqtt', 'web_mqtt', 'stomp', 'web_stomp']
+    .filter((group) => groups.includes(group))
+    .map((group) => `rabbitmq_${group}`);
 }
 
 const HTTP_PARTS = ['rabbitmq_management_agent', 'rabbitmq_web_dispatch'];
@@ -42,10 +44,12 @@ export const availablePlugins: ReadonlyMap<string, PluginEntry> = new Map(
     rabbitmq_peer_discovery_k8s: builtIn('Peer discovery on Kubernetes', 'rabbitmq_peer_discovery_common'),
     rabbitmq_prometheus: { description: 'Metrics on port 15692', needs: HTTP_PARTS },
     rabbitmq_random_exchange: builtIn('Exchange type x-random'),
+    rabbitmq_stomp: { description: 'STOMP on port 61613', needs: [] },
     rabbitmq_tracing: { description: 'Writes traced messages to files', needs: ['rabbitmq_management'] },
     rabbitmq_trust_store: builtIn('List of trusted client certificates'),
     rabbitmq_web_dispatch: builtIn('HTTP server'),
     rabbitmq_web_mqtt: { description: 'MQTT over WebSocket on port 15675', needs: ['rabbitmq_mqtt'] },
+    rabbitmq_web_stomp: { description: 'STOMP over WebSocket on port 15674', needs: ['rabbitmq_stomp'] },
   }),
 );
 
@@ -72,10 +76,8 @@ const MISSING_PLUGINS = [
   'rabbitmq_recent_history_exchange',
   'rabbitmq_sharding',
   'rabbitmq_shovel',
-  'rabbitmq_stomp',
   'rabbitmq_stream',
   'rabbitmq_web_mqtt_examples',
-  'rabbitmq_web_stomp',
   'rabbitmq_web_stomp_examples',
 ];
 

@@ -75,3 +75,10 @@ export class BufferPool {
     if (this.parts.length > 0) this.watchParts();
   }
 }
+
+/** Splits a large body into the parts of a message, without copying it. */
+export function partsOf(bytes: Buffer): Buffer[] {
+  const parts: Buffer[] = [];
+  for (let at = 0; at < bytes.length; at += PART_BUFFER_BYTES) parts.push(bytes.subarray(at, at + PART_BUFFER_BYTES));
+  return parts;
+}

@@ -34,6 +34,15 @@ export interface ClientSocket {
   readonly accessHost: string;
   readonly isTls: boolean;
   readonly isWebSocket?: true;
+  /** The header `Authorization` of the request that opened a WebSocket. */
+  readonly authorization?: string | undefined;
+  /**
+   * Ends a WebSocket message after `offset` bytes of all output. A protocol that calls this must end every write with a
+   * message. Otherwise, all messages are binary and end anywhere.
+   */
+  endMessage?(offset: number, isText: boolean): void;
+  /** Removes the limit on the input of a WebSocket. Its first write has the same effect. */
+  onLoggedIn?(): void;
   /** Returns the negotiated parameters and the client's certificate. Null without TLS or after the socket closed. */
   tlsStatus(): TlsStatus | null;
   /** The names in the client's verified certificate; null if there is none. */

@@ -19,6 +19,12 @@
 import { LazyMap } from '../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 
+/** Unsettled deliveries that one channel or STOMP client may hold (about 300 bytes each): normally, and while memory is critical. */
+export const UNSETTLED_MAX = 1_000_000;
+export const UNSETTLED_CRITICAL_MAX = 2000;
+/** Maximum number of deliveries that one cumulative acknowledgement settles per turn, so that it does not block the event loop. */
+export const SETTLES_PER_TURN_MAX = 3_000;
+
 /** Size of the ring at the first delivery. It is small, because most channels have few unsettled deliveries. */
 const SLOTS_MIN = 8;
 /** From this size on, a mostly empty ring is compacted instead of enlarged. */

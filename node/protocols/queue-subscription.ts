@@ -17,11 +17,8 @@ import type {
 } from '../broker/queue/queue.ts';
 import { Refusal } from '../broker/refusal.ts';
 import type { Session } from '../broker/session.ts';
+import { ATTEMPTS_MAX, RETRY_MS } from './ask-queue.ts';
 import { delay, type Timers } from './timers.ts';
-
-/** Attempts to subscribe to a queue that answers `moved`, and the pause between them. */
-const ATTEMPTS_MAX = 100;
-const RETRY_MS = 50;
 
 export abstract class QueueSubscription implements ConsumerSink {
   readonly session: Session;

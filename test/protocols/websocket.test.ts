@@ -17,7 +17,8 @@ const ENDPOINT: WebSocketEndpoint = {
   prefix: 'web_test',
   path: '/ws',
   subProtocols: ['one'],
-  isText: false,
+  isSubProtocolRequired: true,
+  acceptsText: false,
   origins: ['https://app.example'],
   connectionsMax: Infinity,
   requestMs: WAIT_MS_MAX,
@@ -32,16 +33,20 @@ async function startPort(context: TestContext, endpoint: Partial<WebSocketEndpoi
   const room = new ConnectionRoom({ descriptors: Infinity, connections: Infinity }, handshakes, ignore);
   const parts = { handshakes, room, timers: new SystemTimers(), log: { warning: ignore } };
   const served: { socket: ClientSocket; tcp: Socket }[] = [];
+  const sockets: Socket[] = [];
   const chunks: Buffer[] = [];
-  const { accept } = new WebSocketAcceptor({ ...ENDPOINT, ...endpoint }, parts, (socket, request) => {
-    served.push({ socket, tcp: request.socket });
+  const { accept } = new WebSocketAcceptor({ ...ENDPOINT, ...endpoint }, parts, (socket) => {
+    served.push({ socket, tcp: sockets.find(({ remotePort }) => remotePort === socket.peerPort)! });
     socket.listen({ onData: (chunk) => chunks.push(chunk), borrow: () => false, onEnd: ignore, onClosed: ignore });
   });
   const listener = await Listener.open(
     { host: '127.0.0.1', port: 0 },
     { backlog: 8, tls: null, proxy: null },
     parts,
-    accept,
+    (accepted) => {
+      sockets.push(accepted.socket);
+      accept(accepted);
+    },
   );
   context.after(async () => {
     listener.close();
@@ -156,11 +161,16 @@ test('a client that does not read delays writes, and its pings do not add up', a
   assert.deepEqual(pongs, ['1', '100']);
 });
 
-test('a text protocol sends each write as one message, also right before the end', async (context) => {
-  const { client, socket } = await (await startPort(context, { isText: true })).open();
-  const text = Buffer.from('ä');
-  socket.write([text.subarray(0, 1), text.subarray(1)], ignore);
+test('a protocol chooses the ends and types of its messages, also right before the end', async (context) => {
+  const { client, socket } = await (await startPort(context, { acceptsText: true })).open();
+  const messages: unknown[] = [];
+  client.on('message', (data, isBinary) => messages.push([String(data), isBinary]));
+  const bytes = Buffer.from('aäbc');
+  socket.endMessage?.(1, true);
+  socket.endMessage?.(3, true);
+  socket.endMessage?.(5, false);
+  socket.write([bytes.subarray(0, 2), bytes.subarray(2, 4), bytes.subarray(4)], ignore);
   socket.end();
-  const [message, [code]] = await Promise.all([once(client, 'message'), once(client, 'close')]);
-  assert.deepEqual([message, code], [[text, false], 1000]);
+  const [code] = await once(client, 'close');
+  assert.deepEqual([code, ...messages], [1000, ['a', false], ['ä', false], ['bc', true]]);
 });

@@ -1,5 +1,5 @@
 /**
- * Translates the classic names of socket, TLS, proxy, HTTP and MQTT settings into keys of rabbitmq.conf.
+ * Translates the classic names of socket, TLS, proxy, HTTP, MQTT and STOMP settings into keys of rabbitmq.conf.
  */
 import { each, group, list, type Rule, type Rules, value, values } from './classic-rules.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
@@ -140,6 +140,16 @@ export function listenerRulesOf(application: string): Rules {
       };
     case 'rabbitmq_web_mqtt':
       return webSocketPorts('web_mqtt');
+    case 'rabbitmq_stomp':
+    case 'rabbit_stomp':
+      return {
+        ...tcpPorts('stomp'),
+        ...values('stomp.', 'default_vhost', 'default_topic_exchange', 'default_nack_requeue', 'ssl_cert_login'),
+        ...values('stomp.', 'implicit_connect', 'hide_server_info', 'trailing_lf', 'login_timeout', 'max_frame_size'),
+        default_user: group({ login: value('stomp.default_user'), passcode: value('stomp.default_pass') }),
+      };
+    case 'rabbitmq_web_stomp':
+      return { ...webSocketPorts('web_stomp'), ...values('web_stomp.', 'port', 'use_http_auth', 'ws_frame') };
     case 'rabbitmq_trust_store':
       return {
         directory: value('trust_store.directory'),

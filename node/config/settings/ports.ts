@@ -51,10 +51,16 @@ export function tcpPortSettings<Prefix extends string>(prefix: Prefix, plainPort
   });
 }
 
-export function webSocketSettings<Prefix extends string>(prefix: Prefix, plainPort: number, tlsPort: number) {
+export function webSocketSettings<Prefix extends string>(
+  prefix: Prefix,
+  plainPort: number,
+  tlsPort: number,
+  portAliases: readonly string[] = [],
+) {
   return settingGroup(prefix, {
     plainPort: scalar({
       key: `${prefix}.tcp.port`,
+      aliases: portAliases,
       type: port,
       default: null,
       defaultText: String(plainPort),
@@ -111,7 +117,7 @@ function webSocketLimits(prefix: string) {
       key: `${prefix}.ws_opts.max_frame_size`,
       type: integer(1, 2 ** 31 - 1),
       default: null,
-      defaultText: '`max_message_size` + 1 MiB',
+      defaultText: 'the largest packet or frame + 1 MiB',
       doc: 'Largest WebSocket message from a client, in bytes. A larger one closes the WebSocket with code 1009.',
     }),
   };

@@ -13,7 +13,13 @@ import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../broker/queue/queue.ts';
-import { DeliveryTags, type UnsettledEntry } from '../delivery-tags.ts';
+import {
+  DeliveryTags,
+  SETTLES_PER_TURN_MAX,
+  UNSETTLED_CRITICAL_MAX,
+  UNSETTLED_MAX,
+  type UnsettledEntry,
+} from '../delivery-tags.ts';
 import type { Channel } from './channel.ts';
 import { Consumer, type ConsumerOwner, type ReplyOwner, type ReplySubscription } from './consumer.ts';
 import { writeCountedDelivery, writeDelivery } from './content-writer.ts';
@@ -45,12 +51,6 @@ class HeldDelivery {
     this.deliveryCount = deliveryCount;
   }
 }
-
-/** Unsettled deliveries that one channel may hold (about 300 bytes each): normally, and while memory is critical. */
-export const UNSETTLED_MAX = 1_000_000;
-export const UNSETTLED_CRITICAL_MAX = 2000;
-/** Maximum number of deliveries that one `multiple` settles per turn, so that it does not block the event loop. */
-export const SETTLES_PER_TURN_MAX = 3_000;
 
 const TWO_TO_32 = 4_294_967_296;
 

@@ -40,7 +40,8 @@ export function tcpPlans(name: string, settings: TcpPortSettings): readonly Port
 /** Room for the headers of a packet whose body has the largest allowed size. */
 const HEADER_BYTES_MAX = 1024 * 1024;
 
-export interface WebSocketProtocol extends Pick<WebSocketEndpoint, 'subProtocols' | 'isText' | 'loginBytesMax'> {
+export interface WebSocketProtocol
+  extends Pick<WebSocketEndpoint, 'subProtocols' | 'isSubProtocolRequired' | 'acceptsText' | 'loginBytesMax'> {
   readonly defaultPorts: readonly [plain: number, tls: number];
   readonly bodyBytesMax: number;
 }

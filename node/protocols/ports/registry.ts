@@ -3,6 +3,7 @@ import type { TableName } from '../../../cluster/metadata/definitions.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import { httpPublishSettingsOf } from '../../config/settings/http-publish.ts';
 import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from '../../config/settings/mqtt.ts';
+import { STOMP_LOGIN_BYTES_MAX, stompPorts, WEB_STOMP_PORTS, webStompPorts } from '../../config/settings/stomp.ts';
 import { httpPublishPlans, type PortPlan, tcpPlans, webSocketPlans } from './port-plans.ts';
 import type { PortService, ServiceParts } from './service.ts';
 
@@ -43,9 +44,35 @@ export const pluginProtocols: readonly PluginProtocol[] = [
           webSocketPlans('mqtt', webMqttPorts.read(values), {
             defaultPorts: WEB_MQTT_PORTS,
             subProtocols: ['mqtt', 'mqttv3.1'],
-            isText: false,
+            isSubProtocolRequired: true,
+            acceptsText: false,
             loginBytesMax: values['mqtt.packetBytesMaxBeforeLogin'],
             bodyBytesMax: Math.min(values.maxMessageBytes, values['mqtt.packetBytesMax']),
+          }),
+      },
+    ],
+  },
+  {
+    name: 'stomp',
+    table: null,
+    start: async (parts) => (await import('../stomp/start.ts')).startStomp(parts),
+    plugins: [
+      {
+        name: 'rabbitmq_stomp',
+        connectionProtocol: 'STOMP',
+        ports: (values) => tcpPlans('stomp', stompPorts.read(values)),
+      },
+      {
+        name: 'rabbitmq_web_stomp',
+        connectionProtocol: 'Web STOMP',
+        ports: (values) =>
+          webSocketPlans('stomp', webStompPorts.read(values), {
+            defaultPorts: WEB_STOMP_PORTS,
+            subProtocols: ['v12.stomp', 'v11.stomp', 'v10.stomp', 'stomp'],
+            isSubProtocolRequired: false,
+            acceptsText: true,
+            loginBytesMax: STOMP_LOGIN_BYTES_MAX,
+            bodyBytesMax: Math.min(values.maxMessageBytes, values['stomp.frameBytesMax']),
           }),
       },
     ],

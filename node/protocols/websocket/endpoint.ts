@@ -5,10 +5,11 @@ export interface WebSocketEndpoint {
   /** Prefix of its settings, for messages: `web_mqtt`. */
   readonly prefix: string;
   readonly path: string;
-  /** In the order of preference. The client must offer one of them. */
+  /** In the order of preference. A client that offers sub-protocols must offer one of them. */
   readonly subProtocols: readonly string[];
-  /** True sends text messages and accepts both kinds. False allows only binary messages. */
-  readonly isText: boolean;
+  readonly isSubProtocolRequired: boolean;
+  /** False allows only binary messages from the client. */
+  readonly acceptsText: boolean;
   /** Allowed in addition to the host of the request. `*` allows all. */
   readonly origins: readonly string[];
   readonly connectionsMax: number;
@@ -34,6 +35,7 @@ export function refusalOf({ url = '', headers }: IncomingMessage, endpoint: WebS
     return { status: 403, reason: `origin ${JSON.stringify(origin.slice(0, 200))} is not in ${prefix}.allow_origins` };
   }
   const offered = headers['sec-websocket-protocol']?.split(',') ?? [];
+  if (offered.length === 0 && !endpoint.isSubProtocolRequired) return null;
   if (offered.some((name) => subProtocols.includes(name.trim()))) return null;
   return { status: 400, reason: `expected the sub-protocol ${subProtocols.join(' or ')}` };
 }

@@ -13,8 +13,8 @@ import { WebSocketClient } from './websocket-client.ts';
 
 const HEADER_BYTES_MAX = 16 * 1024;
 
-/** Takes ownership of the socket. The request has the credentials of HTTP authentication. */
-export type ServeWebSocket = (socket: WebSocketClient, request: IncomingMessage) => void;
+/** Takes ownership of the socket. */
+export type ServeWebSocket = (socket: WebSocketClient) => void;
 
 export class WebSocketAcceptor {
   private readonly endpoint: WebSocketEndpoint;
@@ -60,7 +60,7 @@ export class WebSocketAcceptor {
     }
     this.webSockets.handleUpgrade(request, socket, head, (webSocket) => {
       pending.finish();
-      this.serve(new WebSocketClient(webSocket, pending.accepted, tls, this.endpoint), request);
+      this.serve(new WebSocketClient(webSocket, pending.accepted, tls, this.endpoint, request.headers.authorization));
     });
   }
 

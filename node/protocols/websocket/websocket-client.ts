@@ -1,11 +1,12 @@
 /**
- * One client's byte stream inside a WebSocket. The boundaries of messages have no meaning for the protocol.
+ * One client's byte stream inside a WebSocket. The boundaries of incoming messages have no meaning for the protocol.
  *
  * `ws` passes on a message only when it is complete, so the protocol cannot apply its size limit for clients that have
  * not logged in. Reading therefore pauses at that limit until the protocol has written its first answer.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { CertificateNames } from '../../../proto/x509/certificate-names.ts';
 import type { TlsStatus } from '../../broker/front-end.ts';
 import type { Accepted } from '../accept/acceptor.ts';
@@ -20,11 +21,6 @@ const FRAMING_BYTES_MAX = 4096;
 /** Input that is read while waiting for the client's close frame. */
 const CLOSING_BYTES_MAX = 64 * 1024;
 
-const BINARY = { binary: true, fin: true };
-const TEXT = { binary: false, fin: true };
-/** A piece can end inside a character, so the pieces of a write form one text message. */
-const TEXT_FRAGMENT = { binary: false, fin: false };
-
 export class WebSocketClient implements ClientSocket {
   readonly peerHost: string;
   readonly peerPort: number;
@@ -33,11 +29,15 @@ export class WebSocketClient implements ClientSocket {
   readonly accessHost: string;
   readonly isTls: boolean;
   readonly isWebSocket = true;
+  readonly authorization: string | undefined;
   private readonly webSocket: WebSocket;
   private readonly socket: Socket;
   private readonly leave: () => void;
   private readonly tls: TlsSession | null;
-  private readonly isText: boolean;
+  private readonly acceptsText: boolean;
+  /** The calls of `endMessage` whose bytes are not written yet. */
+  private readonly messageEnds = new RingQueue<{ readonly offset: number; readonly isText: boolean }>();
+  private writtenBytes = 0;
   private listener: SocketListener | null = null;
   private cause = 'closed by the client';
   private isPaused = false;
@@ -52,6 +52,7 @@ export class WebSocketClient implements ClientSocket {
     { socket, ends, leave }: Accepted,
     tls: TlsSession | null,
     endpoint: WebSocketEndpoint,
+    authorization: string | undefined,
   ) {
     this.peerHost = ends.peerHost;
     this.peerPort = ends.peerPort;
@@ -63,7 +64,8 @@ export class WebSocketClient implements ClientSocket {
     this.webSocket = webSocket;
     this.socket = socket;
     this.leave = leave;
-    this.isText = endpoint.isText;
+    this.authorization = authorization;
+    this.acceptsText = endpoint.acceptsText;
     this.allowedBytes = endpoint.loginBytesMax + FRAMING_BYTES_MAX;
     this.attach(endpoint);
   }
@@ -81,19 +83,26 @@ export class WebSocketClient implements ClientSocket {
   }
 
   write(pieces: readonly Buffer[], onWritten: () => void): void {
-    const { webSocket, socket, isText } = this;
+    const { socket } = this;
     if (!this.isOpen) {
+      this.messageEnds.clear();
       // `ws` would call back at once, before the callbacks of earlier writes.
       if (socket.closed) setImmediate(onWritten);
       else socket.setMaxListeners(0).once('close', onWritten);
       return;
     }
-    const last = pieces.length - 1;
     socket.cork();
-    for (let i = 0; i < last; i++) webSocket.send(pieces[i]!, isText ? TEXT_FRAGMENT : BINARY);
-    webSocket.send(pieces[last]!, isText ? TEXT : BINARY, onWritten);
+    for (let i = 0; i < pieces.length; i++) this.send(pieces[i]!, i === pieces.length - 1 ? onWritten : undefined);
     socket.uncork();
-    if (this.allowedBytes !== Infinity) this.allow(Infinity);
+    this.onLoggedIn();
+  }
+
+  endMessage(offset: number, isText: boolean): void {
+    this.messageEnds.push({ offset, isText });
+  }
+
+  onLoggedIn(): void {
+    if (this.allowedBytes !== Infinity && this.isOpen) this.allow(Infinity);
   }
 
   /** The remaining messages of the current read are still passed on. */
@@ -118,6 +127,22 @@ export class WebSocketClient implements ClientSocket {
 
   private get isOpen(): boolean {
     return this.webSocket.readyState === this.webSocket.OPEN;
+  }
+
+  /** Cuts a piece at the ends of messages. A message that continues in the next piece is sent in fragments. */
+  private send(piece: Buffer, onWritten: (() => void) | undefined): void {
+    const { webSocket, messageEnds } = this;
+    const offset = this.writtenBytes;
+    this.writtenBytes += piece.length;
+    for (let start = 0; start < piece.length; ) {
+      const message = messageEnds.peek();
+      const messageEnd = message === null ? piece.length : message.offset - offset;
+      const end = Math.min(messageEnd, piece.length);
+      if (end === messageEnd) messageEnds.shift();
+      const options = { binary: message?.isText !== true, fin: end === messageEnd };
+      webSocket.send(piece.subarray(start, end), options, end === piece.length ? onWritten : undefined);
+      start = end;
+    }
   }
 
   private attach({ idleMs, prefix }: WebSocketEndpoint): void {
@@ -147,7 +172,7 @@ export class WebSocketClient implements ClientSocket {
 
   private onMessage(data: Buffer, isBinary: boolean): void {
     if (this.isEnded) return;
-    if (isBinary || this.isText) {
+    if (isBinary || this.acceptsText) {
       if (data.length > 0) this.listener?.onData(data);
       return;
     }

@@ -1,0 +1,161 @@
+/**
+ * A client that has logged in. It passes each frame to the part that executes it, and releases these parts when the
+ * connection ends.
+ *
+ *   StompConnection -> Publishing -> exchange -> queues -> Subscriptions -> MessageWriter -> Outbox
+ *                      Transactions      Receipts
+ */
+import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
+import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
+import {
+  ChannelCounters,
+  type ClientConnection,
+  type ConnectionCounters,
+  type ConnectionStatus,
+  type OpenChannel,
+} from '../../../broker/front-end.ts';
+import type { Identity, Session } from '../../../broker/session.ts';
+import { CHANNEL_NUMBER, type StompContext } from '../context.ts';
+import { subscribe, unsubscribe } from '../delivery/subscribing.ts';
+import { Subscriptions } from '../delivery/subscriptions.ts';
+import type { Headers } from '../mapping/header-values.ts';
+import { Publishing } from '../publishing/publishing.ts';
+import { Transactions } from '../publishing/transactions.ts';
+import type { StompConnection } from './connection.ts';
+import type { Terms } from './login.ts';
+import { Receipts } from './receipts.ts';
+import { channelStatus, connectionStatus } from './status.ts';
+
+const COMMANDS = 'SEND, SUBSCRIBE, UNSUBSCRIBE, ACK, NACK, BEGIN, COMMIT, ABORT or DISCONNECT';
+
+export class StompClient implements ClientConnection {
+  readonly context: StompContext;
+  readonly connection: StompConnection;
+  readonly session: Session;
+  readonly terms: Terms;
+  readonly mechanism: string;
+  readonly connectedAtMs: number;
+  readonly channel: OpenChannel = {
+    number: CHANNEL_NUMBER,
+    counters: new ChannelCounters(),
+    status: () => channelStatus(this),
+  };
+  readonly receipts: Receipts;
+  readonly publishing: Publishing;
+  readonly transactions: Transactions;
+  readonly subscriptions: Subscriptions;
+  private isLeaving = false;
+  private released: Promise<void> | null = null;
+
+  constructor(connection: StompConnection, session: Session, terms: Terms, mechanism: string) {
+    this.context = connection.context;
+    this.connection = connection;
+    this.session = session;
+    this.terms = terms;
+    this.mechanism = mechanism;
+    this.connectedAtMs = this.context.node.broker.clock.wallMs();
+    this.receipts = new Receipts(connection, this.channel.counters);
+    this.publishing = new Publishing(this);
+    this.transactions = new Transactions(this);
+    this.subscriptions = new Subscriptions(this);
+  }
+
+  /**
+   * Executes a frame. Returns null if that is complete. Hot path.
+   * @throws StompError, Refusal; Undecided, after which the call can be repeated
+   */
+  execute(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
+    const { command, headers } = head;
+    if (command === 'SEND') return this.publishing.send(head, bytes, start, end);
+    if (command === 'DISCONNECT') return this.leave(headers.get('receipt') ?? null);
+    const work = this.request(command, headers);
+    const receipt = headers.get('receipt');
+    if (receipt === undefined) return work;
+    if (work !== null) return work.then(() => this.receipts.add(receipt, command === 'COMMIT'));
+    this.receipts.add(receipt, false);
+    return null;
+  }
+
+  private request(command: string, headers: Headers): Promise<void> | null {
+    switch (command) {
+      case 'ACK':
+      case 'NACK':
+        return this.subscriptions.acknowledge(headers, command === 'ACK');
+      case 'SUBSCRIBE':
+        return subscribe(this, headers);
+      case 'UNSUBSCRIBE':
+        return unsubscribe(this, headers);
+      case 'BEGIN':
+        return this.transactions.begin(headers);
+      case 'COMMIT':
+        return this.transactions.commit(headers);
+      case 'ABORT':
+        return this.transactions.abort(headers);
+      case 'CONNECT':
+      case 'STOMP':
+        throw new StompError('Illegal command', `the client is connected, expected ${COMMANDS}`, true);
+      default:
+        throw new StompError('Bad command', `command ${quoted(command)}, expected ${COMMANDS}`);
+    }
+  }
+
+  /** Ends the connection after the last complete frame. Many clients send and then close without waiting. */
+  onInputEnd(): void {
+    const { input } = this.connection;
+    this.publishing.wake();
+    if (this.isLeaving || !input.isParsing) return;
+    const rest = input.parser.bufferedBytes === 0 ? '' : `; a frame of ${input.parser.bufferedBytes} bytes had no end`;
+    this.connection.warn(`connection lost: ${input.endCause}${rest}`);
+    void this.leave(null);
+  }
+
+  /** The receipt of DISCONNECT means that all messages are confirmed, and that exclusive queues are deleted. */
+  private async leave(receipt: string | null): Promise<void> {
+    const { connection } = this;
+    this.isLeaving = true;
+    this.subscriptions.stop();
+    if (connection.input.endCause === null) {
+      this.context.node.log.info(`${this.identity.connectionName}: closed by the client`);
+    }
+    await this.receipts.whenSent();
+    await this.release();
+    if (receipt !== null) this.receipts.add(receipt, true);
+    connection.end();
+  }
+
+  /** Resolves when the queues have the unacknowledged messages back. Later calls have no further effect. */
+  release(): Promise<void> {
+    this.released ??= new Promise((resolve) => {
+      const { broker, endings } = this.context.node;
+      broker.connections.remove(this);
+      this.publishing.close();
+      this.receipts.close();
+      this.transactions.close();
+      this.subscriptions.stop();
+      endings.begin(this.subscriptions, () => resolve(this.session.close()));
+    });
+    return this.released;
+  }
+
+  // ClientConnection.
+
+  get identity(): Identity {
+    return this.session.identity;
+  }
+
+  get counters(): ConnectionCounters {
+    return this.connection.counters;
+  }
+
+  status(): ConnectionStatus {
+    return connectionStatus(this);
+  }
+
+  *channels(): IterableIterator<OpenChannel> {
+    yield this.channel;
+  }
+
+  close(text: string): void {
+    this.connection.fail(new StompError('connection_forced', text, true));
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * Translates between the headers of SEND and MESSAGE, and the properties of AMQP. Headers that are not properties become
+ * AMQP headers with a text as their value. Pure.
+ *
+ * Source: the behaviour of RabbitMQ's STOMP plugin.
+ */
+import type { FieldTable, FieldValue } from '../../../../proto/amqp091/field-table.ts';
+import { decodeProperties, encodeProperties } from '../../../../proto/amqp091/properties.ts';
+import { invalidHeader, quoted, StompError } from '../../../../proto/stomp/errors.ts';
+import type { StompVersion } from '../../../../proto/stomp/frame-head.ts';
+import { headerLine } from '../../../../proto/stomp/frame-writer.ts';
+import { replyDestinationOf } from './destination.ts';
+import { type Headers, integerHeader, isShort, SHORT_TEXT_BYTES_MAX, shortHeader } from './header-values.ts';
+
+const PERSISTENT = 2;
+/** The headers that are properties, other than `persistent` and `reply-to`. */
+const PROPERTIES = [
+  ['content-type', 'contentType'],
+  ['content-encoding', 'contentEncoding'],
+  ['priority', 'priority'],
+  ['correlation-id', 'correlationId'],
+  ['expiration', 'expiration'],
+  ['amqp-message-id', 'messageId'],
+  ['timestamp', 'timestamp'],
+  ['type', 'type'],
+  ['user-id', 'userId'],
+  ['app-id', 'appId'],
+] as const;
+const NOT_AMQP_HEADERS = new Set([...PROPERTIES.map(([name]) => name), 'persistent', 'reply-to', 'destination']);
+/** The broker writes these into MESSAGE. A publisher must not forge them. */
+const DELIVERY_HEADERS = ['subscription', 'destination', 'message-id', 'ack', 'redelivered', 'content-length'];
+
+/**
+ * Returns the encoded properties of a SEND.
+ * @param replyQueue replaces the header `reply-to`
+ * @throws StompError
+ */
+export function propertiesOf(headers: Headers, replyQueue: string | null): Buffer {
+  const messageId = headers.get('message-id');
+  if (messageId !== undefined)
+    throw invalidHeader('message-id', messageId, 'amqp-message-id: the broker sets message-id');
+  const table: [string, FieldValue][] = [];
+  for (const [name, value] of headers) {
+    if (NOT_AMQP_HEADERS.has(name)) continue;
+    if (!isShort(name)) {
+      throw new StompError('Invalid header', `name ${quoted(name)}, expected at most ${SHORT_TEXT_BYTES_MAX} bytes`);
+    }
+    table.push([name, { t: 'S', v: value }]);
+  }
+  return encodeProperties({
+    contentType: shortHeader(headers, 'content-type'),
+    contentEncoding: shortHeader(headers, 'content-encoding'),
+    headers: table,
+    deliveryMode: headers.get('persistent')?.toLowerCase() === 'true' ? PERSISTENT : null,
+    priority: integerHeader(headers, 'priority', 255),
+    correlationId: shortHeader(headers, 'correlation-id'),
+    replyTo: replyQueue ?? shortHeader(headers, 'reply-to'),
+    expiration: shortHeader(headers, 'expiration'),
+    messageId: shortHeader(headers, 'amqp-message-id'),
+    timestamp: timestampOf(headers.get('timestamp')),
+    type: shortHeader(headers, 'type'),
+    userId: shortHeader(headers, 'user-id'),
+    appId: shortHeader(headers, 'app-id'),
+  });
+}
+
+/** Returns the header lines of a MESSAGE for the properties in `bytes[start, end)`. */
+export function headerLinesOf(bytes: Buffer, start: number, end: number, version: StompVersion): string {
+  const properties = decodeProperties(bytes, start, end);
+  const { deliveryMode, replyTo } = properties;
+  let lines = deliveryMode === null ? '' : `persistent:${deliveryMode === PERSISTENT}\n`;
+  if (replyTo !== null) lines += headerLine('reply-to', replyDestinationOf(replyTo), version);
+  for (const [name, field] of PROPERTIES) {
+    const value = properties[field];
+    if (value !== null) lines += headerLine(name, String(value), version);
+  }
+  return lines + linesOfTable(properties.headers ?? [], version);
+}
+
+/** Arrays and tables have no form as a header, and are left out. */
+function linesOfTable(table: FieldTable, version: StompVersion): string {
+  let lines = '';
+  for (const [name, value] of table) {
+    // A client trusts `user-id`, because the broker checks that property.
+    if (name === '' || name === 'user-id' || DELIVERY_HEADERS.includes(name)) continue;
+    if (value.t === 'A' || value.t === 'F' || value.t === 'V' || value.t === 'x') continue;
+    lines += headerLine(name, String(value.t === 'D' ? value.v / 10 ** value.scale : value.v), version);
+  }
+  return lines;
+}
+
+/** Some clients send nanoseconds, which exceed the safe integers. */
+function timestampOf(value: string | undefined): string | null {
+  if (value === undefined || /^\d{1,19}$/.test(value)) return value ?? null;
+  throw invalidHeader('timestamp', value, 'a whole number of seconds since 1970');
+}
