@@ -35,9 +35,9 @@ const all = {
     run: (world) => inLoops(world, () => send(world, '?ack_timeout=0.5')),
   },
   'guessed-tokens': {
-    what: '8 clients acknowledge 10,000 invented tokens per request',
+    what: '8 clients acknowledge 1,000 invented tokens per request',
     run(world) {
-      const tokens = Array.from({ length: 10_000 }, (_, i) => `${i}.${'A'.repeat(22)}.${i}.1`);
+      const tokens = Array.from({ length: 1000 }, (_, i) => `${i}.${'A'.repeat(22)}.${i}.1`);
       const body = JSON.stringify({ tokens });
       return inLoops(world, () => send(world, '/ack', { method: 'POST', body }));
     },

@@ -1,12 +1,10 @@
 /** Who may consume and acknowledge over HTTP: logins, permissions, tokens of other users, and pages of other sites. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
+import { AuthServer } from '../access/support/auth-server.ts';
+import { TestSigner } from '../access/support/tokens.ts';
 import { waitFor } from '../support/wait-for.ts';
-import { ConsumeClient, seen } from './support/client.ts';
+import { seen } from './support/client.ts';
 import { startConsumeNode } from './support/node.ts';
 
 const config = {
@@ -108,21 +106,30 @@ test('a page of another site cannot use a remembered password to take or settle 
 });
 
 test('an external backend decides about vhost and queue', async (t) => {
-  const backend = createServer(async (request, response) => {
-    const fields = new URLSearchParams(request.url?.split('?')[1] ?? (await text(request)));
-    const isAllowed = fields.get('username') !== 'stranger' || request.url?.startsWith('/user') === true;
-    response.end(isAllowed && fields.get('name') !== 'q2' ? 'allow' : 'deny');
-  }).listen(0, '127.0.0.1');
-  await once(backend, 'listening');
-  t.after(() => void backend.close().closeAllConnections());
-  const url = `http://127.0.0.1:${(backend.address() as AddressInfo).port}`;
-  const paths = ['user', 'vhost', 'resource', 'topic'].map((name) => [`auth_http.${name}_path`, `${url}/${name}`]);
-  const backends = { 'auth_backends.1': 'internal', 'auth_backends.2': 'http', ...Object.fromEntries(paths) };
+  const backend = await AuthServer.start();
+  t.after(() => backend.stop());
+  backend.answer = (question) => (/\/vhost.*stranger|name=q2/.test(question) ? 'deny' : 'allow');
+  const backends = { ...backend.settings(), 'auth_backends.1': 'internal', 'auth_backends.2': 'http' };
   const own = await startConsumeNode(t, { config: backends });
   const [allowed, denied] = [await own.queueWith(['a']), await own.queueWith(['b'])];
   const messages = await allowed.as({ user: 'external' }).poll();
   assert.deepEqual(seen(messages), ['a']);
   assert.equal((await allowed.as({ user: 'external' }).ack(...messages)).status, 204);
   assert.equal((await denied.as({ user: 'external' }).tryPoll()).status, 401);
-  assert.equal((await new ConsumeClient(own.api.port, allowed.name, { user: 'stranger' }).tryPoll()).status, 401);
+  assert.equal((await allowed.as({ user: 'stranger' }).tryPoll()).status, 401);
+});
+
+test('an OAuth 2 token needs only the read scope, and its stream ends when it expires', async (t) => {
+  const signer = new TestSigner();
+  const own = await startConsumeNode(t, { config: { ...signer.settings, 'auth_backends.2': 'internal' } });
+  const { client, name } = await own.queueWith(['a']);
+  const exp = Math.floor(Date.now() / 1000) + 3600;
+  assert.equal((await client.tryPoll({ access_token: await signer.sign({ scope: 'mq.read:*/other' }) })).status, 401);
+  const token = await signer.sign({ scope: `mq.read:*/${name}`, exp });
+  const stream = await client.stream({ access_token: token });
+  const body = { token: (await stream.next()).token };
+  const headers = { authorization: `Bearer ${token}` };
+  assert.equal((await own.api.request('POST', `${client.path}/ack`, body, headers)).status, 204);
+  t.mock.method(Date, 'now', () => exp * 1000);
+  assert.notEqual(await stream.ended(), null);
 });

@@ -54,6 +54,23 @@ test('any node settles the deliveries of any other node, for their user only', a
   successor.close();
 });
 
+test('consumers work during a disk alarm, and end on every node when their login is revoked', async (t) => {
+  const { count } = await quorumQueue(t, 'alarm', ['a']);
+  await api.ok('PUT', '/api/users/revoked', { password: 'pw', tags: '' });
+  await api.ok('PUT', '/api/permissions/%2F/revoked', { configure: '', write: '', read: '.*' });
+  const client = new ConsumeClient(third.ports.management, 'alarm', { user: 'revoked', password: 'pw' });
+  const alarmStatus = async () => (await api.request('GET', '/api/health/checks/alarms')).status;
+  await control(third, 'set_disk_free_limit', '1000000GB');
+  await eventually(503, alarmStatus);
+  const stream = await client.stream(LONG);
+  await client.ackPatiently(await stream.next());
+  await eventually(0, count);
+  await control(third, 'set_disk_free_limit', '1MB');
+  await eventually(200, alarmStatus);
+  await control(second, 'revoke_login', 'revoked');
+  assert.equal((await stream.ended())?.reason, "the login of user 'revoked' was revoked");
+});
+
 test('a node in maintenance mode requeues its deliveries and takes no consumers, but passes on acks', async (t) => {
   const { clients, count } = await quorumQueue(t, 'drained', ['a']);
   const [a, , c] = clients;
@@ -89,13 +106,13 @@ test('when the leader is killed, other consumers continue, and they get the mess
   await b.ackPatiently(...polled);
   await c.ackPatiently(...held);
   const received = new Set([...polled, ...held].map(({ payload }) => payload));
-  while ((await count()) !== 0) {
+  await eventually([new Set(texts), 0], async () => {
     const messages = stream.messages.splice(0);
     assert.ok(!stream.isClosed);
     for (const { payload } of messages) received.add(payload);
     await c.ackPatiently(...messages);
-  }
-  assert.deepEqual(received, new Set(texts));
+    return [received, await count()];
+  });
   stream.close();
 
   // A queue without replicas is unavailable until its node returns.

@@ -216,7 +216,7 @@ test('invalid requests get an explanation and take no message', async () => {
     [{ token: 1 }, 'token: expected a string'],
     [{ tokens: token }, 'tokens: expected a list of strings'],
     [{ tokens: [token, `${token}x`] }, 'token 2 is malformed: expected the field token of a message'],
-    [{ tokens: Array.from({ length: 10_001 }, () => token) }, 'tokens: expected at most 10000'],
+    [{ tokens: Array.from({ length: 1001 }, () => token) }, 'tokens: expected at most 1000'],
     [{ token, requeue: 'no' }, 'requeue: expected true or false'],
   ] as const;
   for (const [body, reason] of bodies) {

@@ -1,7 +1,8 @@
 /** The management API and the Prometheus endpoints with TLS and behind a proxy. */
 import assert from 'node:assert/strict';
-import { get as getPlain } from 'node:http';
+import { get as getPlain, type IncomingMessage } from 'node:http';
 import { get as getSecure, type RequestOptions } from 'node:https';
+import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
 import { managementPorts, prometheusPorts } from '../../node/management/http/ports.ts';
@@ -78,3 +79,18 @@ for (const [scheme, prefix] of [
     await assert.rejects(statusOf(`${scheme}://127.0.0.1:${portOf(scheme)}/api/whoami`));
   });
 }
+
+test('an event stream over HTTPS is listed as a connection with TLS', async (t) => {
+  const { portOf } = await startTlsNode(t, listener('management.ssl'));
+  const send = (method: string, path: string) =>
+    new Promise<IncomingMessage>((resolve, reject) => {
+      const headers = { accept: 'text/event-stream' };
+      const options = { ...clientOptions(null), method, headers, auth: 'guest:guest', agent: false };
+      getSecure(`https://127.0.0.1:${portOf('https')}/api/${path}`, options, resolve).on('error', reject);
+    });
+  (await send('PUT', 'queues/%2F/q')).resume();
+  const stream = await send('GET', 'consume/%2F/q');
+  const connections = await json(await send('GET', 'connections?columns=protocol,ssl,ssl_protocol'));
+  stream.destroy();
+  assert.deepEqual(connections, [{ protocol: 'HTTP event stream', ssl: true, ssl_protocol: 'tlsv1.3' }]);
+});

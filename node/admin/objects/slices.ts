@@ -5,8 +5,22 @@ const SLICE_MS = 2;
 /** Items that are processed between two readings of the clock. */
 const STEP_COUNT = 250;
 
+/** Returns a wait for `Slices` that resumes one caller per turn, so that many callers do not make the turns long. */
+export function takingTurns(): () => Promise<void> {
+  let last = Promise.resolve();
+  return () => {
+    last = last.then(() => nextTurn());
+    return last;
+  };
+}
+
 export class Slices {
+  private readonly wait: () => Promise<void>;
   private endsMs = performance.now() + SLICE_MS;
+
+  constructor(wait: () => Promise<void> = nextTurn) {
+    this.wait = wait;
+  }
 
   get isOver(): boolean {
     return performance.now() >= this.endsMs;
@@ -15,7 +29,7 @@ export class Slices {
   /** Waits for the next turn of the event loop if the current slice is over. */
   async pause(): Promise<void> {
     if (!this.isOver) return;
-    await nextTurn();
+    await this.wait();
     this.endsMs = performance.now() + SLICE_MS;
   }
 

@@ -6,7 +6,7 @@
  */
 import type { PayloadEncoding } from '../../admin/messages/content.ts';
 import { deliveryFields, messageJson, messageJsonPieces, PIECE_BYTES } from '../../admin/messages/message-json.ts';
-import { Slices } from '../../admin/objects/slices.ts';
+import type { Slices } from '../../admin/objects/slices.ts';
 import type { Refusal } from '../../broker/refusal.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { tokenText } from './tokens.ts';
@@ -25,10 +25,13 @@ const EVENTS: Framing = { first: 'data: ', before: 'data: ', after: '\n\n' };
 const LIST: Framing = { first: '', before: ',', after: '' };
 
 /** Writes a comment whenever the consumer is woken without a delivery. */
-export async function* eventStream(consumer: HttpConsumer, encoding: PayloadEncoding): AsyncGenerator<Buffer> {
+export async function* eventStream(
+  consumer: HttpConsumer,
+  encoding: PayloadEncoding,
+  turn: Slices,
+): AsyncGenerator<Buffer> {
   const { prefetch, ackTimeoutMs } = consumer.terms;
   const terms = JSON.stringify({ prefetch, ack_timeout: ackTimeoutMs / 1000 });
-  const turn = new Slices();
   yield counted(consumer, `retry: ${RETRY_MS}\nid: ${consumer.id}\nevent: subscribed\ndata: ${terms}\n\n`);
   while (!consumer.isEnded) {
     if (consumer.next === null) await consumer.changed();
@@ -44,9 +47,13 @@ export async function* refusedStream(refusal: Refusal): AsyncGenerator<Buffer> {
 }
 
 /** @param consumer has cancelled its subscription */
-export async function* messageList(consumer: HttpConsumer, encoding: PayloadEncoding): AsyncGenerator<Buffer> {
+export async function* messageList(
+  consumer: HttpConsumer,
+  encoding: PayloadEncoding,
+  turn: Slices,
+): AsyncGenerator<Buffer> {
   yield counted(consumer, '[');
-  yield* unsentMessages(consumer, LIST, encoding, new Slices());
+  yield* unsentMessages(consumer, LIST, encoding, turn);
   yield counted(consumer, ']');
 }
 

@@ -2,6 +2,7 @@
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../access/access.ts';
 import { within } from '../../admin/messages/waiting.ts';
+import { Slices, takingTurns } from '../../admin/objects/slices.ts';
 import { SHUTDOWN_TEXT } from '../../broker/front-end.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
@@ -33,6 +34,7 @@ export class HttpConsumers implements HttpConsuming {
   private readonly polls = new Map<string, Set<HttpConsumer>>();
   /** The ends of the responses in progress. */
   private readonly responses = new Set<Promise<boolean>>();
+  private readonly nextTurn = takingTurns();
   private lastNumber = 0;
   private isStopped = false;
 
@@ -46,7 +48,7 @@ export class HttpConsumers implements HttpConsuming {
     try {
       const consumer = await this.subscribe(request, 'stream');
       this.keepAlive(consumer, request);
-      return eventStream(consumer, request.encoding);
+      return eventStream(consumer, request.encoding, new Slices(this.nextTurn));
     } catch (error) {
       const isTemporary = error instanceof Refusal && (error.kind === 'unavailable' || error.kind === 'limit-reached');
       if (isTemporary && lastEventId !== null) return refusedStream(error);
@@ -68,7 +70,7 @@ export class HttpConsumers implements HttpConsuming {
     }
     while (!isCancelled && consumer.state !== 'released') await consumer.changed();
     if (consumer.refusal !== null) throw consumer.refusal;
-    return messageList(consumer, request.encoding);
+    return messageList(consumer, request.encoding, new Slices(this.nextTurn));
   }
 
   async settle(access: QueueAccess, tokens: readonly string[], outcome: Outcome): Promise<Settlement> {

@@ -16,7 +16,7 @@ const EVENT_STREAM = 'text/event-stream';
 /** Shorter than the time-outs of common proxies. */
 const DEFAULT_WAIT_MS = 20_000;
 const WAIT_MS_MAX = 300_000;
-const TOKENS_MAX = 10_000;
+const TOKENS_MAX = 1000;
 /** Proxies must neither cache a response nor collect it, for example to compress it. */
 const UNBUFFERED = { 'cache-control': 'no-store, no-transform', 'x-accel-buffering': 'no' };
 
