@@ -13,8 +13,7 @@ const all = {
   'unread-streams': {
     what: '600 event streams with prefetch 1,000 on 100,000 messages of 1 KB; none is read',
     async run(world) {
-      await fill(world, 'http', 100_000, 1000);
-      await world.begin();
+      await prepare(world, 100_000, 1000);
       const statuses = new Statuses();
       for (let i = 0; i < 600; i++) statuses.add((await begin(world, 'prefetch=1000', events)).status);
       await delay(world.untilMs - performance.now());
@@ -62,10 +61,16 @@ class Statuses {
   }
 }
 
+/** The first request loads the code of the API, which is not measured. */
+async function prepare(world, count, bodyBytes) {
+  await fill(world, 'http', count, bodyBytes);
+  await send(world, '?ack_timeout=0.1');
+  await world.begin();
+}
+
 /** @param request resolves with the status of its response */
 async function inLoops(world, request) {
-  await fill(world, 'http', 10_000);
-  await world.begin();
+  await prepare(world, 10_000, 100);
   const statuses = new Statuses();
   let count = 0;
   const loop = async () => {
