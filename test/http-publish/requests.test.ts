@@ -133,10 +133,10 @@ test('a refused request gets a status and an explanation, and publishes nothing'
     [400, /user_id property/, path, 'body=x&user_id=other', FORM],
     [400, /type: expected at most 255/, path, `body=x&type=${'t'.repeat(256)}`, FORM],
     [400, /headers: expected a JSON object/, path, 'body=x&headers=[]', FORM],
-    [400, /headers: expected a JSON object/, path, `body=x&headers={"a":${deep}}`, FORM],
+    [400, /headers: not_json: nested deeper/, path, `body=x&headers={"a":${deep}}`, FORM],
     [400, /headers: expected a JSON object/, path, `body=x&headers={"${'n'.repeat(256)}":1}`, FORM],
-    [400, /headers: expected finite/, path, 'body=x&headers={"a":1e999}', FORM],
-    [400, /invalid JSON/, path, '{', JSON_TYPE],
+    [400, /headers: not_json: a number is too large/, path, 'body=x&headers={"a":1e999}', FORM],
+    [400, /not_json/, path, '{', JSON_TYPE],
     [400, /unknown field 'id'.*raw=true/, path, '{"body":"x","id":1}', JSON_TYPE],
     [400, /body: expected a string/, path, '{"body":{}}', JSON_TYPE],
     [400, /invalid multipart/, path, multipart([['body', 'x']]).subarray(0, -9), MULTIPART],
@@ -170,6 +170,13 @@ test('pipelined requests are published and answered in order, up to a limit', as
   const flood = new RawHttp(port, request('x', pathOf('amq.direct', 'k')).repeat(4 * WAITING_MAX));
   assert.ok((await flood.closed()).length < 4 * WAITING_MAX);
   assert.deepEqual(await takeAll(channel, 'pipelined'), ['1', '2', '3']);
+});
+
+test('a body in chunks of very different sizes arrives in order', async () => {
+  const chunks = Array.from({ length: 2000 }, (_, i) => String(i % 10).repeat(i % 700 === 699 ? 5000 : 1));
+  const encoded = [...chunks, ''].map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join('');
+  const client = new RawHttp(port, headOf(await queue('chunks'), 'transfer-encoding: chunked') + encoded);
+  assert.deepEqual([await client.answers(), await takeAll(channel, 'chunks')], [[204], [chunks.join('')]]);
 });
 
 test('an incomplete or malformed request publishes nothing', async () => {

@@ -61,7 +61,7 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
   private begin(call: Call): void {
     this.current = call;
     this.restartTimeLimit();
-    call.begin();
+    this.context.arrivals.begin(call);
   }
 
   restartTimeLimit(): void {

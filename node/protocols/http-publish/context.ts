@@ -3,6 +3,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { MessageTime } from '../../../proto/base/clock.ts';
 import type { HttpPublishSettings } from '../../config/settings/http-publish.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
+import type { Arrivals } from './arrivals.ts';
 import type { Stats } from './stats.ts';
 
 export interface HttpPublishContext {
@@ -10,6 +11,7 @@ export interface HttpPublishContext {
   readonly settings: HttpPublishSettings;
   readonly view: MetadataView;
   readonly time: MessageTime;
+  readonly arrivals: Arrivals;
   readonly stats: Stats;
   /** Increases with every change of an internal user. Connections then check their credentials again. */
   usersVersion: number;

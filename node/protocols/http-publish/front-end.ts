@@ -13,11 +13,13 @@ import { httpPublishSettingsOf } from '../../config/settings/http-publish.ts';
 import type { Acceptor } from '../accept/acceptor.ts';
 import type { HttpService, ServiceParts } from '../ports/service.ts';
 import type { TimerHandle } from '../timers.ts';
+import { Arrivals } from './arrivals.ts';
 import { Call } from './call.ts';
 import { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { badRequest, HttpRefusal } from './http-refusal.ts';
 import { peerOf } from './peer.ts';
+import { MergingRequest } from './request/merging-request.ts';
 import { Stats } from './stats.ts';
 
 /** Limit of the request line and all headers together. */
@@ -34,14 +36,20 @@ export class HttpPublishFrontEnd implements HttpService {
 
   constructor({ context: node, values, metadata, time }: ServiceParts) {
     const settings = httpPublishSettingsOf(values);
-    this.context = { node, settings, view: metadata.view, time, stats: new Stats(), usersVersion: 0 };
+    const arrivals = new Arrivals(node.broker.clock);
+    this.context = { node, settings, view: metadata.view, time, arrivals, stats: new Stats(), usersVersion: 0 };
     metadata.subscribe({
       onChanges: (changes) => {
         if (changes.some(({ table }) => table === 'users')) this.context.usersVersion++;
       },
     });
     // The connections have their own deadlines, and write every answer themselves.
-    this.http = createServer({ maxHeaderSize: HEADER_BYTES_MAX, keepAliveTimeout: 0, requireHostHeader: false });
+    this.http = createServer({
+      IncomingMessage: MergingRequest,
+      maxHeaderSize: HEADER_BYTES_MAX,
+      keepAliveTimeout: 0,
+      requireHostHeader: false,
+    });
     this.http.on('request', (request, response) => this.onRequest(request, response, false));
     this.http.on('checkContinue', (request, response) => this.onRequest(request, response, true));
     this.http.on('checkExpectation', (request, response) => this.onRequest(request, response, false));
@@ -57,6 +65,7 @@ export class HttpPublishFrontEnd implements HttpService {
       connection.onClosed();
       leave();
     });
+    this.context.arrivals.onConnection();
     this.timer ??= this.context.node.timers.after(CHECK_MS, this.check);
     this.http.emit('connection', socket);
     socket.resume();

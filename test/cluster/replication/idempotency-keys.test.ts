@@ -2,11 +2,17 @@
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 import { test } from 'node:test';
+import { answerJoin } from '../../../cluster/replication/diff-sync.ts';
 import { PublisherTable } from '../../../cluster/replication/publisher-table.ts';
+import { Replica } from '../../../cluster/replication/replica.ts';
 import { LastSequences } from '../../../proto/entry/last-sequences.ts';
 import { Operation, type PublisherRow } from '../../../proto/entry/operation.ts';
 import { KEY_MINUTES, KEYS_MAX, keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
+import { decodeFrame, ReplicationKind } from '../../../proto/peer/replication-frames.ts';
+import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
+import { MemoryReplicaStore } from '../../../storage/replicas/memory-replica-store.ts';
 import { Random } from '../../fuzz/core/random.ts';
+import { turnQueue } from '../../storage/support.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 const NOW_MINUTES = Date.UTC(2030, 0) / 60_000;
@@ -40,6 +46,23 @@ test('a full table forgets its oldest key but no publisher, and a truncation res
   assert.deepEqual(positions(), [0, -1, 2, KEYS_MAX + 1]);
   table.truncate(KEYS_MAX);
   assert.deepEqual(positions(), [0, 1, 2, -1]);
+});
+
+test('a diff sync transfers a full table, although it does not fit into one frame', () => {
+  const turn = turnQueue();
+  const replica = new Replica(1, new MemoryReplicaStore(turn, new MemoryMessageStore(turn)), 0);
+  const rows = Array.from({ length: KEYS_MAX }, (_, position) => {
+    const [publisherId, sequence] = keyOf(position);
+    return { publisherId, sequence, position };
+  });
+  replica.publishers.replace(rows);
+  const head = { kind: ReplicationKind.join, queueId: 1, epoch: 1, session: 1, incarnation: 1, assignment: 1 };
+  const join = { ...head, metadataIndex: 1, last: -1, watermark: -1, hasHoles: false, isSyncOpen: true, history: [] };
+  const frames = answerJoin(replica, join, false).frames.map(decodeFrame);
+  assert.deepEqual(
+    frames.flatMap((frame) => (frame.kind === ReplicationKind.sync ? frame.publishers : [])),
+    rows,
+  );
 });
 
 test('after truncations and restarts, the table and its stored rows equal those of a replica that had none', () => {

@@ -11,6 +11,7 @@ import { encodeProperties, NO_PROPERTIES, type Properties } from '../../../../pr
 import { fieldTable } from '../../../admin/plain-table.ts';
 import { isReadable } from '../../../broker/readable-properties.ts';
 import { badRequest } from '../http-refusal.ts';
+import { jsonObjectOf } from './json.ts';
 
 export interface Content {
   /** As in an AMQP content header. */
@@ -93,21 +94,13 @@ function integerOf(name: string, value: Buffer, min: number, max: number): numbe
 }
 
 function headersOf(json: Buffer): FieldTable {
+  if (json.length > HEADERS_BYTES_MAX) throw badRequest(HEADERS_EXPECTED);
+  const headers = fieldTable(jsonObjectOf('headers', json));
   try {
-    const object = json.length <= HEADERS_BYTES_MAX && isUtf8(json) ? JSON.parse(json.toString(), finite) : null;
-    if (typeof object === 'object' && object !== null && !Array.isArray(object)) {
-      const headers = fieldTable(object);
-      const encoded = encodeProperties({ headers });
-      if (encoded.length <= HEADERS_BYTES_MAX && isReadable(encoded)) return headers;
-    }
+    const encoded = encodeProperties({ headers });
+    if (encoded.length <= HEADERS_BYTES_MAX && isReadable(encoded)) return headers;
   } catch (error) {
-    // Refusals: not JSON; a name that is too long, or nesting that is too deep.
-    if (!(error instanceof SyntaxError || error instanceof RangeError)) throw error;
+    if (!(error instanceof RangeError)) throw error; // a refusal: a name is too long
   }
   throw badRequest(HEADERS_EXPECTED);
-}
-
-function finite(_name: string, value: unknown): unknown {
-  if (typeof value === 'number' && !Number.isFinite(value)) throw badRequest('headers: expected finite numbers');
-  return value;
 }

@@ -1,10 +1,10 @@
 /** Turns the query string and the body of a request into fields. `Content-Type` selects the format of the body. */
-import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
 import { formParts } from '../../multipart.ts';
 import { badRequest, HttpRefusal, tooLarge } from '../http-refusal.ts';
 import { flagOf, isFieldName } from './content.ts';
 import { FIELDS_MAX, type Fields, readForm, setField } from './form.ts';
+import { jsonObjectOf } from './json.ts';
 
 /** `JSON.parse` cannot be interrupted, and needs many times the memory of its input. */
 export const JSON_BYTES_MAX = 1024 * 1024;
@@ -53,21 +53,9 @@ async function readMultipart(contentType: string, body: Buffer, fields: Fields):
 /** Refuses unknown names, so that a document that was meant as the message is never published in part. */
 function readJson(body: Buffer, fields: Fields): void {
   if (body.length > JSON_BYTES_MAX) throw tooLarge('the JSON object', JSON_BYTES_MAX, RAW_HINT);
-  if (!isUtf8(body)) throw badRequest('invalid JSON: expected UTF-8');
-  try {
-    const object: unknown = JSON.parse(body.toString());
-    if (typeof object !== 'object' || object === null || Array.isArray(object)) {
-      throw badRequest(`expected a JSON object with the field 'body'; ${RAW_HINT}`);
-    }
-    for (const [name, value] of Object.entries(object)) {
-      if (!isFieldName(name.replaceAll('-', '_')))
-        throw badRequest(`unknown field '${name.slice(0, 64)}'; ${RAW_HINT}`);
-      if (value !== null) setField(fields, name, Buffer.from(textOf(name, value)));
-    }
-  } catch (error) {
-    // Refusals: not JSON, or nested too deeply.
-    if (error instanceof SyntaxError || error instanceof RangeError) throw badRequest(`invalid JSON: ${error.message}`);
-    throw error;
+  for (const [name, value] of Object.entries(jsonObjectOf('the body of the request', body))) {
+    if (!isFieldName(name.replaceAll('-', '_'))) throw badRequest(`unknown field '${name.slice(0, 64)}'; ${RAW_HINT}`);
+    if (value !== null) setField(fields, name, Buffer.from(textOf(name, value)));
   }
 }
 

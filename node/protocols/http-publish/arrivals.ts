@@ -1,0 +1,53 @@
+/**
+ * Gives new connections priority over requests for a short time.
+ *
+ * Node.js accepts one connection per turn of the event loop, and a turn that serves hundreds of requests takes many
+ * milliseconds. The last of 256 clients that connect to a busy port would wait for a second. So requests are held back
+ * while every turn brings a new connection, which keeps these turns short.
+ */
+import type { Clock } from '../../../proto/base/clock.ts';
+
+/** Longest time for which requests are held back. */
+export const HOLD_MS_MAX = 10;
+
+export interface HeldRequest {
+  begin(): void;
+}
+
+export class Arrivals {
+  private readonly clock: Pick<Clock, 'monotonicMs'>;
+  /** Null while requests begin at once. A connection has at most one request here. */
+  private held: HeldRequest[] | null = null;
+  private hasArrived = false;
+  private untilMs = 0;
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.clock = clock;
+  }
+
+  onConnection(): void {
+    this.hasArrived = true;
+    if (this.held !== null) return;
+    this.held = [];
+    this.untilMs = this.clock.monotonicMs() + HOLD_MS_MAX;
+    setImmediate(this.endTurn);
+  }
+
+  /** Begins a request now, or after the first turn without a new connection. */
+  begin(request: HeldRequest): void {
+    if (this.held === null) request.begin();
+    else this.held.push(request);
+  }
+
+  private readonly endTurn = (): void => {
+    const isBusy = this.hasArrived && this.clock.monotonicMs() < this.untilMs;
+    this.hasArrived = false;
+    if (isBusy) {
+      setImmediate(this.endTurn);
+      return;
+    }
+    const held = this.held ?? [];
+    this.held = null;
+    for (const request of held) request.begin();
+  };
+}
