@@ -27,7 +27,7 @@ const nodesMax = 9;
 const readyWithinMs = 60_000;
 const pollMs = 50;
 // The prefix of the settings of each HTTP listener, by its name in the ready file.
-const httpServices = { management: 'management', prometheus: 'prometheus', webMqtt: 'web_mqtt' };
+const httpServices = { management: 'management', prometheus: 'prometheus', webMqtt: 'web_mqtt', webStomp: 'web_stomp' };
 // Peer ports must stay free while their nodes are down, so they are below the range from which the system assigns
 // ports. The process id separates clusters that start at the same time.
 const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
@@ -135,7 +135,7 @@ async function startAgain(plan, cookieFile) {
 async function reusablePorts({ name }) {
   const { ports } = currentNodes.find(({ nodeName }) => nodeName === name);
   const free = {};
-  for (const service of ['amqp', 'httpPublish', 'mqtt', ...Object.keys(httpServices)]) {
+  for (const service of ['amqp', 'httpPublish', 'mqtt', 'stomp', ...Object.keys(httpServices)]) {
     if (ports[service] && (await isFree(ports[service]))) free[service] = ports[service];
   }
   return free;
@@ -178,7 +178,7 @@ function start(node, plan, cookieFile, ports = {}) {
       `${prefix}.tcp.ip=127.0.0.1`,
       `${prefix}.tcp.port=${ports[service] ?? 0}`,
     ]),
-    `mqtt.listeners.tcp.default=127.0.0.1:${ports.mqtt ?? 0}`,
+    ...['mqtt', 'stomp'].map((service) => `${service}.listeners.tcp.default=127.0.0.1:${ports[service] ?? 0}`),
     // Another program may be a former release, which would refuse these keys.
     ...(values.program === ownProgram
       ? ['warren.http_publish.ip=127.0.0.1', `warren.http_publish.port=${ports.httpPublish ?? 0}`]

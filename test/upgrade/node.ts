@@ -38,6 +38,7 @@ export class UpgradedNode {
       ...Object.fromEntries(peers),
       'listeners.tcp.default': String(place.amqp),
       'mqtt.listeners.tcp.default': '127.0.0.1:0',
+      'stomp.listeners.tcp.default': '127.0.0.1:0',
       'cluster.port': String(place.peer),
       'cluster.interface': '127.0.0.1',
       'distribution.port': '0',

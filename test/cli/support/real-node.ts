@@ -19,6 +19,6 @@ export async function startControlledNode(
   config: StartNodeOptions['config'] = {},
 ): Promise<{ node: StartedNode; control: Control }> {
   const dataDir = temporaryFolder('commands');
-  const node = await startNode({ dataDir, admin: true, mqtt: true, config });
+  const node = await startNode({ dataDir, admin: true, mqtt: true, stomp: true, config });
   return { node, control: controlOf(node.ports.admin, join(dataDir, '.erlang.cookie')) };
 }

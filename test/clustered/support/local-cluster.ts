@@ -22,6 +22,8 @@ export interface LocalNode {
     readonly httpPublish: number;
     readonly mqtt: number;
     readonly webMqtt: number;
+    readonly stomp: number;
+    readonly webStomp: number;
     readonly admin: number;
     readonly management: number;
     readonly prometheus: number;

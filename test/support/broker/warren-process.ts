@@ -49,7 +49,17 @@ export class WarrenProcess {
     pid: 0,
     nodeName: '',
     cookieFile: '',
-    ports: { amqp: 0, httpPublish: 0, mqtt: 0, webMqtt: 0, admin: 0, management: 0, prometheus: 0 },
+    ports: {
+      amqp: 0,
+      httpPublish: 0,
+      mqtt: 0,
+      webMqtt: 0,
+      stomp: 0,
+      webStomp: 0,
+      admin: 0,
+      management: 0,
+      prometheus: 0,
+    },
   };
   private said = '';
 
@@ -156,6 +166,8 @@ export interface Ready {
     readonly httpPublish: number;
     readonly mqtt: number;
     readonly webMqtt: number;
+    readonly stomp: number;
+    readonly webStomp: number;
     readonly admin: number;
     readonly management: number;
     readonly prometheus: number;
