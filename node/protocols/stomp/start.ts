@@ -20,8 +20,8 @@ export function startStomp({ context: node, values, metadata }: ServiceParts): P
     settings: { ...configured, frameBytesMax },
     async hasVhost(name) {
       // The vhost may just have been added through another node.
-      if (metadata.view.get('vhosts', name) === undefined) await metadata.catchUp();
-      return metadata.view.get('vhosts', name) !== undefined;
+      if (metadata.view.get('vhosts', name) === null) await metadata.catchUp();
+      return metadata.view.get('vhosts', name) !== null;
     },
   };
   return {
