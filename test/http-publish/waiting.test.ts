@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LocalQueue } from '../../node/broker/queue/local-queue.ts';
 import { PublishOutcome, type PublishSink } from '../../node/broker/queue/queue.ts';
+import { startNode } from '../../node/index.ts';
 import { PENDING_BYTES_MAX } from '../../node/protocols/http-publish/client.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
@@ -28,7 +29,7 @@ function holdPublishes(context: TestContext) {
 
 test('slow clients and missing confirms end at their time limits', async (context) => {
   const { port, queue, http } = await startHttpNode(context, {
-    'warren.http_publish.request_timeout': 1000,
+    'warren.http_publish.request_timeout': 2000,
     'warren.http_publish.idle_timeout': 100,
   });
   const path = await queue('q');
@@ -36,12 +37,13 @@ test('slow clients and missing confirms end at their time limits', async (contex
   const slowBody = new RawHttp(port, `${headOf(path, 'content-length: 2')}a`);
   const slowHeaders = new RawHttp(port, `${headOf('/%2f/amq.direct/k')}POST /%2f/amq.direct/k HTTP/1.1\r\nhost`);
   const { status, text } = await http.post(path, 'x');
-  assert.deepEqual([status, /not confirmed within 1000 ms .* may still arrive/.test(text)], [503, true]);
+  assert.deepEqual([status, /not confirmed within 2000 ms .* may still arrive/.test(text)], [503, true]);
   assert.deepEqual([await slowBody.answers(), await slowHeaders.closed()], [[408], [204]]);
 });
 
 test('a connection without a request is closed after the handshake time', async (context) => {
-  const { node } = await startHttpNode(context, { handshake_timeout: 2000 });
+  const node = await startNode({ httpPublish: true, config: { handshake_timeout: 100 } });
+  context.after(() => node.stop());
   assert.deepEqual(await new RawHttp(node.ports.httpPublish!, 'POST /').closed(), []);
 });
 

@@ -185,13 +185,13 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
 
   /** Closes the connection gracefully. A published message is still answered if its confirm comes soon. */
   close(text: string): void {
-    if (this.isClosing) return;
     if (this.current?.stage === 'published') {
       this.isClosing = true;
       this.setDeadline(LINGER_MS);
       return;
     }
-    this.refuseAndClose(new HttpRefusal(503, `the connection is closed: ${text}`));
+    const isAnswered = this.isClosing && this.current === null;
+    if (!isAnswered) this.refuseAndClose(new HttpRefusal(503, `the connection is closed: ${text}`));
     this.endClient();
   }
 

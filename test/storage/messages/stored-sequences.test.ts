@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SEQUENCES_MAX } from '../../../proto/entry/last-sequences.ts';
 import { IDEMPOTENT_ID_MIN as ID } from '../../../proto/entry/message.ts';
+import { KEY_MINUTES, keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
 import { WriteBatch } from '../../../storage/database/key-value.ts';
 import { keysEnd, Prefix, persistentHead } from '../../../storage/database/message-keys.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
@@ -95,4 +96,25 @@ test('a damaged row stops the start, and is deleted if the operator accepts the 
   await assert.rejects(open(damaged), /a publish may be stored twice/);
   await open(damaged, true);
   await eventually(0, () => rowCount(damaged));
+});
+
+test('an idempotency key survives a restart, and its row is deleted when it has expired', async () => {
+  const keyOf = (byte: number, minute: number) => {
+    const digest = Buffer.alloc(10, byte);
+    return [keyedIdOf(digest), keyedSequenceOf(digest, minute * 60_000)] as const;
+  };
+  const disk = new SimDatabase(setImmediate);
+  const first = await open(disk);
+  for (const key of [keyOf(1, 0), keyOf(2, 0), keyOf(3, 10)]) first.append(...key);
+  await first.stored();
+  const { log, append, stored } = await open(disk);
+  assert.equal(log.hasPublish!(...keyOf(1, KEY_MINUTES)), true);
+  append(...keyOf(1, KEY_MINUTES + 1));
+  await stored();
+  assert.equal(await rowCount(disk), 2);
+  const last = await open(disk);
+  assert.deepEqual(
+    [1, 2, 3].map((byte) => last.log.hasPublish!(...keyOf(byte, KEY_MINUTES + 1))),
+    [true, false, true],
+  );
 });
