@@ -16,7 +16,7 @@ const P99_MS_TARGET = 30;
 const usage = `node bench/http-publish.mjs [options]
   --only LIST      some of form,raw,keyed (all)
   --rounds N       runs of each scenario (3)
-  --warmup S       seconds before each run (2)
+  --warmup S       seconds before each run (5)
   --seconds S      measured seconds per run (10)
   --connections N  (256)
   --size BYTES     of the message body (256)`;
@@ -25,7 +25,7 @@ const { values: options } = parseArgs({
   options: {
     only: { type: 'string', default: 'form,raw,keyed' },
     rounds: { type: 'string', default: '3' },
-    warmup: { type: 'string', default: '2' },
+    warmup: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '10' },
     connections: { type: 'string', default: '256' },
     size: { type: 'string', default: '256' },
