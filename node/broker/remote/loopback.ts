@@ -85,7 +85,7 @@ class LoopbackRequests implements QueueRequests {
   }
 }
 
-/** Answers to publishes that follow each other. */
+/** The pending answer to a run of consecutive publishes. */
 interface PublishedRun {
   readonly queueId: number;
   readonly outcome: number;

@@ -1,4 +1,4 @@
-/** Questions about a queue that wait until its leader has said that it leads. */
+/** Requests to a queue that wait until its leader has confirmed its leadership. */
 import type { HolderId } from '../queue/queue.ts';
 
 interface Parked {

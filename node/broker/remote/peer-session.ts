@@ -69,7 +69,7 @@ export class PeerSession implements QueueSession, FrameSink, Flushable {
     return isOpen;
   }
 
-  /** The link is down: nothing more is sent. */
+  /** Called when the link is down. Nothing is sent afterwards. */
   end(): void {
     this.isEnded = true;
     this.waiting.clear();

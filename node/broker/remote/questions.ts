@@ -39,7 +39,7 @@ export function decodeReply(text: string, got: QueuedMessage | null): QueueReply
       };
     }
     case 'refused':
-      // The kind comes from a node of our cluster; an unknown one is treated like any other text by the front-ends.
+      // The kind is not checked, because it comes from a node of this cluster.
       return { type: 'refused', refusal: new Refusal(String(value.kind) as RefusalKind, String(value.reason)) };
     case 'got': {
       if (got === null || got.message === null) throw new RangeError('an answer without its message');

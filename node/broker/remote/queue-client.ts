@@ -42,11 +42,11 @@ export class QueueClient implements LiveQueue {
   readonly id: number;
   definition: QueueDefinition;
   settings: QueueSettings;
-  /** The queue itself, while this node leads it; only where it has replicas. */
+  /** The local queue, while this node leads it. Only for queues with replicas. */
   led: LiveQueue | null = null;
   private readonly leaderOf: LeaderOf;
   leader: RemoteLeader;
-  /** The leader has confirmed on the current link that it serves this queue. */
+  /** Whether the leader has confirmed on the current link that it serves this queue. */
   private isLeading = false;
   /** Number of `lead` requests so far. Only the answer to the last one counts. */
   private leadQuestions = 0;
@@ -68,7 +68,7 @@ export class QueueClient implements LiveQueue {
     this.holders = new RemoteHolders(this);
   }
 
-  /** Those of the queue itself. If another node leads it, that node counts, and these stay 0. */
+  /** The queue's counters. They stay 0 if another node leads the queue, because that node counts. */
   get counters(): QueueCounters {
     return this.led?.counters ?? countedElsewhere;
   }
@@ -90,7 +90,7 @@ export class QueueClient implements LiveQueue {
     return this.led?.consumerCount ?? 0;
   }
 
-  /** The way to the leader; null while it can't be used. */
+  /** The connection to the leader. Null while it can't be used. */
   get session(): QueueSession | null {
     return this.isLeading ? this.leader.session : null;
   }
@@ -181,9 +181,9 @@ export class QueueClient implements LiveQueue {
     for (const sink of sinks) sink.onFlow(this, true);
   }
 
-  /** The leader's answer to `count` publishes. */
+  /** Handles the leader's answer to `count` publishes. */
   onPublished(outcome: PublishOutcome, firstSequence: number, count: number): void {
-    // A replicated queue keeps them for the next leader.
+    // A replicated queue keeps these publishes for the next leader.
     if (outcome === PublishOutcome.moved && this.definition.replication !== null) return;
     this.publishes.answer(outcome, firstSequence, count);
     this.letGo();
@@ -227,7 +227,7 @@ export class QueueClient implements LiveQueue {
       sink.onQueueReply(this, token, { type: 'cancelled' });
       return;
     }
-    // Until the leader answers, the client gets what was delivered before the cancel.
+    // Until the leader answers, the client still gets the deliveries that preceded the cancel.
     const asker = this.asker(sink, token, () => known?.endSubscription(), { type: 'cancelled' });
     session.requests.cancel(this.leader.ask(this, asker), this.id, holder);
   }

@@ -62,7 +62,7 @@ export class RemoteHolders {
     this.queue.session?.requests.flow(this.queue.id, holder, isOpen);
   }
 
-  /** A delivery of the leader. */
+  /** Handles a delivery from the leader. */
   onDelivery(id: HolderId, item: QueuedMessage, message: Message): void {
     const holder = this.holders.get(id);
     const { request, sink } = holder ?? {};
@@ -81,7 +81,7 @@ export class RemoteHolders {
     sink.onCancelled(id, reason);
   }
 
-  /** The leader has requeued all messages of this holder. */
+  /** Called when the leader has requeued all messages of this holder. */
   onAckTimeout(id: HolderId, timeoutMs: number): void {
     const holder = this.holders.get(id);
     holder?.held.clear();
@@ -145,8 +145,8 @@ export class RemoteHolders {
       onAnswer: (reply) => {
         if (reply.type === 'subscribed') return;
         const isLinked = this.queue.leader.session !== null;
-        // A new link or leader repeats the subscription. In other cases the leader is not ready, and the channel
-        // subscribes again.
+        // A new link or leader repeats the subscription. Otherwise the leader is not ready yet, and the channel
+        // subscribes again itself.
         if (reply.type === 'moved') {
           if (isLinked && this.queue.definition.replication === null) this.onConsumerCancelled(id, 'failover');
         } else if (reply.type === 'gone') this.onConsumerCancelled(id, 'queue-deleted');

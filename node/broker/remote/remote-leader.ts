@@ -8,7 +8,7 @@ export interface RemoteLeader {
   readonly name: string;
   /** Null while there is no link. */
   readonly session: QueueSession | null;
-  /** The node has confirmed on this link that it accepts requests for queues without replicas. */
+  /** Whether the node has confirmed on this link that it accepts requests for queues without replicas. */
   readonly isServing: boolean;
   /** The node is considered dead. */
   readonly isDown: boolean;
@@ -21,7 +21,7 @@ export interface RemoteLeader {
   removeQueue(queue: QueueClient): void;
   /** Calls `onLink` again after a short delay, because the node was not ready. */
   askAgain(queue: QueueClient): void;
-  /** Questions about `queue` that are under way are answered `moved`. */
+  /** Answers the pending requests about `queue` with `moved`. */
   endAsks(queue: QueueClient): void;
 }
 

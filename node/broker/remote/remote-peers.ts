@@ -73,7 +73,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.askWhetherItServes(session);
   }
 
-  /** A starting node answers publishes with `moved`. None is sent before it serves, so that they stay in order. */
+  /** A starting node answers publishes with `moved`. To keep their order, no publish is sent before it serves. */
   private askWhetherItServes(session: QueueSession): void {
     const onAnswer = ({ type }: QueueReply): void => {
       if (this.session !== session || this.isServing) return;
@@ -205,7 +205,7 @@ export class RemotePeers implements PeerListener {
   private readonly removed = new Set<string>();
   private isSharing = false;
 
-  /** Subscribes to the network: make it before the first link. */
+  /** Subscribes to the network. Create it before the first link is up. */
   constructor(network: PeerNetwork, turn: TurnQueue) {
     this.network = network;
     this.turn = turn;
@@ -213,7 +213,7 @@ export class RemotePeers implements PeerListener {
     const handler = (read: (link: Link, frame: Buffer) => void): FrameHandler => ({
       onFrame: (_nodeId, number, frame) => {
         const link = this.links.get(number);
-        // Copied once: messages point into it.
+        // Copy the frame once, because messages point into it.
         if (link !== undefined) read(link, Buffer.from(frame));
       },
     });

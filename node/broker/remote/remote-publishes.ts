@@ -74,7 +74,7 @@ export class RemotePublishes {
   add(message: Message, sink: PublishSink, token: number, writer: QueueRequests | null): void {
     if (this.span > this.slots.mask) this.grow();
     const sequence = this.nextSequence++;
-    message.lentParts = NO_PARTS; // it may be sent again after its consumer had it
+    message.lentParts = NO_PARTS; // it may have to be resent after its consumer has received it
     this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
     if (writer === null) message.own();

@@ -9,7 +9,7 @@ import { HELD_MAX, type HeldMessage } from '../../../proto/peer/queue-frames.ts'
 import { type HolderId, SettleOutcome } from '../queue/queue.ts';
 import type { QueueRequests } from './queue-session.ts';
 
-/** Settles that follow each other: `count` of them, numbers and positions rising by one. */
+/** A run of `count` consecutive settles, whose numbers and positions rise by one. */
 class SettleRun {
   number: number;
   readonly holder: HolderId;
@@ -34,7 +34,7 @@ class SettleRun {
     return true;
   }
 
-  /** The first `count` have been answered. */
+  /** Removes the first `count` settles, which have been answered. */
   drop(count: number): void {
     this.number += count;
     this.position += count;

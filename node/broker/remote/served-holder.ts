@@ -31,14 +31,14 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   readonly queue: LiveQueue;
   isSubscribed = false;
   isAutoAck = false;
-  /** The client can take more. */
+  /** Whether the client can accept more deliveries. */
   isFlowOpen = true;
-  /** The client's node has reported this holder on the current link. */
+  /** Whether the client's node has reported this holder on the current link. */
   isAttached = true;
   /** Delivered and not settled: position -> epoch. */
   readonly held = new Map<number, number>();
   private readonly clients: ServedClients;
-  /** The queue has been told that it may deliver. */
+  /** Whether the queue has been told that it may deliver. */
   private isQueueOpen = true;
 
   constructor(clients: ServedClients, remoteId: number, localId: HolderId, queue: LiveQueue) {
@@ -56,7 +56,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     if (this.isSubscribed) this.queue.setFlow(this.localId, isOpen);
   }
 
-  /** A new subscription begins open. */
+  /** A new subscription accepts deliveries from the start. */
   began(): void {
     this.isSubscribed = true;
     this.isQueueOpen = true;
@@ -80,7 +80,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   ): void {
     if (!this.isAutoAck) this.held.set(position, epoch);
     const { session } = this.clients;
-    if (session === null) return; // requeued when the next link reports that the client does not have it
+    if (session === null) return; // the message is requeued when the next link reports that the client lacks it
     session.answers.delivery(this.remoteId, placed(epoch, position, message, isRedelivered, deliveryCount), message);
     if (!session.isOpen) this.clients.updateFlow();
   }

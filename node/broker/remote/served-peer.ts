@@ -42,7 +42,7 @@ import { SettleAnswers } from './settle-answers.ts';
 export const GRACE_MS = 10_000;
 
 export interface ServedPeerContext {
-  /** The queue of that id as this node's own clients use it; null when there is none. */
+  /** Returns the queue with this id as this node's own clients use it, or null if there is none. */
   findQueue(queueId: number): LiveQueue | null;
   /** The replicated queues that this node leads. */
   readonly led: LedQueues;
@@ -56,8 +56,8 @@ export interface ServedPeerContext {
 }
 
 /**
- * The sink for the requests of one link. They are dropped with the link, because the node repeats them. Otherwise, a
- * waiting purge could remove messages that were published after its repetition was answered.
+ * The sink for the requests of one link. Pending requests are dropped when the link ends, because the node repeats
+ * them. Otherwise, a waiting purge could remove messages that were published after its repetition was answered.
  */
 class LinkAsker implements QueueReplySink {
   isAway = false;
@@ -107,7 +107,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   detach(): void {
     this.endAsker();
     this.session = null;
-    this.settles.clear(); // the settles come again, with the numbers they had
+    this.settles.clear(); // the node resends its settles with the same numbers
     this.context()?.led.forgetAsker(this);
     for (const holder of this.holders.all()) {
       holder.isAttached = false;
@@ -143,7 +143,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     for (const holder of this.holders.all()) holder.updateFlow();
   }
 
-  /** The queue is deleted, or led elsewhere. */
+  /** Called when the queue is deleted or gets another leader. */
   forgetQueue(queueId: number): void {
     this.publishers.delete(queueId);
     this.settles.delete(queueId);
@@ -240,7 +240,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (holder === undefined && typeof queue !== 'string' && this.ledOf(queueId)?.isOpen === false) {
       holder = this.holderFor(holderId, queue);
     }
-    if (holder === undefined || holder.queue !== queue) return; // nothing is held for it any more
+    if (holder === undefined || holder.queue !== queue) return; // the holder has no deliveries left
     holder.isAttached = true;
     holder.endSubscription(); // a holder with a subscription is reported by `onSubscribe`
     this.compareHeld(holder, held);
@@ -398,7 +398,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
   }
 
-  /** @param queueId 0: whether this node serves, for all queues without replicas */
+  /** @param queueId 0 asks whether this node serves; the answer applies to all queues without replicas */
   onLead(request: number, queueId: number, epoch: number): void {
     const context = this.context();
     if (context === null) this.reply(request, { type: 'moved' });
@@ -437,7 +437,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     queue.release(localId);
     const led = this.ledOf(queue.id);
     if (led === null || led.isOpen || led.claim(localId, [])) return;
-    led.whenOpen(() => queue.release(localId)); // what it claimed is being looked up
+    led.whenOpen(() => queue.release(localId)); // its claims are being looked up
   }
 }
 

@@ -15,7 +15,7 @@ export class SettleAnswers implements QueueReplySink {
     this.session = session;
   }
 
-  /** Every settle up to this number was given to the queue. */
+  /** All settles up to this number have been passed to the queue. */
   add(through: number): void {
     this.through = Math.max(this.through, through);
     if (this.asked === 0) this.ask();
