@@ -41,7 +41,7 @@ import {
   parseLine,
   UsageMistake,
 } from './options.ts';
-import { mqttCommands } from './plugins/commands-mqtt.ts';
+import { connectionCommands } from './plugins/commands-connections.ts';
 import { pluginCommands } from './plugins/commands-plugins.ts';
 import { retainedCommands } from './plugins/commands-retained.ts';
 import { traceCommands } from './plugins/commands-traces.ts';
@@ -64,7 +64,7 @@ export const cliCommands: readonly CliCommand[] = [
   ...replicaCommands,
   ...memberCommands,
   ...listCommands,
-  ...mqttCommands,
+  ...connectionCommands,
   ...accessCommands,
   ...loginCommands,
   ...logCommands,

@@ -6,6 +6,7 @@ const FLAGS = new Map([
   ['update_vhost_metadata -d', '--description'],
   ['enable_feature_flag -e', '--experimental'],
   ['list_mqtt_connections -V', '--verbose'],
+  ['list_stomp_connections -V', '--verbose'],
   ['list_web_mqtt_connections -V', '--verbose'],
   ['shutdown --no-wait', '--skip-wait'],
   ['resolve_hostname -a', '--address-family'],

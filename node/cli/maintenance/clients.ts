@@ -31,7 +31,7 @@ export const clientCommands: readonly CliCommand[] = [
     name: 'suspend_listeners',
     group,
     usage: '',
-    summary: "Closes the node's AMQP and MQTT ports. Connections stay open",
+    summary: "Closes the node's ports for AMQP, MQTT, STOMP and HTTP publishing. Connections stay open",
     args: 0,
     banner: (_args, _options, nodeName) =>
       `Will suspend client connection listeners on node ${nodeName}. The node will no longer accept client connections!`,

@@ -37,7 +37,9 @@ test('suspended listeners keep their connections, and resume once their port is 
   const connected = await client();
   await control('suspend_listeners');
   await assert.rejects(client(), /ECONNREFUSED/);
-  await assert.rejects(once(createConnection(node.ports.mqtt!, '127.0.0.1'), 'connect'), /ECONNREFUSED/);
+  for (const port of [node.ports.mqtt!, node.ports.stomp!]) {
+    await assert.rejects(once(createConnection(port, '127.0.0.1'), 'connect'), /ECONNREFUSED/);
+  }
   await connected.createChannel();
   const other = createServer().listen(node.ports.amqp!, '127.0.0.1');
   await once(other, 'listening');

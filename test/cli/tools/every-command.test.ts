@@ -142,6 +142,7 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['list_channels'],
   ['list_connections'],
   ['list_mqtt_connections -V'],
+  ['list_stomp_connections -V'],
   ['list_web_mqtt_connections -V'],
   ['peek q 2', /payload\tsecond/],
   ['peek q 3', /does not have a message/, 69],

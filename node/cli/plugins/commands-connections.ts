@@ -1,0 +1,104 @@
+/**
+ * The lists of MQTT and STOMP connections. They select rows of the list of all connections, and have the columns of
+ * RabbitMQ 3.13.
+ */
+import { messagesOf, textsOf } from '../../admin/admin-codec.ts';
+import type { Cell } from '../../admin/operations.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { cellsOf } from '../commands/list.ts';
+import { type CliOptions, UsageMistake } from '../options.ts';
+
+interface ColumnSet {
+  /** Columns of `list_connections`. */
+  readonly common: readonly string[];
+  /** Other names for columns of `list_connections`. */
+  readonly renamed: Readonly<Record<string, string>>;
+  /** Keys of the column `protocol_details`. Those that name Erlang processes are always empty. */
+  readonly details: readonly string[];
+  /** Shown only if they are named, also with `--verbose`. */
+  readonly onRequest: readonly string[];
+  readonly usual: readonly string[];
+}
+
+const SOCKET = [
+  ...['protocol', 'host', 'port', 'peer_host', 'peer_port'],
+  ...['ssl', 'ssl_cipher', 'ssl_hash', 'ssl_key_exchange', 'ssl_protocol'],
+];
+const RENAMED = { conn_name: 'name', connection_state: 'state' };
+
+const MQTT: ColumnSet = {
+  common: [...SOCKET, 'pid', 'user', 'vhost', 'recv_cnt', 'recv_oct', 'send_cnt', 'send_oct', 'send_pend'],
+  renamed: RENAMED,
+  details: [
+    ...['client_id', 'clean_sess', 'will_msg', 'exchange', 'prefetch', 'user_property', 'ssl_login_name'],
+    ...['messages_unacknowledged', 'messages_unconfirmed', 'retainer_pid'],
+  ],
+  onRequest: ['subscriptions'],
+  usual: ['client_id', 'conn_name'],
+};
+
+const STOMP: ColumnSet = {
+  common: [...SOCKET, 'auth_mechanism', 'channels', 'channel_max', 'frame_max', 'client_properties'],
+  renamed: { ...RENAMED, connection: 'pid', peer_addr: 'peer_host' },
+  details: ['session_id', 'version', 'implicit_connect', 'auth_login', 'channel'],
+  onRequest: ['name', 'user', 'vhost'],
+  usual: ['session_id', 'conn_name'],
+};
+
+export const connectionCommands = [
+  listCommand('list_mqtt_connections', ['MQTT'], MQTT),
+  listCommand('list_web_mqtt_connections', ['Web MQTT'], MQTT),
+  listCommand('list_stomp_connections', ['STOMP', 'Web STOMP'], STOMP),
+];
+
+/** @param protocols beginnings of the column `protocol` */
+function listCommand(name: string, protocols: readonly string[], set: ColumnSet): CliCommand {
+  return command({
+    name,
+    group: 'Monitoring, observability and health checks',
+    usage: '[--verbose] [--no-table-headers] [<column> ...]',
+    summary: `Lists ${protocols.join(' and ')} connections of all nodes`,
+    args: [0, Infinity],
+    ownOptions: ['verbose'],
+    banner: () => `Listing ${protocols[0]} connections ...`,
+    check: (args, options) => void columnsOf(set, args, options),
+    run: (context) => list(protocols, set, context),
+  });
+}
+
+/** @throws UsageMistake */
+function columnsOf(set: ColumnSet, args: readonly string[], options: CliOptions): readonly string[] {
+  const verbose = [...set.common, ...Object.keys(set.renamed), ...set.details].sort();
+  const known = [...verbose, ...set.onRequest];
+  const columns = args.flatMap((word) => word.split(',')).filter((word) => word !== '');
+  const unknown = columns.filter((column) => !known.includes(column));
+  if (unknown.length > 0) {
+    const expected = `${known.slice(0, -1).join(', ')} or ${known.at(-1)}`;
+    throw new UsageMistake(`Info key(s) ${unknown.join(',')} are not supported; expected ${expected}`);
+  }
+  if (options.own['verbose'] === true) return verbose;
+  return columns.length > 0 ? columns : set.usual;
+}
+
+async function list(protocols: readonly string[], set: ColumnSet, context: CommandContext): Promise<void> {
+  const { args, options, link, table, world } = context;
+  const { details, renamed } = set;
+  const shown = columnsOf(set, args, options);
+  const sources = shown.map((column) => (details.includes(column) ? 'protocol_details' : (renamed[column] ?? column)));
+  const columns = [...new Set(['protocol', ...sources])];
+  const notes: string[] = [];
+  table.begin(shown);
+  for await (const page of link.stream('ListConnections', { columns })) {
+    for (const cells of messagesOf(page, 'rows').map(cellsOf)) {
+      if (!protocols.some((protocol) => String(cells[0]).startsWith(protocol))) continue;
+      table.row(shown.map((column, i) => cellOf(set, column, cells[columns.indexOf(sources[i]!)] ?? null)));
+    }
+    notes.push(...textsOf(page, 'notes'));
+  }
+  table.end();
+  for (const note of notes) world.writeErr(`Warning: ${note}\n`);
+}
+
+function cellOf({ details }: ColumnSet, column: string, source: Cell): Cell {
+  return details.includes(column) ? (Reflect.get(Object(source), column) ?? null) : source;
+}
