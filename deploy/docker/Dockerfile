@@ -34,7 +34,8 @@ ENV WARREN_JOIN_PORT=25672
 USER 1000:1000
 VOLUME /var/lib/warren
 WORKDIR /var/lib/warren
-# AMQP, MQTT, MQTT over WebSocket, HTTP publishing, HTTP API and metrics, each without and with TLS; other nodes.
-EXPOSE 5672 5671 1883 8883 15675 15676 15680 15681 15672 15671 15692 15691 25672
+# Each without and with TLS: AMQP, MQTT, MQTT over WebSocket, STOMP, STOMP over WebSocket, HTTP publishing, HTTP API
+# and metrics. The last port is for other nodes.
+EXPOSE 5672 5671 1883 8883 15675 15676 61613 61614 15674 15673 15680 15681 15672 15671 15692 15691 25672
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["start-warren"]

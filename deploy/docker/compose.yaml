@@ -9,6 +9,8 @@
 # (docs/tls.md), and publish 5671, 15671 and 15691.
 #
 # MQTT is on 1883 to 1885, and over WebSocket on 15675 to 15677, for the same user.
+# STOMP is on 61613 to 61615, and over WebSocket on 15684 to 15686, because the HTTP API uses 15674.
+# http://localhost:15684/examples/ has a page that uses STOMP and MQTT from a browser.
 name: warren
 
 x-node: &node
@@ -22,9 +24,10 @@ x-node: &node
     - --set=cluster_formation.classic_config.nodes.3=rabbit@warren3
     # By default, the image accepts a user named guest from other hosts.
     - --set=loopback_users.guest=true
-    # These settings also enable the two MQTT plugins.
+    # These settings also enable the plugins of MQTT and STOMP.
     - --set=mqtt.allow_anonymous=false
     - --set=web_mqtt.tcp.port=15675
+    - --set=web_stomp.tcp.port=15674
   environment:
     RABBITMQ_ERLANG_COOKIE: ${WARREN_COOKIE:?has to be in .env, see the top of this file}
     RABBITMQ_DEFAULT_USER: warren
@@ -51,7 +54,9 @@ services:
       - '127.0.0.1:1883:1883'
       - '127.0.0.1:15672:15672'
       - '127.0.0.1:15675:15675'
+      - '127.0.0.1:15684:15674'
       - '127.0.0.1:15692:15692'
+      - '127.0.0.1:61613:61613'
     volumes: ['warren1:/var/lib/warren']
   warren2:
     <<: *node
@@ -61,7 +66,9 @@ services:
       - '127.0.0.1:1884:1883'
       - '127.0.0.1:15673:15672'
       - '127.0.0.1:15676:15675'
+      - '127.0.0.1:15685:15674'
       - '127.0.0.1:15693:15692'
+      - '127.0.0.1:61614:61613'
     volumes: ['warren2:/var/lib/warren']
   warren3:
     <<: *node
@@ -71,7 +78,9 @@ services:
       - '127.0.0.1:1885:1883'
       - '127.0.0.1:15674:15672'
       - '127.0.0.1:15677:15675'
+      - '127.0.0.1:15686:15674'
       - '127.0.0.1:15694:15692'
+      - '127.0.0.1:61615:61613'
     volumes: ['warren3:/var/lib/warren']
 
 volumes:

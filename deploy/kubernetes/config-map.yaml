@@ -15,6 +15,6 @@ data:
     # By default, the entry point of the image accepts guest from other hosts.
     loopback_users.guest = true
     # For HTTP publishing: warren.http_publish.port = 15680
-  # For MQTT, add rabbitmq_mqtt and rabbitmq_web_mqtt.
+  # For MQTT, add rabbitmq_mqtt and rabbitmq_web_mqtt. For STOMP, add rabbitmq_stomp and rabbitmq_web_stomp.
   enabled_plugins: |
     [rabbitmq_management,rabbitmq_prometheus].

@@ -27,6 +27,18 @@ spec:
     - name: web-mqtt-tls
       port: 15676
       targetPort: web-mqtt-tls
+    - name: stomp
+      port: 61613
+      targetPort: stomp
+    - name: stomps
+      port: 61614
+      targetPort: stomps
+    - name: web-stomp
+      port: 15674
+      targetPort: web-stomp
+    - name: web-stomp-tls
+      port: 15673
+      targetPort: web-stomp-tls
     - name: http-publish
       port: 15680
       targetPort: http-publish

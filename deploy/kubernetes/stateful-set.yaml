@@ -75,7 +75,7 @@ spec:
                   optional: true
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
-          # The TLS ports are open only if warren.conf configures them, and the MQTT ports only with their plugins.
+          # The TLS ports are open only if warren.conf configures them, MQTT and STOMP only with their plugins.
           ports:
             - name: amqp
               containerPort: 5672
@@ -89,6 +89,14 @@ spec:
               containerPort: 15675
             - name: web-mqtt-tls
               containerPort: 15676
+            - name: stomp
+              containerPort: 61613
+            - name: stomps
+              containerPort: 61614
+            - name: web-stomp
+              containerPort: 15674
+            - name: web-stomp-tls
+              containerPort: 15673
             - name: http-publish
               containerPort: 15680
             - name: https-publish
