@@ -36,7 +36,7 @@ export function ConnectionPage({ name }: { readonly name: string }) {
           <>
             <Explain path={path`explain/connection/${name}`} />
             <Charts charts={[dataRates(connection)]} hasShortHistory />
-            {connection.protocol_details && (
+            {connection.protocol_details && 'client_id' in connection.protocol_details && (
               <MqttSession details={connection.protocol_details} subscriptions={connection.subscriptions ?? []} />
             )}
             <Section title="Consumers">
@@ -77,7 +77,7 @@ function ClientProperties({ connection }: { readonly connection: Connection }) {
 }
 
 function detailFacts(connection: Connection): readonly Fact[] {
-  const { timeout, frame_max, channel_max } = connection;
+  const { timeout, frame_max, channel_max, protocol_details: details = {} } = connection;
   return [
     ['Address', connection.name],
     ...ownerFacts(connection),
@@ -85,7 +85,8 @@ function detailFacts(connection: Connection): readonly Fact[] {
     ['Throttled', throttleText(connection)],
     ['Connected at', formatTime(connection.connected_at)],
     ['Authentication', connection.auth_mechanism],
-    [connection.protocol_details ? 'Keep-alive' : 'Heartbeat', timeout === 0 ? 'off' : timeout && `${timeout} s`],
+    ['Session', 'session_id' in details ? String(details.session_id) : null],
+    ['client_id' in details ? 'Keep-alive' : 'Heartbeat', timeout === 0 ? 'off' : timeout && `${timeout} s`],
     ['Frame limit', frame_max ? formatBytes(frame_max) : null],
     ['Channel limit', channel_max ? formatCount(channel_max) : null],
     ['From client', formatBytes(connection.recv_oct)],

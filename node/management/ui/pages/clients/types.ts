@@ -12,7 +12,7 @@ export interface Client {
 export interface Connection extends Client {
   readonly user_provided_name?: string;
   readonly protocol?: string;
-  readonly protocol_details?: MqttDetails;
+  readonly protocol_details?: MqttDetails | StompDetails;
   readonly subscriptions?: readonly Subscription[];
   /** What keeps the node from reading the connection, and since when (Unix ms). */
   readonly held_by?: string | null;
@@ -50,6 +50,10 @@ export interface MqttDetails {
   readonly messages_unacknowledged: number;
   readonly messages_unconfirmed: number;
   readonly subscription_count: number;
+}
+
+export interface StompDetails {
+  readonly session_id: string;
 }
 
 export interface Subscription {
