@@ -1,7 +1,7 @@
 // Builds dist/. tsc compiles every file, for the tests and the type declarations. esbuild bundles the result into
 // dist/lib, which is the code that runs and is published. Code that is loaded on demand gets its own chunks. Vite bundles
-// the web UI into dist/lib/ui. The build also writes the declarations of the embedding API, the licences of the bundled
-// packages, and a time stamp for setup.mjs.
+// the web UI into dist/lib/ui and the example page into dist/lib/examples. The build also writes the declarations of the
+// embedding API, the licences of the bundled packages, and a time stamp for setup.mjs.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -54,7 +54,7 @@ const startedAt = new Date();
 rmSync(dist, { recursive: true, force: true });
 compile();
 copyProto();
-noteLicences(packagesOf([...(await bundle()), ...(await bundleUi())]));
+noteLicences(packagesOf([...(await bundle()), ...(await bundleUi()), ...(await bundleExamples())]));
 cpSync(join(root, 'node/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
 await writeDoc('docs/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
@@ -111,8 +111,22 @@ async function bundle() {
 // Writes the files that node/management/routes/ui.ts serves. Returns the paths of the sources.
 async function bundleUi() {
   const outDir = join(dist, 'lib/ui');
+  const sources = await bundlePage(uiSources, outDir);
+  for (const name of readdirSync(join(outDir, 'assets'))) {
+    const file = join(outDir, 'assets', name);
+    writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }));
+  }
+  return sources;
+}
+
+// Writes the files that node/protocols/websocket/example-page.ts serves. Returns the paths of the sources.
+function bundleExamples() {
+  return bundlePage(join(uiSources, 'examples'), join(dist, 'lib/examples'));
+}
+
+async function bundlePage(folder, outDir) {
   const { output } = await vite.build({
-    root: uiSources,
+    root: folder,
     base: './',
     configFile: false,
     logLevel: 'warn',
@@ -125,10 +139,6 @@ async function bundleUi() {
       rollupOptions: { output: { entryFileNames: 'assets/[name].js', assetFileNames: 'assets/[name][extname]' } },
     },
   });
-  for (const name of readdirSync(join(outDir, 'assets'))) {
-    const file = join(outDir, 'assets', name);
-    writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }));
-  }
   return output.flatMap((file) => file.moduleIds ?? []);
 }
 

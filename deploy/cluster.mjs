@@ -224,7 +224,7 @@ function explain(nodes) {
   const [first] = nodes;
   const lines = nodes.map(
     ({ nodeName, pid, ports }) =>
-      `  ${nodeName}: amqp://localhost:${ports.amqp}, mqtt://localhost:${ports.mqtt}, http://127.0.0.1:${ports.management}, process ${pid}`,
+      `  ${nodeName}: amqp://localhost:${ports.amqp}, mqtt://localhost:${ports.mqtt}, stomp://localhost:${ports.stomp}, http://127.0.0.1:${ports.management}, process ${pid}`,
   );
   console.log(`A cluster of ${nodes.length}, in ${root}:\n${lines.join('\n')}\n`);
   const control = `bin/warrenctl --cookie-file ${first.cookieFile} --data-dir ${folderOf(first.nodeName)}`;
@@ -233,6 +233,7 @@ function explain(nodes) {
   ${control} cluster_status
   ${control} list_queues name pid messages state
   curl -u guest:guest http://127.0.0.1:${first.ports.management}/api/overview
+  http://127.0.0.1:${first.ports.webStomp}/examples/ in a browser: STOMP and MQTT over WebSocket
   bin/warren perf --uri amqp://localhost:${first.ports.amqp} --duration 5
   kill -9 ${nodes.at(-1).pid}      a node dies: the others say so, and go on
   kill -USR2 ${process.pid}    it is started again

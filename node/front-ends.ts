@@ -46,7 +46,7 @@ import { warrenVersion } from './version.ts';
 
 /** How long clients have to answer connection.close. After that, their sockets close when the process ends. */
 const CLOSE_MS_MAX = 3000;
-const NO_LISTENER = 'no listener for AMQP or MQTT is open; set listeners.tcp.default or listeners.ssl.default';
+const NO_LISTENER = 'no listener for AMQP, MQTT or STOMP is open; set listeners.tcp.default or listeners.ssl.default';
 
 export interface FrontEndParts extends NodeServices {
   readonly options: NodeOptions;
@@ -98,9 +98,11 @@ export class FrontEnds {
           faults.push(`${listener.message}: AMQP is not served there; ${hintOf(address)}`);
         else frontEnds.listeners.push(listener);
       }
+      const webSocketPorts = () => frontEnds.protocolPorts.flatMap((ports) => ports.webSocketPorts());
+      const shared = { ...parts, values, plugins, sharedCertificates, webSocketPorts };
       for (const protocol of pluginProtocols) {
         const own = { ...context, access: access.forProtocol(protocol.name) };
-        const ports = new ProtocolPorts(protocol, { ...parts, context: own, values, plugins, sharedCertificates });
+        const ports = new ProtocolPorts(protocol, { ...shared, context: own });
         frontEnds.protocolPorts.push(ports);
         await ports.open();
       }

@@ -49,7 +49,9 @@ export const availablePlugins: ReadonlyMap<string, PluginEntry> = new Map(
     rabbitmq_trust_store: builtIn('List of trusted client certificates'),
     rabbitmq_web_dispatch: builtIn('HTTP server'),
     rabbitmq_web_mqtt: { description: 'MQTT over WebSocket on port 15675', needs: ['rabbitmq_mqtt'] },
+    rabbitmq_web_mqtt_examples: builtIn('Page /examples/ on port 15675', 'rabbitmq_web_mqtt'),
     rabbitmq_web_stomp: { description: 'STOMP over WebSocket on port 15674', needs: ['rabbitmq_stomp'] },
+    rabbitmq_web_stomp_examples: builtIn('Page /examples/ on port 15674', 'rabbitmq_web_stomp'),
   }),
 );
 
@@ -77,8 +79,6 @@ const MISSING_PLUGINS = [
   'rabbitmq_sharding',
   'rabbitmq_shovel',
   'rabbitmq_stream',
-  'rabbitmq_web_mqtt_examples',
-  'rabbitmq_web_stomp_examples',
 ];
 
 export function isKnownPlugin(name: string): boolean {

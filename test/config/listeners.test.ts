@@ -58,7 +58,7 @@ test('a method frame above 16 MiB is refused even without limits', async () => {
   connection.destroy();
 });
 
-test('a node needs a listener for AMQP or MQTT', async () => {
+test('a node needs a listener for one of its protocols', async () => {
   const config = { 'listeners.tcp': 'none' };
   await assert.rejects(startNode({ config }), /no client can connect: .* set listeners.tcp.default/);
   await (await startNode({ config, mqtt: true })).stop();

@@ -129,6 +129,18 @@ test('a message passes through a broker of the installed package', () => {
   assert.equal(run(place, process.execPath, ['--input-type=module', '-e', program]), 'hello\n');
 });
 
+test('the installed package serves the example page and the files that it refers to', () => {
+  const program = `
+    import { startNode } from 'warren-mq';
+    const broker = await startNode({ stomp: true });
+    const url = 'http://127.0.0.1:' + broker.ports.webStomp + '/examples/';
+    const page = await (await fetch(url)).text();
+    for (const [, name] of page.matchAll(/(?:src|href)="(.*?)"/g)) console.log((await fetch(new URL(name, url))).status);
+    await broker.stop();
+  `;
+  assert.equal(run(place, process.execPath, ['--input-type=module', '-e', program]), '200\n'.repeat(3));
+});
+
 test("the package loads in a sandbox like Jest's, which has neither ES modules nor the real timers", () => {
   const program = `
     const __filename = require.resolve('warren-mq');

@@ -35,10 +35,11 @@ async function startPort(context: TestContext, endpoint: Partial<WebSocketEndpoi
   const served: { socket: ClientSocket; tcp: Socket }[] = [];
   const sockets: Socket[] = [];
   const chunks: Buffer[] = [];
-  const { accept } = new WebSocketAcceptor({ ...ENDPOINT, ...endpoint }, parts, (socket) => {
+  const serve = (socket: ClientSocket): void => {
     served.push({ socket, tcp: sockets.find(({ remotePort }) => remotePort === socket.peerPort)! });
     socket.listen({ onData: (chunk) => chunks.push(chunk), borrow: () => false, onEnd: ignore, onClosed: ignore });
-  });
+  };
+  const { accept } = new WebSocketAcceptor({ ...ENDPOINT, ...endpoint }, parts, serve, () => []);
   const listener = await Listener.open(
     { host: '127.0.0.1', port: 0 },
     { backlog: 8, tls: null, proxy: null },

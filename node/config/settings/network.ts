@@ -60,7 +60,7 @@ export const networkSettings = {
     expected: `${listenAddress.expected}; or listeners.tcp = none`,
     environment: 'RABBITMQ_NODE_PORT',
     flag: '--port',
-    doc: 'Port for AMQP 0-9-1 clients. Each key adds one listener: `listeners.tcp.default = 5672`, `listeners.tcp.1 = 127.0.0.1:5672`. `listeners.tcp = none` opens none. If a port that is set here is taken, the node does not start. If only the default port is taken, the node logs a warning and starts without it, provided that it has another listener for AMQP or MQTT. `RABBITMQ_NODE_IP_ADDRESS` sets the address of the default listener.',
+    doc: 'Port for AMQP 0-9-1 clients. Each key adds one listener: `listeners.tcp.default = 5672`, `listeners.tcp.1 = 127.0.0.1:5672`. `listeners.tcp = none` opens none. If a port that is set here is taken, the node does not start. If only the default port is taken, the node logs a warning and starts without it, provided that it has another listener for AMQP, MQTT or STOMP. `RABBITMQ_NODE_IP_ADDRESS` sets the address of the default listener.',
     add: addListener,
   }),
   tcpBacklog: scalar({

@@ -7,26 +7,33 @@ import { streamAcceptor } from '../accept/stream-acceptor.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { Listener } from '../listener.ts';
+import type { WebSocketPort } from '../websocket/example-ports.ts';
 import type { PortPlan } from './port-plans.ts';
 import type { PortService } from './service.ts';
 
 /** Time for the connections of a closed port to end gracefully. */
 const LINGER_MS = 1000;
 
+export interface PortOwner {
+  service(): Promise<PortService>;
+  /** Returns the WebSocket ports of all protocols. */
+  webSocketPorts(): readonly WebSocketPort[];
+}
+
 export class PluginPort {
   readonly plan: PortPlan;
   readonly steps: AcceptSteps;
   private readonly context: FrontEndContext;
-  private readonly service: () => Promise<PortService>;
+  private readonly owner: PortOwner;
   private readonly sockets = new Set<Socket>();
   private listener: Listener | null = null;
   private acceptor: Acceptor | null = null;
 
-  constructor(plan: PortPlan, steps: AcceptSteps, context: FrontEndContext, service: () => Promise<PortService>) {
+  constructor(plan: PortPlan, steps: AcceptSteps, context: FrontEndContext, owner: PortOwner) {
     this.plan = plan;
     this.steps = steps;
     this.context = context;
-    this.service = service;
+    this.owner = owner;
   }
 
   /** @throws ListenFault */
@@ -92,7 +99,7 @@ export class PluginPort {
   }
 
   private async load(): Promise<void> {
-    const service = await this.service();
+    const service = await this.owner.service();
     if ('accept' in service) {
       this.acceptor = service.accept;
       return;
@@ -102,7 +109,12 @@ export class PluginPort {
       this.acceptor ??= streamAcceptor(serve);
     } else {
       const { WebSocketAcceptor } = await import('../websocket/websocket-acceptor.ts');
-      this.acceptor ??= new WebSocketAcceptor(this.plan.webSocket, this.context, serve).accept;
+      this.acceptor ??= new WebSocketAcceptor(
+        this.plan.webSocket,
+        this.context,
+        serve,
+        this.owner.webSocketPorts,
+      ).accept;
     }
   }
 }

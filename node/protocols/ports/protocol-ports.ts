@@ -12,6 +12,7 @@ import type { NodeTls } from '../../tls/node-tls.ts';
 import type { ServerTls } from '../../tls/server-tls.ts';
 import type { AcceptSteps } from '../accept/acceptor.ts';
 import { ListenFault } from '../listener.ts';
+import type { WebSocketPort } from '../websocket/example-ports.ts';
 import { PluginPort } from './plugin-port.ts';
 import type { PortPlan } from './port-plans.ts';
 import type { PluginProtocol, ProtocolPlugin } from './registry.ts';
@@ -23,6 +24,8 @@ export interface ProtocolPortsParts extends ServiceParts {
   readonly tls: NodeTls;
   /** Returns the certificates in `ssl_options`. @throws StartError */
   sharedCertificates(): Promise<ServerTls>;
+  /** Returns the WebSocket ports of all protocols. */
+  webSocketPorts(): readonly WebSocketPort[];
 }
 
 export class ProtocolPorts {
@@ -49,6 +52,14 @@ export class ProtocolPorts {
 
   status(): readonly ListenerStatus[] {
     return [...this.enabled.values()].flat().map((port) => port.status());
+  }
+
+  webSocketPorts(): readonly WebSocketPort[] {
+    return [...this.enabled.values()].flat().flatMap((port) => {
+      const { webSocket, tls } = port.plan;
+      if (webSocket === null) return [];
+      return { prefix: webSocket.prefix, port: port.status().port, path: webSocket.path, isTls: tls !== null };
+    });
   }
 
   /** Also applies to the ports of plugins that are enabled later. @throws ListenFault */
@@ -110,7 +121,8 @@ export class ProtocolPorts {
 
   /** @throws StartError if the port or its certificates cannot be used */
   private async openPort(plan: PortPlan): Promise<PluginPort> {
-    const port = new PluginPort(plan, await this.stepsOf(plan), this.parts.context, () => this.startService());
+    const owner = { service: () => this.startService(), webSocketPorts: this.parts.webSocketPorts };
+    const port = new PluginPort(plan, await this.stepsOf(plan), this.parts.context, owner);
     try {
       await port.listen();
       await port.setListening(this.isListening);

@@ -40,7 +40,7 @@ export function refusalOf({ url = '', headers }: IncomingMessage, endpoint: WebS
   return { status: 400, reason: `expected the sub-protocol ${subProtocols.join(' or ')}` };
 }
 
-/** Ports are not compared with the host of the request, because a WebSocket port serves no pages. */
+/** Ports are not compared with the host of the request, because pages usually come from another port. */
 function isOriginAllowed(origin: string, host: string, allowed: readonly string[]): boolean {
   if (allowed.some((entry) => entry === '*' || entry.replace(/\/$/, '').toLowerCase() === origin.toLowerCase()))
     return true;

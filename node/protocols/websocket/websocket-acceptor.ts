@@ -1,14 +1,17 @@
 /**
- * Reads the HTTP request of an accepted connection and upgrades it to a WebSocket. Any other request gets an error and
- * closes the connection. Until the upgrade, the connection has a deadline and counts as a pending handshake.
+ * Reads the HTTP request of an accepted connection and upgrades it to a WebSocket. Any other request gets a file of the
+ * example page or an error, and closes the connection. Until the upgrade, the connection has a deadline and counts as a
+ * pending handshake.
  */
-import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
 import type { AcceptContext, Acceptor } from '../accept/acceptor.ts';
 import { PendingSocket } from '../accept/pending-socket.ts';
 import { TlsSession } from '../tls-client-socket.ts';
 import { type HttpRefusal, refusalOf, type WebSocketEndpoint } from './endpoint.ts';
+import { ExamplePage } from './example-page.ts';
+import type { WebSocketPort } from './example-ports.ts';
 import { WebSocketClient } from './websocket-client.ts';
 
 const HEADER_BYTES_MAX = 16 * 1024;
@@ -20,25 +23,31 @@ export class WebSocketAcceptor {
   private readonly endpoint: WebSocketEndpoint;
   private readonly context: AcceptContext;
   private readonly serve: ServeWebSocket;
+  private readonly page: ExamplePage;
   /** Only parses requests; it does not listen. */
   private readonly http: Server;
   private readonly webSockets: WebSocketServer;
   private readonly pending = new WeakMap<Duplex, { pending: PendingSocket; tls: TlsSession | null }>();
 
-  constructor(endpoint: WebSocketEndpoint, context: AcceptContext, serve: ServeWebSocket) {
+  constructor(
+    endpoint: WebSocketEndpoint,
+    context: AcceptContext,
+    serve: ServeWebSocket,
+    ports: () => readonly WebSocketPort[],
+  ) {
     this.endpoint = endpoint;
     this.context = context;
     this.serve = serve;
+    this.page = new ExamplePage(() => ({ own: endpoint.prefix, ports: ports() }));
     this.webSockets = new WebSocketServer({
       noServer: true,
       autoPong: false,
       maxPayload: endpoint.messageBytesMax,
       handleProtocols: (offered) => endpoint.subProtocols.find((name) => offered.has(name)) ?? false,
     });
-    this.http = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (_request, response) => {
-      response.writeHead(426, { connection: 'close', upgrade: 'websocket', 'content-type': 'text/plain' });
-      response.end(`expected a WebSocket request for ${endpoint.path}\n`);
-    });
+    this.http = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) =>
+      this.answer(request, response),
+    );
     this.http.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
   }
 
@@ -49,6 +58,21 @@ export class WebSocketAcceptor {
     this.http.emit('connection', socket);
     socket.resume();
   };
+
+  private answer(request: IncomingMessage, response: ServerResponse): void {
+    try {
+      const { status, headers, body } = this.page.answer(request) ?? {
+        status: 426,
+        headers: { upgrade: 'websocket', 'content-type': 'text/plain' },
+        body: `expected a WebSocket request for ${this.endpoint.path}\n`,
+      };
+      response.writeHead(status, { ...headers, connection: 'close' }).end(body);
+    } catch (error) {
+      // A fault such as a lack of file descriptors.
+      this.context.log.warning(`the example page could not be read: ${error}`);
+      response.writeHead(500, { connection: 'close' }).end();
+    }
+  }
 
   private upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const { pending, tls } = this.pending.get(socket)!;
