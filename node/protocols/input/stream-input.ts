@@ -101,7 +101,8 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
     this.isParsing = true;
     this.parse(null);
     if (this.endCause !== null) this.owner.onInputEnd();
-    else if (this.isParsing) this.setSocketPaused(false);
+    // A paused socket does not report its end, so it is also read while the last packet waits.
+    else if (this.isParsing || this.parser.bufferedBytes === 0) this.setSocketPaused(false);
   }
 
   /** @param chunk null to continue with the buffered input */

@@ -44,6 +44,7 @@ export class StompClient implements ClientConnection {
   readonly publishing: Publishing;
   readonly transactions: Transactions;
   readonly subscriptions: Subscriptions;
+  private isInputEnded = false;
   private isLeaving = false;
   private released: Promise<void> | null = null;
 
@@ -102,7 +103,13 @@ export class StompClient implements ClientConnection {
   /** Ends the connection after the last complete frame. Many clients send and then close without waiting. */
   onInputEnd(): void {
     const { input } = this.connection;
-    this.publishing.wake();
+    if (!this.isInputEnded) {
+      // The client reads nothing more, although its last frames may still have to wait.
+      this.isInputEnded = true;
+      this.subscriptions.updateFlow();
+      this.publishing.wake();
+      this.receipts.onInputEnd();
+    }
     if (this.isLeaving || !input.isParsing) return;
     const rest = input.parser.bufferedBytes === 0 ? '' : `; a frame of ${input.parser.bufferedBytes} bytes had no end`;
     this.connection.warn(`connection lost: ${input.endCause}${rest}`);
@@ -119,7 +126,7 @@ export class StompClient implements ClientConnection {
     }
     await this.receipts.whenSent();
     await this.release();
-    if (receipt !== null) this.receipts.add(receipt, true);
+    if (receipt !== null && this.receipts.unconfirmedCount === 0) this.receipts.add(receipt, true);
     connection.end();
   }
 

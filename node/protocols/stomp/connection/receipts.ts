@@ -85,15 +85,24 @@ export class Receipts {
       this.requestedToken = lastToken;
     }
     this.sendComplete();
-    if (this.waitingBytes > RECEIPT_BYTES_MAX) this.connection.input.pause('receipts', 'unconfirmed messages');
+    const { input } = this.connection;
+    if (this.waitingBytes > RECEIPT_BYTES_MAX && input.endCause === null)
+      input.pause('receipts', 'unconfirmed messages');
   }
 
-  /** Resolves when all publishes are answered and all receipts are sent, or the connection has ended. */
+  /** Resolves when all publishes are answered and all receipts are sent, or the client has gone. */
   whenSent(): Promise<void> {
     return new Promise((resolve) => {
       this.onSent = resolve;
       this.sendComplete();
+      if (this.connection.input.endCause !== null) resolve();
     });
+  }
+
+  /** A client that has gone must not keep its unacknowledged messages until an unavailable queue answers. */
+  onInputEnd(): void {
+    this.connection.input.resume('receipts');
+    this.onSent?.();
   }
 
   close(): void {

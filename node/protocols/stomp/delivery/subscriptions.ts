@@ -147,7 +147,8 @@ export class Subscriptions implements Ending, AlarmListener {
   // Flow.
 
   isOpenFor({ request }: Subscription): boolean {
-    return !this.isStopped && this.client.connection.outbox.isFlowOpen && (request.isAutoAck || !this.isAtLimit);
+    const { input, outbox } = this.client.connection;
+    return !this.isStopped && input.endCause === null && outbox.isFlowOpen && (request.isAutoAck || !this.isAtLimit);
   }
 
   updateFlow(): void {
