@@ -17,6 +17,8 @@ export const STOMP_VERSIONS = ['1.0', '1.1', '1.2'] as const;
 export type StompVersion = (typeof STOMP_VERSIONS)[number];
 
 export const HEADER_COUNT_MAX = 1000;
+/** A slice of a string keeps the whole string in memory. The headers of a longer head are therefore copied. */
+const SLICED_LENGTH_MAX = 1024;
 
 /** Immutable. Consecutive frames with the same head share one object, so users can cache by identity. */
 export interface FrameHead {
@@ -56,6 +58,10 @@ export function decodeHead(bytes: Buffer, start: number, end: number, version: S
     if (hasEscapes) {
       name = unescaped(name, version);
       value = unescaped(value, version);
+    }
+    if (text.length > SLICED_LENGTH_MAX) {
+      name = Buffer.from(name).toString();
+      value = Buffer.from(value).toString();
     }
     if (!headers.has(name)) headers.set(name, isTrimmed ? value.trimStart() : value);
   }

@@ -19,7 +19,7 @@ import type { StompClient } from '../connection/client.ts';
 import { CHANNEL_NUMBER } from '../context.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
-import type { Headers } from '../mapping/header-values.ts';
+import { type Headers, shortHeader } from '../mapping/header-values.ts';
 import { propertiesOf } from '../mapping/properties.ts';
 import { hasQueueHeaders, queueOfSend } from '../mapping/queue-declaration.ts';
 
@@ -121,7 +121,7 @@ export class Publishing implements PublisherSink, AlarmListener {
     if (this.last?.head === head) return null;
     const { headers } = head;
     const target = this.targetOf(headers.get('destination'));
-    const replyTo = headers.get('reply-to');
+    const replyTo = shortHeader(headers, 'reply-to');
     let replyQueue: string | null = null;
     if (replyTo?.startsWith(TEMP_QUEUE_PREFIX)) {
       const subscription = this.client.subscriptions.find(replyTo);

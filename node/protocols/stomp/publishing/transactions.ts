@@ -14,7 +14,7 @@ import { INPUT_MS_PER_TURN } from '../../input/reading-gate.ts';
 import { delay } from '../../timers.ts';
 import type { StompClient } from '../connection/client.ts';
 import type { Settle } from '../delivery/subscriptions.ts';
-import type { Headers } from '../mapping/header-values.ts';
+import { type Headers, shortHeader } from '../mapping/header-values.ts';
 
 export const TRANSACTIONS_MAX = 1000;
 
@@ -140,7 +140,7 @@ export class Transactions {
 }
 
 function idOf(headers: Headers): string {
-  const id = headers.get('transaction');
-  if (id === undefined) throw new StompError('Missing transaction', 'expected the header transaction');
+  const id = shortHeader(headers, 'transaction');
+  if (id === null) throw new StompError('Missing transaction', 'expected the header transaction');
   return id;
 }
