@@ -3,7 +3,7 @@
  *
  *   node dist/test/fuzz/main.js [--target NAME] [--cases N] [--seed S] [--first N] [--hex HEX]
  *
- * Without `--target`, it runs all parsers. The targets `sessions` and `mqtt-sessions` start a node. `--hex` replays
+ * Without `--target`, it runs all parsers. The targets whose names end in `sessions` start a node. `--hex` replays
  * one input. With `node --expose-gc`, it prints the memory in use after each target.
  */
 import { parseArgs } from 'node:util';
@@ -13,10 +13,11 @@ import { targets } from './targets/all.ts';
 import { FuzzedNode } from './targets/fuzzed-node.ts';
 import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
 import { sessionsOf } from './targets/sessions.ts';
+import { stompSessionsOf } from './targets/stomp-sessions.ts';
 
 const SLICE_CASES = 100_000;
 const SLOW_MS = 50;
-const SESSION_TARGETS = ['sessions', 'mqtt-sessions'];
+const SESSION_TARGETS = ['sessions', 'mqtt-sessions', 'stomp-sessions'];
 
 const { values } = parseArgs({
   options: {
@@ -28,7 +29,7 @@ const { values } = parseArgs({
   },
 });
 const node = SESSION_TARGETS.includes(values.target ?? '') ? await FuzzedNode.start() : null;
-const known = node === null ? targets : [sessionsOf(node), mqttSessionsOf(node)];
+const known = node === null ? targets : [sessionsOf(node), mqttSessionsOf(node), stompSessionsOf(node)];
 const chosen = known.filter(({ name }) => values.target === undefined || name === values.target);
 if (chosen.length === 0) {
   const names = [...targets.map(({ name }) => name), ...SESSION_TARGETS].join(', ');

@@ -9,6 +9,7 @@ import { runTarget } from './core/run.ts';
 import { FuzzedNode } from './targets/fuzzed-node.ts';
 import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
 import { sessionsOf } from './targets/sessions.ts';
+import { stompSessionsOf } from './targets/stomp-sessions.ts';
 
 const SEEDS: readonly number[] = [3];
 const GROWTH_BYTES_MAX = 24 * 2 ** 20;
@@ -18,6 +19,7 @@ const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? '1');
 for (const [protocol, targetOf] of [
   ['AMQP', sessionsOf],
   ['MQTT', mqttSessionsOf],
+  ['STOMP', stompSessionsOf],
 ] as const) {
   test(`malformed ${protocol} sessions end with an error code or a closed socket, disturb no other client and leak no memory`, async (context) => {
     const node = await FuzzedNode.start();

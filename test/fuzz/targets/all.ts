@@ -21,6 +21,7 @@ import { properties } from './properties.ts';
 import { proxyHeaders } from './proxy-headers.ts';
 import { queueRequests } from './queue-frames.ts';
 import { replicaReports, replicationFrames } from './replication.ts';
+import { stompFrames, stompMapping } from './stomp.ts';
 import { numbers, pages, queueStates, raftRows } from './storage.ts';
 import { tables } from './tables.ts';
 
@@ -32,6 +33,8 @@ export const targets: readonly Target[] = [
   properties,
   mqttPackets,
   mqttMapping,
+  stompFrames,
+  stompMapping,
   httpUrls,
   httpForms,
   httpBodies,

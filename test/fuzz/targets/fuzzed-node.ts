@@ -11,6 +11,7 @@ import { runInNewContext } from 'node:vm';
 import { type Log, type StartedNode, startNode } from '../../../node/index.ts';
 import type { Operable } from '../../../node/node-options.ts';
 import { RawMqttClient } from '../../mqtt/support/client.ts';
+import { RawStompClient } from '../../stomp/support/client.ts';
 import { connect } from '../../support/raw-client/connect.ts';
 
 const SESSIONS_PER_VISIT = 100;
@@ -41,6 +42,7 @@ export class FuzzedNode {
     const node = await startNode({
       dataDir,
       mqtt: true,
+      stomp: true,
       log: logInto(problems),
       config: { handshake_timeout: 60_000 },
       testing: { onOperable: (given) => (operable = given) },
@@ -60,11 +62,17 @@ export class FuzzedNode {
     return this.node.ports.mqtt!;
   }
 
+  get stompPort(): number {
+    return this.node.ports.stomp!;
+  }
+
   /** Checks the node after a session. @throws if it has logged an error or fails to serve another client */
   async afterSession(): Promise<void> {
     assert.deepEqual(this.problems, [], 'the log has no errors');
     this.sessions++;
-    if (this.sessions % SESSIONS_PER_VISIT === 0) await Promise.all([this.visit(), this.visitWithMqtt()]);
+    if (this.sessions % SESSIONS_PER_VISIT === 0) {
+      await Promise.all([this.visit(), this.visitWithMqtt(), this.visitWithStomp()]);
+    }
     if (this.sessions % SESSIONS_PER_VHOST !== 0) return;
     await this.operable.admin.vhosts.delete(VHOST.name);
     await this.addVhost();
@@ -100,6 +108,15 @@ export class FuzzedNode {
     await client.publish('visit', 'still there', { qos: 1 });
     assert.equal(String((await client.receive()).payload), 'still there');
     await client.disconnect();
+  }
+
+  private async visitWithStomp(): Promise<void> {
+    const client = await RawStompClient.connect(this.stompPort);
+    const destination = '/exchange/amq.direct/visit';
+    await client.request('SUBSCRIBE', { id: 'visit', destination });
+    await client.request('SEND', { destination }, 'still there');
+    assert.deepEqual(await client.bodies(1), ['still there']);
+    await client.request('DISCONNECT');
   }
 }
 
