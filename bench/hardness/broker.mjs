@@ -70,6 +70,7 @@ export async function startBroker({ program, settings = {}, nodeFlags = [], fold
       host: '127.0.0.1',
       port: ports.amqp,
       mqttPort: ports.mqtt,
+      stompPort: ports.stomp,
       managementPort: ports.management,
       httpPublishPort: ports.httpPublish,
     },

@@ -8,6 +8,7 @@ import { mqtt } from './mqtt/offenders.mjs';
 import { publishing } from './publishing.mjs';
 import { reading } from './reading.mjs';
 import { shapes } from './shapes.mjs';
+import { stomp } from './stomp/offenders.mjs';
 
 /** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt, needsOwnBroker}. */
 export const offenders = {
@@ -18,6 +19,7 @@ export const offenders = {
   ...declaring,
   ...shapes,
   ...mqtt,
+  ...stomp,
   ...httpConsuming,
   ...httpPublish,
 };
