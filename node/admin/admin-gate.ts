@@ -8,11 +8,12 @@
  * The decision uses only the headers, before grpc-js sees the call or its message is read. A refusal is a single
  * frame. The two methods that prove the cookie are open to everyone; their messages must be small and uncompressed.
  */
-import { basicCredentials, type Credentials } from '../access/basic-credentials.ts';
+
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
 import { addressOf, cut, isCompressed, type StreamGate } from '../../cluster/drivers/peer/stream-gate.ts';
+import { type Credentials, parseAuthorization } from '../access/authorization.ts';
 import type { Log } from '../log.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
 import type { AdminAuth } from './admin-auth.ts';
@@ -77,7 +78,8 @@ export class AdminGate {
   }
 
   private askForPassword(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, serve: () => void): void {
-    const login = basicCredentials(headers.authorization);
+    const { authorization = '' } = headers;
+    const login = /^basic /i.test(authorization) ? parseAuthorization(authorization) : null;
     if (login === null) {
       const text = 'authenticate first: this call has no token that is valid for this connection';
       this.refuse(stream, new NotAdmitted(text));

@@ -84,7 +84,7 @@ const stomp = settingGroup('stomp', {
     key: 'web_stomp.use_http_auth',
     type: boolean,
     default: false,
-    doc: 'The Basic authentication of the HTTP request replaces `login` and `passcode` of CONNECT.',
+    doc: 'The password or Bearer token of the HTTP request replaces `login` and `passcode` of CONNECT.',
   }),
   webSocketFrame: scalar({
     key: 'web_stomp.ws_frame',

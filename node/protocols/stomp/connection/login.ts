@@ -11,7 +11,7 @@ import { randomBytes } from 'node:crypto';
 import { invalidHeader, quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import { STOMP_VERSIONS, type StompVersion } from '../../../../proto/stomp/frame-head.ts';
 import type { AuthResult } from '../../../access/access.ts';
-import { basicCredentials } from '../../../access/basic-credentials.ts';
+import { parseAuthorization } from '../../../access/authorization.ts';
 import type { Identity } from '../../../broker/session.ts';
 import { refusedLoginText } from '../../../logging/refused-login.ts';
 import { certificateUser } from '../../../tls/certificate-user.ts';
@@ -91,7 +91,7 @@ function attemptOf({ node, settings }: StompContext, socket: ClientSocket, heade
     user,
     result: node.access.authenticate(user, password, socket.accessHost),
   });
-  const http = settings.isHttpAuthUsed ? basicCredentials(socket.authorization) : null;
+  const http = settings.isHttpAuthUsed ? parseAuthorization(socket.authorization ?? '') : null;
   if (http !== null) return byPassword('PLAIN', http.name, http.password);
 
   const login = headers.get('login');
