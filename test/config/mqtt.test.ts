@@ -1,18 +1,9 @@
 /** The settings of MQTT, in both formats, and the ports that follow from them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
-import { entryOfSet, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
 import { mqttSettingsOf } from '../../node/config/settings/mqtt.ts';
 import { pluginsOfSettings } from '../../node/plugins/catalogue.ts';
-import { pluginProtocols } from '../../node/protocols/ports/registry.ts';
-
-const configOf = (...lines: readonly string[]) => resolveConfig(lines.map((line) => entryOfSet(line)!));
-
-function classic(text: string): ResolvedConfig {
-  const { entries, problems, warnings } = parseClassicConfig(text, 'rabbitmq.config');
-  return resolveConfig(entries, problems, warnings);
-}
+import { classic, configOf, portsOf } from './plugin-settings.ts';
 
 test('a classic file is read without warnings and asks for the plugin', () => {
   const { values, warnings, isSet } = classic(`[{rabbit, [{tcp_listeners, [5672]}]}, {rabbitmq_mqtt, [
@@ -26,7 +17,7 @@ test('a classic file is read without warnings and asks for the plugin', () => {
 });
 
 test('the settings determine the ports', () => {
-  for (const [{ values }, expected] of [
+  for (const [config, expected] of [
     [configOf(), 'mqtt *:1883, http/web-mqtt *:15675'],
     [configOf('mqtt.listeners.tcp=none', 'web_mqtt.ssl.certfile=c'), 'http/web-mqtt *:15675, https/web-mqtt *:15676'],
     [configOf('mqtt.listeners.ssl.1=a:8883', 'web_mqtt.tcp.listener=none'), 'mqtt *:1883, mqtt/ssl a:8883'],
@@ -36,11 +27,7 @@ test('the settings determine the ports', () => {
       'mqtt *:1883, http/web-mqtt 127.0.0.1:1, https/web-mqtt *:2',
     ],
   ] as const) {
-    const plans = pluginProtocols[0]!.plugins.flatMap((plugin) => plugin.ports(values));
-    assert.equal(
-      plans.map(({ protocol, address }) => `${protocol} ${address.host ?? '*'}:${address.port}`).join(', '),
-      expected,
-    );
+    assert.equal(portsOf('mqtt', config), expected);
   }
 });
 

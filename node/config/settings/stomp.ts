@@ -80,6 +80,10 @@ const stomp = settingGroup('stomp', {
     unit: 'bytes',
     doc: 'Largest frame from a client. `max_message_size` also applies.',
   }),
+});
+
+/** The name of a group decides which plugin its settings enable. */
+const webStomp = settingGroup('web_stomp', {
   isHttpAuthUsed: scalar({
     key: 'web_stomp.use_http_auth',
     type: boolean,
@@ -96,7 +100,15 @@ const stomp = settingGroup('stomp', {
 
 export const stompPorts = tcpPortSettings('stomp', ...STOMP_PORTS);
 export const webStompPorts = webSocketSettings('web_stomp', ...WEB_STOMP_PORTS, ['web_stomp.port']);
-export const stompSettings = { ...stompPorts.settings, ...stomp.settings, ...webStompPorts.settings };
+export const stompSettings = {
+  ...stompPorts.settings,
+  ...stomp.settings,
+  ...webStomp.settings,
+  ...webStompPorts.settings,
+};
 
-export const stompSettingsOf = stomp.read;
+export function stompSettingsOf(values: Parameters<typeof stomp.read>[0] & Parameters<typeof webStomp.read>[0]) {
+  return { ...stomp.read(values), ...webStomp.read(values) };
+}
+
 export type StompSettings = ReturnType<typeof stompSettingsOf>;
