@@ -1,12 +1,11 @@
 // The MQTT 5 connection of an offender. It sends arbitrary bytes and acknowledges nothing. Out: the number of packets
 // received, by type, and the error codes and texts of the broker. Keeps no messages.
-import { setTimeout as delay } from 'node:timers/promises';
 import mqttPacket from 'mqtt-packet';
 import { Client } from '../client.mjs';
+import { CountingClient } from '../counting-client.mjs';
 
 const version = { protocolVersion: 5 };
 const firstErrorCode = 0x80;
-const waitMsMax = 60_000;
 
 export function encode(cmd, fields = {}) {
   return mqttPacket.generate({ cmd, ...fields }, version);
@@ -20,12 +19,9 @@ export function subscribePacket(filters, qos) {
   return encode('subscribe', { messageId: 1, subscriptions: filters.map((topic) => ({ topic, qos })) });
 }
 
-export class MqttClient {
-  /** The Client that owns the socket. */
-  link = null;
+export class MqttClient extends CountingClient {
   /** The last text for each error code. */
   errors = new Map();
-  #counts = new Map();
 
   /** Returns a connection that has sent nothing. */
   static async dial({ host, mqttPort }) {
@@ -42,28 +38,13 @@ export class MqttClient {
     return client;
   }
 
-  count(type) {
-    return this.#counts.get(type) ?? 0;
-  }
-
-  /** Sends bytes, and waits for a packet of type `answer` or for the end of the connection. */
-  async ask(bytes, answer = 'close') {
-    const before = this.count(answer);
-    const giveUpAtMs = performance.now() + waitMsMax;
-    this.link.write(bytes);
-    while (this.count(answer) === before && !this.link.isClosed) {
-      if (performance.now() > giveUpAtMs) throw new Error(`no ${answer} within ${waitMsMax} ms`);
-      await delay(2);
-    }
-  }
-
   toldText() {
     const texts = [...this.errors].map((error) => error.join(' ').trim());
     return [...texts, ...(this.link.isClosed ? ['closed'] : [])].join(', ');
   }
 
   #take({ cmd, reasonCode, granted = [reasonCode], properties }) {
-    this.#counts.set(cmd, this.count(cmd) + 1);
+    this.note(cmd);
     for (const code of granted.filter((each) => each >= firstErrorCode)) {
       this.errors.set(`${cmd.toUpperCase()} 0x${code.toString(16)}`, properties?.reasonString ?? '');
     }

@@ -1,21 +1,16 @@
 // The STOMP connection of an offender. It sends arbitrary bytes and acknowledges nothing. Out: the number of frames
 // received, by command, and the last error of the broker. Keeps no messages.
-import { setTimeout as delay } from 'node:timers/promises';
 import { FrameScanner, frame } from '../../stomp/client.mjs';
 import { Client } from '../client.mjs';
-
-const waitMsMax = 60_000;
+import { CountingClient } from '../counting-client.mjs';
 
 export function connectFrame({ user = 'guest', password = 'guest' }) {
   return frame('CONNECT', { 'accept-version': '1.2', login: user, passcode: password });
 }
 
-export class StompClient {
-  /** The Client that owns the socket. */
-  link = null;
+export class StompClient extends CountingClient {
   /** The header `message` and the body of the last ERROR. */
   error = '';
-  #counts = new Map();
 
   /** Returns a connection that has sent nothing. */
   static async dial({ host, stompPort }) {
@@ -32,28 +27,13 @@ export class StompClient {
     return client;
   }
 
-  count(command) {
-    return this.#counts.get(command) ?? 0;
-  }
-
-  /** Sends bytes, and waits for a frame with the command `answer` or for the end of the connection. */
-  async ask(bytes, answer = 'close') {
-    const before = this.count(answer);
-    const giveUpAtMs = performance.now() + waitMsMax;
-    this.link.write(bytes);
-    while (this.count(answer) === before && !this.link.isClosed) {
-      if (performance.now() > giveUpAtMs) throw new Error(`no ${answer} within ${waitMsMax} ms`);
-      await delay(2);
-    }
-  }
-
   toldText() {
     return [this.error, this.link.isClosed ? 'closed' : ''].filter((text) => text !== '').join(', ');
   }
 
   #take(bytes, start, end) {
     const command = bytes.toString('latin1', start, bytes.indexOf(0x0a, start));
-    this.#counts.set(command, this.count(command) + 1);
+    this.note(command);
     if (command !== 'ERROR') return;
     const [, summary, detail] = /\nmessage:(.*?)\n.*?\n\n(.*)/s.exec(bytes.toString('utf8', start, end));
     this.error = `${summary}: ${detail.trim()}`;
