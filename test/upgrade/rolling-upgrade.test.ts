@@ -16,6 +16,7 @@ import { amqpClient } from '../management/objects/support.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { RawMqttClient } from '../mqtt/support/client.ts';
 import { connect5, persistent, willOf } from '../mqtt/support/sessions.ts';
+import { RawStompClient } from '../stomp/support/client.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { placesOf, UpgradedNode } from './node.ts';
@@ -114,7 +115,7 @@ test('objects on a member of the first release are listed without rates, and the
   assert.deepEqual([status, json.reason.includes(node)], [503, true]);
 });
 
-test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and get all features at the end', async (context) => {
+test('MQTT and STOMP clients of an upgraded node reach AMQP clients of older nodes, and get all features at the end', async (context) => {
   const nodes = await startOldCluster(context, 3, oldRelease('level2'));
   const [first, second, last] = nodes;
   assert.ok(first !== undefined && second !== undefined && last !== undefined);
@@ -126,6 +127,8 @@ test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and ge
   await upgrade(first);
   const device = await RawMqttClient.connect(first.ready.ports.mqtt, { clientId: 'device' });
   assert.equal(await device.subscribe('down/+', 1), 1);
+  const worker = await RawStompClient.connect(first.ready.ports.stomp);
+  await worker.request('SUBSCRIBE', { id: 1, destination: '/topic/down.*' });
   await upgrade(second);
   await device.publish('up/a', 'reading', { qos: 1 });
   const reading = await channel.get('readings', { noAck: true });
@@ -135,6 +138,12 @@ test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and ge
   assert.equal(await second.control('-s', 'list_mqtt_connections', 'client_id'), 'device\n');
   assert.match(await last.control('list_connections', 'protocol'), /MQTT 3-1-1/);
   await assertMqttStateIsRefused(first);
+
+  assert.deepEqual(await worker.bodies(1), ['command']);
+  await worker.request('SEND', { destination: '/topic/up.b', persistent: true }, 'result');
+  assert.deepEqual(await takeAll(channel, 'readings'), ['result']);
+  assert.equal(await second.control('-s', 'list_stomp_connections', 'version'), '1.2\n');
+  assert.match(await last.control('list_connections', 'protocol'), /STOMP 1\.2/);
 
   await upgrade(last);
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
@@ -147,6 +156,8 @@ test('MQTT clients of an upgraded node reach AMQP clients of older nodes, and ge
   assert.equal((await after.receive()).qos, 2);
   await device.subscribe('state');
   assert.equal((await device.receive()).retain, true);
+  await after.publish('down/b', 'upgraded', { qos: 1 });
+  assert.deepEqual(await worker.bodies(1), ['upgraded']);
 });
 
 test('an upgraded node publishes HTTP requests at once, and accepts an Idempotency-Key after the last upgrade', async (context) => {
