@@ -1,9 +1,12 @@
 /** The page at `/examples/` of the WebSocket ports. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { amqpClient } from '../management/objects/support.ts';
 import { startStompNode } from '../stomp/support/node.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
 import { startBrowser } from './support/ui.ts';
 
 const { node, api } = await startStompNode({ after }, { mqtt: true, config: { 'web_mqtt.ws_path': '/mqtt' } });
@@ -68,6 +71,17 @@ test('the plugin of the STOMP examples enables STOMP, and the page names the plu
   const { page, stomp, mqtt } = await openExamples(alone.node.ports.webStomp);
   await mqtt.getByText('warrenctl plugins enable rabbitmq_web_mqtt').waitFor();
   await connect(stomp);
+  await page.close();
+});
+
+test('the STOMP example of the documentation receives its own message', async () => {
+  const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
+  const example = /```js\n(.*?)```/s.exec(read('docs/websocket.md'))![1]!;
+  const { page } = await openExamples(node.ports.webStomp);
+  await page.evaluate(read('node_modules/@stomp/stompjs/bundles/stomp.umd.js'));
+  const printed = page.waitForEvent('console');
+  await page.evaluate(example.replace('localhost:15674', `127.0.0.1:${node.ports.webStomp}`));
+  assert.equal((await printed).text(), 'Hello World!');
   await page.close();
 });
 

@@ -11,6 +11,7 @@ type Query = Readonly<Record<string, string | number>>;
 
 export interface HttpMessage {
   readonly token: string;
+  readonly routing_key: string;
   readonly payload: string;
   readonly payload_encoding: 'string' | 'base64';
   readonly redelivered: boolean;
