@@ -1,11 +1,12 @@
 /** The methods of the admin service for parameters, features, password hashes, vhost metadata and imports. */
+
+import { sortedJson } from '../../proto/amqp091/plain-table.ts';
 import { type Fields, flagOf, textOf, textsOf } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
 import type { ImportOptions } from './definitions/definition-operations.ts';
 import type { DefinitionChange } from './definitions/preview.ts';
 import { type AdminOperations, AdminRefusal, type Table } from './operations.ts';
 import type { GlobalParameter, ParameterKey } from './parameters/stored-parameters.ts';
-import { sortedJson } from './plain-table.ts';
 import { summaryLines } from './previews/previewable-methods.ts';
 import type { VhostChanges } from './vhost-operations.ts';
 

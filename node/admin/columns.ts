@@ -15,6 +15,7 @@ import type {
 } from '../../cluster/metadata/definitions.ts';
 import type { FeatureStatus } from '../../cluster/metadata/features.ts';
 import type { EffectivePolicy } from '../../cluster/metadata/policy-match.ts';
+import { plainTable } from '../../proto/amqp091/plain-table.ts';
 import { exchangeProblem, queueProblem } from '../broker/definition-problems.ts';
 import type { ChannelStatus, ConnectionStatus } from '../broker/front-end.ts';
 import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../broker/queue/queue.ts';
@@ -22,7 +23,6 @@ import { namedUserLimits, namedVhostLimits } from './limits.ts';
 import { acknowledged, conditionOf } from './objects/queue-condition.ts';
 import { sourcedSettings } from './objects/queue-settings.ts';
 import type { Cell } from './operations.ts';
-import { plainTable } from './plain-table.ts';
 import { isMirrored, type QueueReplicas, type ReplicaRow, replicaState } from './replica-rows.ts';
 
 export interface ColumnSet<T> {

@@ -10,8 +10,8 @@ import type {
   UserDefinition,
   VhostDefinition,
 } from '../../cluster/metadata/definitions.ts';
+import type { PlainValue } from '../../proto/amqp091/plain-table.ts';
 import { namedUserLimits } from './limits.ts';
-import type { PlainValue } from './plain-table.ts';
 
 type RecordTable = 'users' | 'vhosts' | 'permissions' | 'topicPermissions' | 'policies' | 'operatorPolicies' | 'nodes';
 

@@ -2,7 +2,7 @@
  * Events of connections, channels, consumers and logins of this node. Pure.
  */
 
-import { fieldTable } from '../admin/plain-table.ts';
+import { fieldTable } from '../../proto/amqp091/plain-table.ts';
 import type { LoginEvent } from '../broker/client-events.ts';
 import type { ConnectionStatus } from '../broker/front-end.ts';
 import type { SubscribeRequest } from '../broker/queue/queue.ts';

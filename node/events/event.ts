@@ -6,8 +6,8 @@
  */
 import { formatField } from '../../proto/amqp091/erlang-field.ts';
 import { type FieldTable, type FieldValue, fieldTypeName } from '../../proto/amqp091/field-table.ts';
+import { fieldTable } from '../../proto/amqp091/plain-table.ts';
 import { encodeProperties } from '../../proto/amqp091/properties.ts';
-import { fieldTable } from '../admin/plain-table.ts';
 import { isReadable } from '../broker/readable-properties.ts';
 
 /** Maximum size of one header. It keeps an event within a usual frame, and below `TABLE_VALUES_MAX` values. */

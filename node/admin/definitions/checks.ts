@@ -12,6 +12,7 @@ import {
 } from '../../../cluster/metadata/definitions.ts';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { alternateOf, checkExchangeEquivalent } from '../../broker/declare/declare-exchange.ts';
 import { checkNotDefaultExchange, checkNotReserved } from '../../broker/declare/names.ts';
@@ -21,7 +22,6 @@ import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/ar
 import { Refusal } from '../../broker/refusal.ts';
 import { AdminRefusal } from '../operations.ts';
 import { clusterNameOf } from '../parameters/parameter-operations.ts';
-import { fieldTable, plainTable } from '../plain-table.ts';
 import { checkUserName, invalidPatternText } from '../user-operations.ts';
 
 /** AMQP 0-9-1 cannot transmit longer names and routing keys. */

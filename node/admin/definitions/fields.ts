@@ -1,6 +1,6 @@
 /** Reads typed fields from the items of a definitions file. A wrong type is reported, and a placeholder is returned. */
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
-import { fieldTable } from '../plain-table.ts';
+import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { isObject, type Json } from './document.ts';
 
 const SHOWN_CHARS_MAX = 300;

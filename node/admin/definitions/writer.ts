@@ -13,6 +13,7 @@ import {
 } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { rabbitmqVersion } from '../../version.ts';
 import { namedVhostLimits } from '../limits.ts';
 import {
@@ -21,7 +22,6 @@ import {
   vhostParameters,
   withoutCredentials,
 } from '../parameters/stored-parameters.ts';
-import { plainTable } from '../plain-table.ts';
 import { type PlainObject, permissionJson, policyJson, topicPermissionJson, userJson, vhostJson } from '../records.ts';
 
 const ROWS_PER_PIECE = 250;

@@ -1,7 +1,8 @@
 /** Keeps the latest events of the node for readers that poll. It records nothing while there is no reader. */
+
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { BrokerEvent } from '../../events/event.ts';
 import type { EventObserver } from '../../events/event-exchange.ts';
-import { plainTable } from '../plain-table.ts';
 
 /** Total length of the kept events. They fit into one gRPC message. */
 const CHARACTERS_MAX = 250_000;

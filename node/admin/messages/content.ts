@@ -1,8 +1,8 @@
 /** Reads the content of messages for operators: ranges of a body, and properties and payloads in RabbitMQ's JSON. */
 import { isUtf8 } from 'node:buffer';
+import { type PlainValue, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { type PlainValue, plainTable } from '../plain-table.ts';
 import type { PeekedMessage } from './message-operations.ts';
 
 /** `auto` is text if the payload is valid UTF-8, and base64 otherwise. */

@@ -1,9 +1,9 @@
 /** Writes a delivered message as the JSON of RabbitMQ's route `get`. A large body is written in pieces. */
 import { isUtf8 } from 'node:buffer';
+import type { PlainValue } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Slices } from '../objects/slices.ts';
-import type { PlainValue } from '../plain-table.ts';
 import { bodyRange, type PayloadEncoding, propertiesJson } from './content.ts';
 import type { TakenMessage } from './message-operations.ts';
 

@@ -1,12 +1,12 @@
 /** The ids of ready messages, and the check whether a message belongs to a `Selection`. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { findField } from '../../../proto/amqp091/field-table.ts';
+import { plainValue } from '../../../proto/amqp091/plain-table.ts';
 import { headersOf } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Place } from '../../broker/queue/browser.ts';
 import { preconditionFailed } from '../../broker/refusal.ts';
-import { plainValue } from '../plain-table.ts';
 import { bodyRange } from './content.ts';
 import type { Selection } from './message-operations.ts';
 

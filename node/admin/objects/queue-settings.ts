@@ -7,8 +7,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { queueArguments } from '../../broker/queue/arguments.ts';
-import { plainTable } from '../plain-table.ts';
 
 interface SourcedValue {
   readonly value: unknown;

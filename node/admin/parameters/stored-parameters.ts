@@ -6,9 +6,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { type ParameterDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { PlainValue } from '../../../proto/amqp091/plain-table.ts';
 import { HIDDEN, hideCredentials } from '../../config/secret.ts';
 import { namedVhostLimits } from '../limits.ts';
-import type { PlainValue } from '../plain-table.ts';
 import { policyValue, storedJson } from '../records.ts';
 
 /** Names of global parameters. */

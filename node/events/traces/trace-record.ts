@@ -4,8 +4,8 @@
  * Source: files of RabbitMQ 3.13.7 with the plugin rabbitmq_tracing.
  */
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { plainTable } from '../../admin/plain-table.ts';
 import { propertiesTable, type TracedMessage } from '../../broker/firehose.ts';
 import type { Trace } from './trace.ts';
 

@@ -11,6 +11,7 @@ import {
 } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
+import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { Address } from '../../../proto/entry/address.ts';
@@ -18,7 +19,6 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal, type Cell, type ClusterOperations, noVhost } from '../../admin/operations.ts';
 import type { PeerQuestions, Report } from '../../admin/peers/peer-questions.ts';
 import { oneConnection } from '../../admin/peers/report-answers.ts';
-import { fieldTable, plainTable } from '../../admin/plain-table.ts';
 import type { ReplicaRows } from '../../admin/replica-rows.ts';
 import type { LocalRows, PolicyNames } from '../../admin/table-operations.ts';
 import { policyProblem } from '../../broker/definition-problems.ts';

@@ -3,7 +3,7 @@
  * checks and audit log as a manual change. Pure.
  */
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
-import { plainTable } from '../../admin/plain-table.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { policyJson } from '../../admin/records.ts';
 import { propertiesKey } from '../objects/properties-key.ts';
 import type { Fix, FixRequest } from './finding-types.ts';

@@ -4,8 +4,8 @@
  * Source: responses of RabbitMQ 3.13.7.
  */
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { Fields } from '../../admin/objects/cluster-survey.ts';
-import { plainTable } from '../../admin/plain-table.ts';
 import type { JsonObject, JsonValue } from '../json-input.ts';
 import { isWanted, type Wanted } from '../list-query.ts';
 import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';

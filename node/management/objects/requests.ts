@@ -6,10 +6,10 @@
  */
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { TABLE_VALUES_MAX } from '../../../proto/amqp091/field-table-codec.ts';
+import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { whenDecided } from '../../access/access.ts';
 import type { UserDeclarations } from '../../admin/objects/user-declarations.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
-import { fieldTable } from '../../admin/plain-table.ts';
 import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../broker/declare/names.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { isObject, type JsonObject, type JsonValue } from '../json-input.ts';

@@ -1,6 +1,6 @@
 /** Describes a connection for lists and statistics. */
 
-import { plainTable } from '../../admin/plain-table.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { ConnectionStatus, TlsStatus } from '../../broker/front-end.ts';
 import type { Connection } from './connection.ts';
 

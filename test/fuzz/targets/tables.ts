@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict';
 import { fromJson, toJson } from '../../../cluster/metadata/json-text.ts';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
-import { plainTable } from '../../../node/admin/plain-table.ts';
 import { isEquivalent, valueText } from '../../../node/broker/field-values.ts';
 import { amqPlainCredentials, plainCredentials } from '../../../node/protocols/amqp091/sasl.ts';
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { decodeTable, encodeTable, MalformedTable, writeTable } from '../../../proto/amqp091/field-table-codec.ts';
 import { HeaderWalk } from '../../../proto/amqp091/header-walk.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 import { isFrameError } from './methods.ts';

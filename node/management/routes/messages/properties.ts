@@ -1,9 +1,9 @@
 /** Reads the properties of a message from JSON, with the limits that the frame format of AMQP sets for other clients. */
 import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
 import { encodeTable, TABLE_VALUES_MAX } from '../../../../proto/amqp091/field-table-codec.ts';
+import { fieldTable } from '../../../../proto/amqp091/plain-table.ts';
 import { NO_PROPERTIES, type Properties } from '../../../../proto/amqp091/properties.ts';
 import { jsonName } from '../../../admin/messages/content.ts';
-import { fieldTable } from '../../../admin/plain-table.ts';
 import type { JsonObject, JsonValue } from '../../json-input.ts';
 import { textField } from '../../objects/requests.ts';
 import { badRequest } from '../../route.ts';

@@ -1,9 +1,9 @@
 /** Routes that list, create and delete bindings. Lists include the implicit bindings of the default exchange. */
 import { type BindingDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import { plainTable } from '../../../../proto/amqp091/plain-table.ts';
 import { compareTexts, Slices } from '../../../admin/objects/slices.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import { plainTable } from '../../../admin/plain-table.ts';
 import { defaultBinding } from '../../../admin/table-operations.ts';
 import type { JsonObject } from '../../json-input.ts';
 import { listAnswer, objectAnswer, withoutPaging } from '../../list-query.ts';

@@ -16,8 +16,8 @@ import {
   type BasicReject,
   MethodId,
 } from '../../../../proto/amqp091/methods.generated.ts';
+import { plainTable } from '../../../../proto/amqp091/plain-table.ts';
 import { pooledRandom } from '../../../../proto/base/random-pool.ts';
-import { plainTable } from '../../../admin/plain-table.ts';
 import { type ConsumerArguments, readConsumerArguments } from '../../../broker/queue/consumer-arguments.ts';
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';

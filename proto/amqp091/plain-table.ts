@@ -2,7 +2,7 @@
  * Converts between AMQP field tables and plain JSON, for lists and definitions files. As in RabbitMQ's export, types
  * that JSON lacks are lost.
  */
-import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
+import type { FieldTable, FieldValue } from './field-table.ts';
 
 export type PlainValue =
   | string
