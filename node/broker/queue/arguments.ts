@@ -10,7 +10,7 @@
  * Must not know: exchanges, permissions, the owner of an exclusive queue.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { type FieldTable, type FieldValue, fieldTypeName } from '../../../proto/amqp091/field-table.ts';
+import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
 import { preconditionFailed, type Refusal } from '../refusal.ts';
 import {
@@ -150,7 +150,7 @@ const comparedArguments: Readonly<Record<QueueTypeName, readonly string[]>> = {
  * @throws Refusal precondition-failed for an unknown type
  */
 export function queueTypeOf(name: string, vhost: string, table: FieldTable, defaultType: QueueTypeName): QueueTypeName {
-  const value = lookup(table, 'x-queue-type');
+  const value = findField(table, 'x-queue-type');
   if (value === null) return defaultType;
   const wrong = queueType(value);
   if (wrong !== null) throw invalidArgument('x-queue-type', name, vhost, wrong);
@@ -165,14 +165,14 @@ export function checkQueueArguments(
   properties: QueueProperties,
   table: FieldTable,
 ): void {
-  const exchange = lookup(table, 'x-dead-letter-exchange');
+  const exchange = findField(table, 'x-dead-letter-exchange');
   if (exchange !== null && exchange.t !== 'S') {
     throw preconditionFailed(
       `invalid type '${fieldTypeName(exchange)}' for arg 'x-dead-letter-exchange' in ${queueText(name, vhost)}`,
     );
   }
   for (const rule of queueArguments) {
-    const value = rule.types.includes(type) ? lookup(table, rule.name) : null;
+    const value = rule.types.includes(type) ? findField(table, rule.name) : null;
     const wrong = value === null ? null : rule.check(value, table);
     if (wrong !== null) throw invalidArgument(rule.name, name, vhost, wrong);
   }
@@ -195,8 +195,8 @@ export function checkQueueEquivalent(existing: QueueDefinition, properties: Queu
   checkFlag('durable', where, existing.isDurable, properties.isDurable);
   checkFlag('auto_delete', where, existing.isAutoDelete, properties.isAutoDelete);
   for (const name of comparedArguments[existing.type]) {
-    const current = lookup(existing.arguments, name);
-    const received = lookup(table, name);
+    const current = findField(existing.arguments, name);
+    const received = findField(table, name);
     if (name === 'x-queue-type' && isClassicType(current) && isClassicType(received)) continue;
     const difference = differenceOf(current, received);
     if (difference !== null) throw preconditionFailed(`inequivalent arg '${name}' for ${where}: ${difference}`);
@@ -223,20 +223,11 @@ export function effectiveSettings(definition: QueueDefinition, policy: Effective
     deadLetterRoutingKey: stringSetting(table, policy, 'x-dead-letter-routing-key'),
     isDeadLetterKept: !isDropping && stringSetting(table, policy, 'x-dead-letter-strategy') === 'at-least-once',
     maxPriority: numberSetting(table, policy, 'x-max-priority') ?? 0,
-    isSingleActive: isTrue(lookup(table, 'x-single-active-consumer')),
-    waitsForCommit: isTrue(lookup(table, 'x-committed-delivery')),
+    isSingleActive: isTrue(findField(table, 'x-single-active-consumer')),
+    waitsForCommit: isTrue(findField(table, 'x-committed-delivery')),
     deliveryLimit: deliveryLimit !== null && deliveryLimit < 0 ? null : deliveryLimit,
     consumerTimeoutMs: numberSetting(table, policy, 'x-consumer-timeout'),
   };
-}
-
-/** Returns the value of the last field with this name, or null. */
-export function lookup(table: FieldTable, name: string): FieldValue | null {
-  for (let i = table.length - 1; i >= 0; i--) {
-    const entry = table[i]!;
-    if (entry[0] === name) return entry[1];
-  }
-  return null;
 }
 
 function argument(
@@ -292,7 +283,7 @@ function valueAndType(value: FieldValue | null): string {
 
 /** @param least a value below it counts as absent */
 function numberSetting(table: FieldTable, policy: EffectivePolicy, name: string, least = 0): number | null {
-  const own = lookup(table, name);
+  const own = findField(table, name);
   const fromArgument = numberFrom(least, own === null ? null : integerOf(own));
   const key = policyKeyOf(name);
   const set = key === null || policy === null ? null : policy[key];
@@ -306,7 +297,7 @@ function numberFrom(least: number, value: unknown): number | null {
 }
 
 function stringSetting(table: FieldTable, policy: EffectivePolicy, name: string): string | null {
-  const own = lookup(table, name);
+  const own = findField(table, name);
   if (own !== null && own.t === 'S') return own.v;
   const key = policyKeyOf(name);
   const set = key === null || policy === null ? null : policy[key];

@@ -4,9 +4,10 @@
 import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import { findField } from '../../../../proto/amqp091/field-table.ts';
 import type { Cell } from '../../../admin/operations.ts';
 import { queueProblem } from '../../../broker/definition-problems.ts';
-import { lookup, queueArguments } from '../../../broker/queue/arguments.ts';
+import { queueArguments } from '../../../broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import type { ExplainParts } from '../explain-operations.ts';
@@ -85,7 +86,7 @@ export function leaderNameOf(view: MetadataView, { leader }: QueueDefinition): s
 
 /** Proposes to double a limit. The lowest of argument, policy and operator policy applies, so the others cap it. */
 function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: string): LimitPolicy | null {
-  const argument = lookup(queue.arguments, `x-${key}`);
+  const argument = findField(queue.arguments, `x-${key}`);
   const declared = argument !== null && 'v' in argument ? Number(argument.v) : Infinity;
   const users = Number(policies.policy?.definition[key] ?? Infinity);
   const operators = Number(policies.operatorPolicy?.definition[key] ?? Infinity);
@@ -143,7 +144,7 @@ function numberOf(cell: Cell | undefined): number {
 export function originsOf(queue: QueueDefinition, policies: EffectivePolicy): Readonly<Record<string, string>> {
   const origins: Record<string, string> = {};
   for (const { name, policyKey, kind } of queueArguments) {
-    const argument = lookup(queue.arguments, name);
+    const argument = findField(queue.arguments, name);
     const fromPolicy = policyKey === null ? undefined : policies.definition[policyKey];
     const own = argument !== null && 'v' in argument ? argument.v : undefined;
     if (own === undefined && fromPolicy === undefined) continue;
