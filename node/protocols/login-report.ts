@@ -1,11 +1,11 @@
 /** Reports the result of a login to the event exchange. */
 import type { AuthResult } from '../access/access.ts';
 import type { ClientEvents } from '../broker/client-events.ts';
-import { type ClientSocket, connectionName } from './client-socket.ts';
+import { type ConnectionEnds, connectionName } from './client-socket.ts';
 
 export function reportLogin(
   events: ClientEvents,
-  socket: ClientSocket,
+  socket: ConnectionEnds & { readonly isTls: boolean },
   { user, mechanism }: { readonly user: string; readonly mechanism: string },
   result: AuthResult,
 ): void {

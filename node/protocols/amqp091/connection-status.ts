@@ -2,21 +2,15 @@
 
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { ConnectionStatus, TlsStatus } from '../../broker/front-end.ts';
+import { connectionFields } from '../connection-fields.ts';
 import type { Connection } from './connection.ts';
 
 export function connectionStatus(connection: Connection): ConnectionStatus {
   const { socket, identity, handshake, gate, outbox } = connection;
   let tls: TlsStatus | null | undefined;
   return {
-    id: identity.connectionId,
-    name: connection.name,
     protocol: 'AMQP 0-9-1',
-    user: identity.user,
-    vhost: identity.vhost,
-    host: socket.host,
-    port: socket.port,
-    peerHost: socket.peerHost,
-    peerPort: socket.peerPort,
+    ...connectionFields(identity, socket),
     isTls: socket.isTls,
     tls: () => {
       tls ??= socket.tlsStatus();

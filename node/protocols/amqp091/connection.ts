@@ -114,10 +114,6 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     return this.context.timers;
   }
 
-  get peerHost(): string {
-    return this.socket.peerHost;
-  }
-
   get capabilities() {
     return this.handshake.capabilities;
   }

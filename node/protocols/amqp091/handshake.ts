@@ -8,14 +8,16 @@
  *
  * Source: AMQP 0-9-1 §2.2.4 and §1.4, behaviours 1 to 18.
  */
+
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
 import { type Access, type AuthResult, noRights, type Rights, Undecided } from '../../access/access.ts';
 import type { ClientEvents } from '../../broker/client-events.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
-import type { ClientSocket } from '../client-socket.ts';
+import type { ClientSocket, ConnectionEnds } from '../client-socket.ts';
 import type { FrontEndSettings, ProductInfo } from '../front-end-context.ts';
+import { reportLogin } from '../login-report.ts';
 import type { ClientCapabilities } from './channel-host.ts';
 import { externalUser, offeredMechanisms } from './mechanisms.ts';
 import { connectionError } from './method-errors.ts';
@@ -27,9 +29,7 @@ import type { StartFrame } from './start-frame.ts';
 export const FRAME_MAX_MIN = 4096;
 
 export interface HandshakeHost {
-  readonly peerHost: string;
-  readonly name: string;
-  readonly socket: Pick<ClientSocket, 'host' | 'peerPort' | 'isTls' | 'accessHost' | 'peerNames'>;
+  readonly socket: ConnectionEnds & Pick<ClientSocket, 'isTls' | 'peerNames'>;
   readonly context: { readonly broker: { readonly events: ClientEvents }; readonly startFrame: StartFrame };
   sendFrame(frame: Buffer): void;
   sendMethod(method: Method): void;
@@ -112,22 +112,8 @@ export class Handshake {
     this.state = 'authenticating';
     // The promise is rejected only by a bug. A refused login is a normal result.
     void login.then((result) => {
-      this.tell(user, result);
+      reportLogin(this.host.context.broker.events, this.host.socket, { user, mechanism: this.mechanism }, result);
       if (this.state === 'authenticating') this.onAuthenticated(user, result);
-    });
-  }
-
-  private tell(user: string, result: AuthResult): void {
-    const { context, name, peerHost, socket } = this.host;
-    context.broker.events.listener?.onLogin({
-      user,
-      connectionName: name,
-      mechanism: this.mechanism,
-      peerHost,
-      peerPort: socket.peerPort,
-      host: socket.host,
-      isTls: socket.isTls,
-      error: result.type === 'refused' ? result.reason : null,
     });
   }
 

@@ -2,6 +2,7 @@
  * Shows an HTTP consumer to operators as a connection with one channel. Connection limits count it, and the node closes
  * it like any other connection, for example when its user is deleted or its token expires.
  */
+
 import type {
   ChannelStatus,
   ClientConnection,
@@ -11,6 +12,7 @@ import type {
 } from '../../broker/front-end.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Identity } from '../../broker/session.ts';
+import { connectionFields } from '../connection-fields.ts';
 import { CHANNEL_NUMBER, type HttpConsumer } from './consumer.ts';
 import type { ConsumeContext } from './context.ts';
 import type { ConsumeRequest } from './operations.ts';
@@ -34,15 +36,8 @@ export class ConsumerConnection implements ClientConnection {
     this.consumer = consumer;
     this.channel = { number: CHANNEL_NUMBER, counters: consumer.channelCounters, status: () => this.channelStatus() };
     this.fixedStatus = {
-      id: identity.connectionId,
-      name: identity.connectionName,
       protocol: PROTOCOL_NAMES[kind],
-      user: identity.user,
-      vhost: identity.vhost,
-      host: ends.host,
-      port: ends.port,
-      peerHost: ends.peerHost,
-      peerPort: ends.peerPort,
+      ...connectionFields(identity, ends),
       isTls: tls !== null,
       tls: () => tls,
       authMechanism: 'PLAIN',

@@ -3,6 +3,7 @@
  * publishes one message at a time. If a load balancer sends the requests of another user or vhost over the same
  * connection, a new client replaces this one.
  */
+
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
@@ -26,6 +27,8 @@ import {
 } from '../../broker/session.ts';
 import { HTTP_PUBLISH } from '../../config/settings/http-publish.ts';
 import { PART_BUFFER_BYTES } from '../buffer-pool.ts';
+import { connectionFields } from '../connection-fields.ts';
+import { reportLogin } from '../login-report.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal, tooLarge } from './http-refusal.ts';
 import type { Login } from './login.ts';
@@ -94,17 +97,7 @@ export class HttpClient implements ClientConnection, PublisherSink {
     this.account = stats.accountOf(vhost, user);
     this.account.connectionCount++;
     stats.connectionCount++;
-    const { peerHost, peerPort, host } = ends;
-    broker.events.listener?.onLogin({
-      user,
-      connectionName,
-      mechanism: 'PLAIN',
-      peerHost,
-      peerPort,
-      host,
-      isTls,
-      error: null,
-    });
+    reportLogin(broker.events, { ...ends, isTls }, { user, mechanism: 'PLAIN' }, login);
     broker.connections.add(this);
   }
 
@@ -204,15 +197,8 @@ export class HttpClient implements ClientConnection, PublisherSink {
     const { ends, isTls, tls, socket } = this.owner.peer;
     const isAlarm = this.context.node.broker.alarms.reason !== null;
     return {
-      id: identity.connectionId,
-      name: identity.connectionName,
       protocol: 'HTTP publish',
-      user: identity.user,
-      vhost: identity.vhost,
-      host: ends.host,
-      port: ends.port,
-      peerHost: ends.peerHost,
-      peerPort: ends.peerPort,
+      ...connectionFields(identity, ends),
       isTls,
       tls: () => tls?.status() ?? null,
       authMechanism: 'PLAIN',

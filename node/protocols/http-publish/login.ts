@@ -2,9 +2,11 @@
  * Checks the credentials of a request with the backends of the node. A connection keeps the result for a few seconds,
  * for requests with the same `Authorization` header. A change of an internal user ends that time at once.
  */
+
 import type { AuthResult } from '../../access/access.ts';
 import { parseAuthorization } from '../../access/authorization.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
+import { reportLogin } from '../login-report.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal, unauthorized } from './http-refusal.ts';
 import type { Peer } from './peer.ts';
@@ -42,16 +44,15 @@ export async function logIn(
     throw unauthorized('Authorization: expected Basic and the base64 form of name:password, or Bearer and a token');
   }
   const { clock, events } = node.broker;
-  const { peerHost, peerPort, host, accessHost } = peer.ends;
-  const result = await node.access.authenticate(credentials.name, credentials.password, accessHost);
+  const { name: connectionName, ends, isTls } = peer;
+  const result = await node.access.authenticate(credentials.name, credentials.password, ends.accessHost);
   if (result.type === 'accepted') {
     const validMs = Math.min(VALID_MS, result.rights.expiresAtMs - clock.wallMs());
     return { ...result, authorization, usersVersion, validUntilMs: clock.monotonicMs() + validMs };
   }
   const { name: user } = credentials;
-  const { name: connectionName, isTls } = peer;
   const error = result.reason;
-  events.listener?.onLogin({ user, connectionName, mechanism: 'PLAIN', peerHost, peerPort, host, isTls, error });
+  reportLogin(events, { ...ends, isTls }, { user, mechanism: 'PLAIN' }, result);
   if (result.retryAfterMs !== undefined) {
     throw new HttpRefusal(429, error, { 'retry-after': String(Math.ceil(result.retryAfterMs / 1000)) });
   }

@@ -1,6 +1,7 @@
 /** Describes an MQTT client for lists and statistics, with RabbitMQ's names. */
 
 import type { ChannelStatus, ConnectionStatus } from '../../../broker/front-end.ts';
+import { connectionFields } from '../../connection-fields.ts';
 import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 import type { MqttClient } from './client.ts';
 
@@ -10,15 +11,8 @@ export function connectionStatus(client: MqttClient): ConnectionStatus {
   const { connection, identity, terms } = client;
   const { socket } = connection;
   return {
-    id: identity.connectionId,
-    name: identity.connectionName,
     protocol: `${connection.isWebSocket ? 'Web MQTT' : 'MQTT'} ${VERSION_NAMES[terms.version]}`,
-    user: identity.user,
-    vhost: identity.vhost,
-    host: socket.host,
-    port: socket.port,
-    peerHost: socket.peerHost,
-    peerPort: socket.peerPort,
+    ...connectionFields(identity, socket),
     isTls: socket.isTls,
     tls: () => socket.tlsStatus(),
     authMechanism: client.mechanism,

@@ -1,20 +1,15 @@
 /** Describes a STOMP client for lists and statistics, with RabbitMQ's names. */
+
 import type { ChannelStatus, ConnectionStatus } from '../../../broker/front-end.ts';
+import { connectionFields } from '../../connection-fields.ts';
 import type { StompClient } from './client.ts';
 
 export function connectionStatus(client: StompClient): ConnectionStatus {
   const { connection, identity, terms, context } = client;
   const { socket } = connection;
   return {
-    id: identity.connectionId,
-    name: identity.connectionName,
     protocol: `${socket.isWebSocket === true ? 'Web STOMP' : 'STOMP'} ${terms.version}`,
-    user: identity.user,
-    vhost: identity.vhost,
-    host: socket.host,
-    port: socket.port,
-    peerHost: socket.peerHost,
-    peerPort: socket.peerPort,
+    ...connectionFields(identity, socket),
     isTls: socket.isTls,
     tls: () => socket.tlsStatus(),
     authMechanism: client.mechanism,
