@@ -1,6 +1,6 @@
 /**
- * Checks that every link and every file name in backticks in the README and the docs refers to an existing file. Test
- * files may be named relative to their own folder.
+ * Checks that every link and every file name in backticks in the READMEs and the docs refers to an existing file, and
+ * every #anchor to a heading. Test files may be named relative to their own folder.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -17,6 +17,7 @@ interface Page {
 const pages: readonly Page[] = [
   'README.md',
   'CHANGELOG.md',
+  'bench/README.md',
   ...readdirSync(join(repositoryRoot, 'docs'), { recursive: true })
     .map((name) => join('docs', String(name)).replaceAll('\\', '/'))
     .filter((name) => name.endsWith('.md')),
@@ -39,6 +40,34 @@ function check(pattern: RegExp, targetsMin: number, foldersOf: (page: Page) => r
 
 test('every link leads to a file', () => {
   check(/\]\(([^)#:\s]+)(?:#[^)]*)?\)/g, 10, (page) => [dirname(page.path)]);
+});
+
+/** Returns the anchors that GitHub gives to the headings of a page. A repeated heading gets `-1`, `-2` and so on. */
+function anchorsOf(text: string): ReadonlySet<string> {
+  const anchors = new Set<string>();
+  for (const [, heading] of text.replace(/^```.*?^```/gms, '').matchAll(/^#+ (.+)$/gm)) {
+    const words = heading!.toLowerCase().replace(/\]\([^)]*\)|[^\p{L}\p{N} _-]/gu, '');
+    const base = words.replaceAll(' ', '-');
+    let anchor = base;
+    for (let repeat = 1; anchors.has(anchor); repeat++) anchor = `${base}-${repeat}`;
+    anchors.add(anchor);
+  }
+  return anchors;
+}
+
+test('every anchor in a link leads to a heading', () => {
+  const links = pages.flatMap((page) =>
+    [...page.text.matchAll(/\]\(([^)#:\s]+\.md)?#([^)]*)\)/g)].map(([, file, anchor]) => ({
+      from: page.path,
+      to: file === undefined ? page.path : join(dirname(page.path), file),
+      anchor: anchor!,
+    })),
+  );
+  assert.ok(links.length >= 10, `${links.length} checked, at least 10`);
+  const broken = links.filter(
+    ({ to, anchor }) => !anchorsOf(readFileSync(join(repositoryRoot, to), 'utf8')).has(anchor),
+  );
+  assert.deepEqual(broken, []);
 });
 
 test('every file that the documentation names exists', () => {
