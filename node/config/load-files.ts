@@ -70,7 +70,7 @@ function namedFiles(configFile: string | null, environment: Environment): readon
   return named;
 }
 
-/** Adds the extension, which RabbitMQ allows to omit in the variable. */
+/** Adds the file extension, which RabbitMQ's variable may omit. */
 function withEnding(path: string): string {
   if (existsSync(path) && statSync(path).isFile()) return path;
   return [`${path}.conf`, `${path}.config`].find((candidate) => existsSync(candidate)) ?? path;
@@ -87,12 +87,13 @@ function filesAt(place: string): readonly string[] {
       .replaceAll('*', '.*')}$`,
   );
   return readdirSync(folder)
-    .filter((name) => names.test(name) && !/^\.[_#]/.test(name)) // not the attribute files of macOS or locks of Emacs
+    // skips the attribute files of macOS and the lock files of Emacs
+    .filter((name) => names.test(name) && !/^\.[_#]/.test(name))
     .sort()
     .map((name) => join(folder, name));
 }
 
-/** The folder of an included pattern does not have to exist. */
+/** Returns the files of an `include` line. If it is a pattern, its folder does not have to exist. */
 function includedFiles(place: string): readonly string[] {
   return filesAt(place).filter((path) => !basename(path).includes('*') || dirname(path).includes('*'));
 }

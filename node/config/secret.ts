@@ -15,7 +15,7 @@ export class Secret {
     this.#text = text;
   }
 
-  /** The secret itself. Call it where the secret is used, and pass the Secret until then. */
+  /** Returns the secret text. Call this only where the text is used. Elsewhere, pass the Secret. */
   expose(): string {
     return this.#text;
   }

@@ -18,7 +18,7 @@ export function textMap(prefix: string, doc: string): Setting<TextMap> {
   });
 }
 
-/** The list is sorted by key: `servers.2` comes before `servers.10`. */
+/** Declares a list of texts. It is sorted by key: `servers.2` comes before `servers.10`. */
 export function textList(prefix: string, doc: string): Setting<readonly string[]> {
   const map = textMap(prefix, doc);
   return {

@@ -8,7 +8,7 @@
 import { hideUrlSecrets } from './secret.ts';
 import type { ValueType } from './values.ts';
 
-/** Sources of a value. Higher ones win: a flag over --set, over the environment, over a file. */
+/** Sources of a value, in rising order of precedence. */
 export const Layer = { file: 0, environment: 1, set: 2, flag: 3 } as const;
 export type Layer = (typeof Layer)[keyof typeof Layer];
 
@@ -163,7 +163,10 @@ export function family<T>(
   };
 }
 
-/** If one file repeats the key of a listener with another port, both ports are opened: clients may depend on either. */
+/**
+ * Returns whether `last` replaces `entry`, which has the same key. If one file repeats the key of a listener with
+ * another port, both entries apply, because clients may depend on either port.
+ */
 function overrides(last: Entry, entry: Entry): boolean {
   if (last === entry) return false;
   const fileOf = ({ origin }: Entry): string => origin.replace(/:\d+$/, '');

@@ -6,7 +6,7 @@ import { isSecretName } from './secret.ts';
 import type { Entry, Environment, Problem } from './setting.ts';
 
 const REFERENCE = /\$\(\s*([A-Za-z_][\w.-]*)\s*\)/g;
-/** References that one value may need, including indirect ones. The limit also ends cycles. */
+/** Maximum number of references in one value, including indirect ones. The limit also stops cycles. */
 const REFERENCES_MAX = 100;
 
 /**

@@ -9,7 +9,7 @@ const LIMIT = /^(-?\d+|infinity)$/;
 const EMPTY = /^$/;
 const ANY = /^/;
 
-/** Keys, and the form of their values that is ignored if the setting refuses it. */
+/** Pairs of a key and a form of value. If the setting refuses a value of this form, the value is ignored. */
 const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
   [/^(collect_statistics_interval|connection_max|ssl_handshake_timeout|trust_store\.refresh_interval)$/, LIMIT],
   [/^(handshake_timeout|tcp_listen_options\.backlog|initial_frame_max)$/, LIMIT],
@@ -44,7 +44,7 @@ export function usableEntries(
     const problem = toleratedProblem(entry, settings);
     if (problem === null) usable.push(entry);
     else warnings.push(`${origin}: ${problem.text}; it has no effect`);
-    // It is not ignored, because the default password would then apply.
+    // An encrypted value stays a mistake. If it were ignored, the default password would apply.
     if (isSecretName(key) && /^(encrypted:|\{encrypted,)/.test(text)) {
       warnings.push(
         `${origin}: ${key} looks encrypted, but Warren does not decrypt values and uses it as it is written`,

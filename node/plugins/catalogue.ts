@@ -23,12 +23,12 @@ export function pluginsOfSettings(settingNames: Iterable<string>): readonly stri
 
 const HTTP_PARTS = ['rabbitmq_management_agent', 'rabbitmq_web_dispatch'];
 
-/** A function that works whether its plugin is enabled or not. */
+/** Describes a plugin whose feature works whether the plugin is enabled or not. */
 function builtIn(what: string, ...needs: readonly string[]): PluginEntry {
   return { description: `${what} (built in)`, needs };
 }
 
-/** The plugins whose function Warren has. */
+/** The plugins whose features Warren has. */
 export const availablePlugins: ReadonlyMap<string, PluginEntry> = new Map(
   Object.entries({
     rabbitmq_auth_backend_cache: builtIn('Cache for authentication backends'),
@@ -63,7 +63,7 @@ const MISSING_MANAGEMENT_EXTENSIONS = [
   'rabbitmq_top',
 ];
 
-/** Plugins whose function Warren does not have. Enabling one causes a warning, so that existing scripts continue. */
+/** Plugins whose features Warren does not have. Enabling one causes a warning, so that existing scripts continue. */
 const MISSING_PLUGINS = [
   ...MISSING_MANAGEMENT_EXTENSIONS,
   'rabbitmq_amqp1_0',
@@ -101,7 +101,7 @@ export function effectivePlugins(names: Iterable<string>): readonly string[] {
   return withDependencies(names).filter((name) => availablePlugins.has(name));
 }
 
-/** Returns one warning for each name whose function Warren does not have. */
+/** Returns one warning for each name that Warren does not support. */
 export function pluginWarnings(names: readonly string[]): readonly string[] {
   return names
     .filter((name) => !availablePlugins.has(name))

@@ -25,8 +25,8 @@ import { type PluginStore, Plugins } from './plugins.ts';
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Returns the plugins of a node that starts. An ephemeral node reads the file of the variable, and stores nothing.
- * An invalid file enables no plugins, so that the node serves AMQP and opens no unwanted port.
+ * Returns the plugins at the start of a node. An ephemeral node reads the file that the environment names, and stores
+ * nothing. An invalid file enables no plugins, so that the node serves AMQP and opens no unwanted port.
  * @param defaults the plugins if there is no file
  */
 export function loadPlugins(
@@ -82,7 +82,7 @@ export class PluginsFile implements PluginStore {
     throw new AdminRefusal('unavailable', `the enabled plugins can't be stored: ${faults}`);
   }
 
-  /** Without this, an old override would apply again when the file gets its former list back. */
+  /** Deletes an outdated override. Otherwise, it would apply again if the file were changed back to its former list. */
   removeStaleOverride(): void {
     // A data directory that can't be written is reported when the node opens it.
     if (this.readOverride() === null) faultOf(() => rmSync(this.overridePath, { force: true }));

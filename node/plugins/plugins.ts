@@ -3,7 +3,7 @@
  * and off while it runs. Those parts subscribe to this object.
  *
  * The *configured* plugins are the names that the operator gave. The *enabled* plugins also include their dependencies,
- * and exclude the names whose function Warren does not have.
+ * and exclude the plugins that Warren does not support.
  */
 import { AdminRefusal } from '../admin/operations.ts';
 import { effectivePlugins, isKnownPlugin, withDependencies } from './catalogue.ts';
@@ -78,7 +78,10 @@ export class Plugins implements PluginOperations {
     return () => void this.listeners.delete(listener);
   }
 
-  /** Stores the names last, because a stored plugin that can't start would prevent the next start of the node. */
+  /**
+   * Applies the names, then stores them. In the other order, a plugin that can't start would prevent the next start of
+   * the node.
+   */
   private async configure(names: readonly string[]): Promise<void> {
     const before = this.names;
     try {

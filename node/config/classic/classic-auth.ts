@@ -34,7 +34,7 @@ export function isAuthApplication(application: string): boolean {
   return prefixByApplication.has(application);
 }
 
-/** Translates one `{key, value}` of the application of a backend. */
+/** Translates one `{key, value}` from the section of an authentication backend. */
 export function authEntries(application: string, setting: ErlangTerm): readonly KeyAndText[] {
   return entriesOf(prefixByApplication.get(application) ?? '', { type: 'list', items: [setting], line: setting.line });
 }
@@ -73,7 +73,7 @@ function backendEntries(key: string, backend: ErlangTerm): readonly KeyAndText[]
   ];
 }
 
-/** A key is `{pem_file, Path}`, `{pem, Text}`, `{json, Text}` or `{map, #{...}}`. */
+/** Translates a signing key: `{pem_file, Path}`, `{pem, Text}`, `{json, Text}` or `{map, #{...}}`. */
 function signingKeyEntry(key: string, value: ErlangTerm): KeyAndText {
   const [form, content] = pairOf(value) ?? ['pem', value];
   if (form === 'pem_file') return [key, textOf(content)];

@@ -48,7 +48,7 @@ export function parseClassicConfig(content: string, fileName: string): Source {
     const root = parseErlangTerm(content);
     if (root !== null) result.addFile(root);
   } catch (error) {
-    if (!(error instanceof ErlangSyntaxError)) throw error; // a refusal of the text; any other error is a bug
+    if (!(error instanceof ErlangSyntaxError)) throw error; // invalid syntax is expected; any other error is a bug
     result.problems.push({ origin: `${fileName}:${error.line}:${error.column}`, text: error.message });
   }
   return result;
@@ -113,7 +113,7 @@ class Translation implements Source {
   }
 
   private addSetting(name: string, value: ErlangTerm): void {
-    // Names come from the file. Every object inherits `constructor`, which is not a key.
+    // The name comes from the file, so inherited properties such as `constructor` must not match.
     const key = Object.hasOwn(plainKeys, name) ? plainKeys[name] : undefined;
     if (key !== undefined) {
       this.addPlain(key, name, value);

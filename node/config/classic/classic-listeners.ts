@@ -38,7 +38,7 @@ function httpListeners(service: string): Rules {
   };
 }
 
-/** The listeners of a protocol plugin. */
+/** Returns the rules for the TCP listeners of a protocol plugin. */
 function tcpPorts(prefix: string): Rules {
   const listeners =
     (key: string): Rule =>
@@ -64,7 +64,7 @@ function socketOptions(key: string): Rule {
     );
 }
 
-/** Whether a socket option describes what every listener does. It needs no warning then. */
+/** Returns whether a socket option is one that every listener already has. Such an option needs no warning. */
 function isAlwaysOn(option: ErlangTerm): boolean {
   const words = option.type === 'tuple' ? option.items : [option];
   return ['binary', 'packet raw', 'reuseaddr true'].includes(words.map(scalarText).join(' '));
@@ -89,7 +89,7 @@ function webSocketPorts(prefix: string): Rules {
   };
 }
 
-/** `"127.0.0.1"`, `{127,0,0,1}`, or a tuple of eight numbers. */
+/** Returns the text of an address: `"127.0.0.1"`, `{127,0,0,1}`, or a tuple of eight numbers. */
 function addressText(term: ErlangTerm): string | null {
   if (term.type !== 'tuple') return scalarText(term);
   const parts = term.items.map((item) => Number(scalarText(item)));

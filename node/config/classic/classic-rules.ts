@@ -24,7 +24,7 @@ export function value(key: string, textOf = scalarText): Rule {
   };
 }
 
-/** Rules for names that are the same in rabbitmq.conf after `prefix`. */
+/** Returns rules for names that are the same in rabbitmq.conf, apart from `prefix`. */
 export function values(prefix: string, ...names: readonly string[]): Rules {
   return Object.fromEntries(names.map((name) => [name, value(prefix + name)]));
 }
@@ -49,7 +49,7 @@ export function group(rules: Rules): Rule {
   });
 }
 
-/** A list of `{Name, Value}` whose names the user chooses. */
+/** Returns the rule for a list of `{Name, Value}` whose names the user chooses. */
 export function named(ruleOf: (name: string) => Rule): Rule {
   return each(() => (term, path, output) => {
     const [first, inner] = term.type === 'tuple' && term.items.length === 2 ? term.items : [];

@@ -46,7 +46,7 @@ export function optionalRulesOf(application: string): Rules {
   }
 }
 
-/** Nested names become dotted keys, and the items of other lists get numbers. */
+/** Returns a rule that turns nested names into dotted keys, and numbers the items of other lists. */
 function tree(key: string, exceptions: Rules = {}): Rule {
   return (term, path, output) => {
     if (term.type !== 'list') value(key)(term, path, output);
@@ -102,7 +102,7 @@ function logRules(): Rules {
   };
 }
 
-/** `{rabbit_logger_json_fmt, #{single_line => true}}` */
+/** Returns the rule for a log formatter: `{rabbit_logger_json_fmt, #{single_line => true}}` */
 function formatter(sink: string): Rule {
   const format = value(`${sink}.formatter`, (term) => {
     const module = scalarText(term);

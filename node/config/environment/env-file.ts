@@ -17,7 +17,7 @@ const STATEMENT = /(?:(?<!\S)#[^\n]*|'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\n])*\n?/gs
 /** The parts of a value: quoted text, an escaped character, a command, a variable, or one character. */
 const PART = /'[^']*'|"(?:\\.|[^"\\])*"|\\.|`[^`]*`|\$\([^)]*\)|\$\{\w+\}|\$\w+|\s+#.*|./gs;
 const PART_IN_QUOTES = /\\["\\$`\n]|`[^`]*`|\$\([^)]*\)|\$\{\w+\}|\$\w+|./gs;
-/** Linux has the same limit for a variable. */
+/** Maximum length of a value. Linux has the same limit. */
 const VALUE_LENGTH_MAX = 128 * 1024;
 
 export interface ExtendedEnvironment {
@@ -69,7 +69,7 @@ interface Shell {
   readonly variables: ReadonlyMap<string, string | undefined>;
 }
 
-/** Returns null if only a real shell could compute the value. */
+/** Expands the quotes, variables and commands in a value. Returns null if that needs a real shell. */
 function expand(source: string, isQuoted: boolean, shell: Shell): string | null {
   let value = '';
   for (const [part] of source.matchAll(isQuoted ? PART_IN_QUOTES : PART)) {

@@ -19,7 +19,7 @@ export function readErlangArguments(environment: Environment): readonly Source[]
     flagsOf(environment[variable] ?? '').flatMap(([flag = '', ...words]) => readFlag(flag, words, variable)),
   );
   if (!environment['RABBITMQ_NODE_PORT']) return sources;
-  // Both are in the same layer, so their listeners would add up.
+  // Drop the listeners of the arguments. They are in the same layer as RABBITMQ_NODE_PORT, so both would be opened.
   return sources.map((source) => ({
     ...source,
     entries: source.entries.filter(({ key }) => !key.startsWith('listeners.tcp')),
@@ -34,7 +34,7 @@ function readFlag(flag: string, words: readonly string[], variable: string): rea
   for (let index = 0; index < words.length; index += 2) {
     const setting = termOf(`{${words[index]}, ${words[index + 1] ?? ''}}.`);
     if (setting === null) {
-      // The remaining words may be parts of this value, and so of a password.
+      // The remaining words are not reported, because they may be parts of a password.
       const expected = 'expected an Erlang term as its value, such as 30, true or "text"';
       return [...sources, warning(`${flag} ${words[index]} and the keys after it have no effect: ${expected}`)];
     }
@@ -52,7 +52,7 @@ function termOf(text: string): ErlangTerm | null {
   try {
     return parseErlangTerm(text);
   } catch (error) {
-    if (error instanceof ErlangSyntaxError) return null; // a refusal
+    if (error instanceof ErlangSyntaxError) return null; // invalid syntax is expected
     throw error;
   }
 }

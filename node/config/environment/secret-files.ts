@@ -15,8 +15,9 @@ export const keyBySecretFileVariable = {
 };
 
 /**
- * Turns the problems of `readSecretFiles` into warnings if the node has users from its data or from definitions. If it
- * still creates the default user, for example after a reset, the password is the configured one or a random one.
+ * Turns the problems of `readSecretFiles` into warnings if the node has users from its data or from definitions. If the
+ * node creates the default user later, for example after a reset, that user gets the configured password or a random
+ * one.
  *
  * @throws ConfigError if the node depends on the files
  */

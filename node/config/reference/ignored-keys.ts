@@ -9,7 +9,10 @@ export function isDeclared(pattern: string): boolean {
   return Object.values(settings).some((setting) => setting.matches(key));
 }
 
-/** If several keys have a common prefix, and all keys with that prefix have one reason, they are listed as `prefix.**`. */
+/**
+ * Returns the ignored keys by reason. Several keys are listed as `prefix.**` if all keys with that prefix have the same
+ * reason.
+ */
 export function ignoredKeysByReason(): ReadonlyMap<string, ReadonlySet<string>> {
   const decisions = [
     ...rabbitmqKeys().map((key) => ({ key, reason: isDeclared(key) ? null : reasonForIgnoring(key) })),
@@ -30,7 +33,7 @@ export function ignoredKeysByReason(): ReadonlyMap<string, ReadonlySet<string>> 
   return keysByReason;
 }
 
-/** `a.b` has the prefixes `a.` and `a.b.`. */
+/** Returns the prefixes of a key: `a.` and `a.b.` for `a.b`. */
 function prefixesOf(key: string): readonly string[] {
   return key.split('.').map((_, index, words) => `${words.slice(0, index + 1).join('.')}.`);
 }

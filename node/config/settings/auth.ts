@@ -1,6 +1,6 @@
 /**
- * Declares the settings of authentication and authorisation: which backends are asked, and how the HTTP server and the
- * cache among them are used. OAuth 2 and LDAP have files of their own.
+ * Declares the settings of authentication and authorisation: the list of backends, and the options of the HTTP and
+ * cache backends. OAuth 2 and LDAP have files of their own.
  */
 import { family, scalar } from '../setting.ts';
 import { boolean, integer, oneOf, type ValueType } from '../values.ts';
@@ -31,7 +31,10 @@ const backendName: ValueType<BackendName> = {
 const internalOnly: readonly AuthBackend[] = [{ place: 1, authn: 'internal', authz: 'internal' }];
 const noBackends: readonly AuthBackend[] = [];
 
-/** `1`, `1.authn` or `1.authz`. Until the other half is set, a half is used for both. */
+/**
+ * Adds an entry with the suffix `1`, `1.authn` or `1.authz`. If only one of `authn` and `authz` is set, it is used for
+ * both.
+ */
 function addBackend(backends: readonly AuthBackend[], suffix: string, text: string): readonly AuthBackend[] | null {
   const match = /^(\d{1,4})(?:\.(authn|authz))?$/.exec(suffix);
   const name = backendName.parse(text);

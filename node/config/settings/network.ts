@@ -31,7 +31,7 @@ function parseSubnet(text: string): Subnet | null {
   return version === 0 || prefixBits > bitsMax ? null : { address, prefixBits };
 }
 
-/** In RabbitMQ's frame sizes, `KB` and `MB` are powers of 1024. */
+/** Parses a frame size. As in RabbitMQ, `KB` and `MB` are powers of 1024 here. */
 function frameSize(bytesMax: number): ValueType<number> {
   return {
     expected: `a size from 4096 to ${bytesMax} bytes`,

@@ -147,7 +147,10 @@ function address(prefix: string): Setting<ListenAddress | 'none' | null> {
   return scalar({ key: `${prefix}.listener`, type: listenAddressOrNone, default: null, defaultText: 'not set', doc });
 }
 
-/** The default is higher than RabbitMQ's 128, because devices tend to reconnect all at once. */
+/**
+ * Declares the backlog of a listener. The default is higher than RabbitMQ's 128, because devices tend to reconnect all
+ * at once.
+ */
 function backlog(key: string): Setting<number> {
   const doc = 'Maximum number of connections that the operating system queues until the node accepts them.';
   return scalar({ key, type: integer(1, 2 ** 31 - 1), default: 1024, doc });

@@ -2,7 +2,7 @@
 import { family, scalar } from '../setting.ts';
 import { boolean, integer, oneOf } from '../values.ts';
 
-/** For how long samples are kept (`ageSeconds`), one every `intervalSeconds`. The shortest interval first. */
+/** One sample every `intervalSeconds` is kept for `ageSeconds`. The shortest interval comes first. */
 export type RetentionPolicy = readonly { readonly ageSeconds: number; readonly intervalSeconds: number }[];
 
 export interface RetentionPolicies {
@@ -22,7 +22,7 @@ const defaultRetention: RetentionPolicies = {
   detailed: [{ ageSeconds: 600, intervalSeconds: 5 }],
 };
 
-/** Samples that one policy may keep for each object. */
+/** Maximum number of samples that one policy keeps for each object. */
 const SAMPLES_MAX = 10_000;
 
 export type RatesMode = 'basic' | 'detailed' | 'none';

@@ -6,7 +6,7 @@ import { boolean, filledText, integer, oneOf } from '../values.ts';
 export interface TlsClientOptions {
   /** False: any certificate is accepted. */
   readonly isVerified: boolean;
-  /** PEM files. Null: the authorities that Node.js knows, and no certificate of our own. */
+  /** PEM files. Null selects the authorities that Node.js trusts, and no client certificate. */
   readonly caFile: string | null;
   readonly certFile: string | null;
   readonly keyFile: string | null;
@@ -33,12 +33,12 @@ function filled(change: (text: string) => Partial<TlsClientOptions>): Change {
   return (text) => (filledText.parse(text) === null ? null : change(text));
 }
 
-/** Returns null if the text is none of RabbitMQ's values. */
+/** Returns the parser of an option with two values. The parser returns null for any other text. */
 function choice(yes: string, no: string, change: (isYes: boolean) => Partial<TlsClientOptions>): Change {
   return (text) => (oneOf(yes, no).parse(text) === null ? null : change(text === yes));
 }
 
-/** By the last part of the key. */
+/** The parser of each option, by the last part of its key. */
 const changes: Readonly<Record<string, Change>> = {
   verify: choice('verify_peer', 'verify_none', (isVerified) => ({ isVerified })),
   peer_verification: choice('verify_peer', 'verify_none', (isVerified) => ({ isVerified })),
@@ -49,7 +49,7 @@ const changes: Readonly<Record<string, Change>> = {
   keyfile: filled((keyFile) => ({ keyFile })),
   password: (text) => ({ keyPassword: new Secret(text) }),
   sni: (text) => (text === 'none' || text === 'disable' ? { isHostVerified: false } : { serverName: text }),
-  // A server always has a certificate, and OpenSSL limits the depth itself.
+  // These options have no effect: a server always has a certificate, and OpenSSL limits the depth itself.
   fail_if_no_peer_cert: (text) => (boolean.parse(text) === null ? null : {}),
   depth: (text) => (integer(0, 255).parse(text) === null ? null : {}),
 };

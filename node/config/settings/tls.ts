@@ -28,7 +28,7 @@ export interface TlsIdentity {
   readonly certFile: string | null;
   /** PEM: the private key. Null if it is in `certFile`. */
   readonly keyFile: string | null;
-  /** Of the private key. */
+  /** The password of the private key. */
   readonly password: Secret | null;
 }
 
@@ -39,17 +39,17 @@ export interface TlsSettings extends TlsIdentity {
   /** PEM: the authorities that sign certificates of clients. */
   readonly caFile: string | null;
   readonly versions: readonly TlsVersion[];
-  /** Names of OpenSSL or IANA; empty for the usual ones. */
+  /** Cipher names as OpenSSL or IANA write them. Empty for the default ciphers. */
   readonly ciphers: readonly string[];
-  /** The order of the server's ciphers decides, not that of the client's. */
+  /** If true, the server's order of ciphers takes precedence over the client's. */
   readonly isServerOrder: boolean;
   /** Clients are asked for a certificate, and one that isn't valid is refused. */
   readonly isPeerVerified: boolean;
   /** Clients without a certificate are refused. */
   readonly isPeerCertRequired: boolean;
-  /** Most intermediate certificates between that of a client and its authority. */
+  /** Maximum number of intermediate certificates between a client's certificate and its authority. */
   readonly depth: number;
-  /** PEM: parameters for DHE ciphers; null: the usual ones. */
+  /** PEM: parameters for DHE ciphers. Null for the default parameters. */
   readonly dhFile: string | null;
   readonly isSessionReused: boolean;
   readonly isRenegotiationAllowed: boolean;
@@ -153,7 +153,7 @@ export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix
       for (const entry of entries) {
         const [, label, name = nameOf(entry.key)] = SNI_KEY.exec(nameOf(entry.key)) ?? [];
         const key = keys.get(name);
-        if (key === undefined) continue; // of a list
+        if (key === undefined) continue; // the key belongs to a list, which `listOf` reads
         const next = key.apply(label === undefined ? settings : { ...defaults, ...sniHosts.get(label) }, entry.text);
         if (next === null) problems.push(problemOf(entry, key.expected, key.isSecret));
         else if (label === undefined) settings = next;
