@@ -1,6 +1,4 @@
-/**
- * Translates what went wrong into a status and RabbitMQ's `{"error": ..., "reason": ...}`.
- */
+/** Translates an error into an HTTP status and RabbitMQ's `{"error": ..., "reason": ...}`. */
 import { MetadataUnavailable } from '../../cluster/metadata-client.ts';
 import { AdminRefusal, type AdminRefusalKind } from '../admin/operations.ts';
 import { MissingCredentials } from './login.ts';

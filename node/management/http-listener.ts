@@ -31,7 +31,7 @@ export class HttpListener {
   constructor(parts: HttpListenerParts) {
     const { options, timers, log, descriptors } = parts;
     this.parts = parts;
-    const handshakes = new Handshakes(Infinity, () => {}); // the room has the limit
+    const handshakes = new Handshakes(Infinity, () => {}); // `HttpRoom` limits the connections
     this.context = { timers, log, handshakes, room: new HttpRoom(descriptors, () => this.evict()) };
     const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX, keepAliveTimeout: options.idleMs });
     server.maxRequestsPerSocket = options.requestsMax;
@@ -40,7 +40,7 @@ export class HttpListener {
     server.on('checkContinue', (request, response) => this.onRequest(request, response));
     server.on('clientError', (error, socket) => this.connections.get(socket)?.onError(error));
     server.setTimeout(options.inactivityMs).on('timeout', (socket: Duplex) => {
-      // A connection is also silent while the node works on a long request.
+      // Close only a client that does not read. A connection is also silent while the node works on a long request.
       if (this.connections.get(socket)?.isStalled === true) socket.destroy();
     });
     this.server = server;
@@ -77,7 +77,7 @@ export class HttpListener {
     if (connection?.begin(response) === true) this.parts.handler(request, response, connection);
   }
 
-  /** Closes the connection that has had no request for the longest time, or else one that does not read. */
+  /** Closes the connection that has been idle longest. If none is idle, closes one whose client does not read. */
   private evict(): boolean {
     if (this.context.handshakes.giveUpOldest()) return true;
     const stalled = [...this.connections.values()].find(({ isStalled }) => isStalled);

@@ -30,9 +30,9 @@ export interface HttpServerOptions {
   hasVhost(name: string): boolean;
   /** Resolves when this node has applied the changes that other nodes have confirmed; null if it already has. */
   catchUp(): Promise<void> | null;
-  /** Increases with each change of the metadata. */
+  /** Returns a number that increases with each change of the metadata. */
   generation(): number;
-  /** An error that is a fault of the server, not of the request. */
+  /** Called for an error that is a fault of the server, not of the request. */
   onFault(error: unknown, request: string): void;
   /** Called after each PUT, POST and DELETE of a user who has logged in, also if it failed. */
   onChange(user: string, address: string, request: string, status: number): void;
@@ -105,7 +105,7 @@ const silentLogger: FastifyBaseLogger = {
   silent: ignore,
 };
 
-/** Without it, fastify loads a compiler of JSON schemas. */
+/** Stands in for the compiler of JSON schemas, which fastify would otherwise load. */
 function noSchemas(): never {
   throw new Error('a route has a schema, but bodies are checked by the routes');
 }
@@ -117,7 +117,7 @@ class Routes {
   private readonly loginBodies = new RequestBodies(LOGIN_BODY_BYTES_MAX, 'the limit for a login');
   private readonly options: HttpServerOptions;
   private readonly shared = new SharedAnswers(() => performance.now());
-  /** Changes that do not change the metadata, such as a purge. */
+  /** Counts the requests that change something. Some of them, such as a purge, do not change the metadata. */
   private changes = 0;
 
   constructor(options: HttpServerOptions) {
@@ -239,7 +239,10 @@ class Routes {
   }
 }
 
-/** Trusts the headers: a client that lies only gets a cookie that it cannot use. */
+/**
+ * Returns whether the client uses HTTPS. Trusts the headers of proxies, because a client that fakes them only gets a
+ * cookie that it cannot use.
+ */
 function isHttps(route: Route, { protocol, headers }: FastifyRequest): boolean {
   if (protocol === 'https' || headers['x-forwarded-proto'] === 'https') return true;
   return route.takesAnyOrigin !== true && headers.origin?.startsWith('https:') === true;
@@ -263,7 +266,7 @@ function paramsOf(request: FastifyRequest): ApiRequest['params'] {
   return request.params as ApiRequest['params']; // the router produces only strings
 }
 
-/** Without the query, which may contain secrets. */
+/** Returns the method and path for the log. Omits the query, which may contain secrets. */
 function lineOf(request: FastifyRequest): string {
   return `${request.method} ${request.url.split('?')[0]}`;
 }

@@ -1,7 +1,7 @@
 /**
  * The parts of a node that are served over HTTP. Each has its own ports, and is open while its plugin is enabled.
  *
- * To add one: an entry in `services`, with the table of routes that its first request loads.
+ * To add a part, add an entry to `services`. Its table of routes is loaded with the first request.
  */
 
 import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
@@ -196,7 +196,10 @@ export class HttpServices {
     }
   }
 
-  /** The first request loads the server and the routes, so an unused port needs little memory. */
+  /**
+   * Returns a handler that loads the server and the routes with the first request, so that an unused port needs little
+   * memory.
+   */
   private lazyHandler(service: HttpService): RequestHandler {
     let loading: Promise<RequestHandler> | null = null;
     return (request, response, client) => {

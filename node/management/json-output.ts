@@ -1,6 +1,6 @@
 /**
- * Writes a list as JSON in pieces, so that a list of 10,000 rows neither holds the event loop nor is in memory as a
- * whole. The reader of the pieces decides when the next one is made.
+ * Writes a list as JSON in pieces, so that a list of 10,000 rows does not block the event loop and is never in memory
+ * as a whole. The reader of the pieces decides when the next one is made.
  */
 import { Slices } from '../admin/objects/slices.ts';
 import type { JsonValue } from './json-input.ts';

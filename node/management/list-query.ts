@@ -15,11 +15,14 @@ import { sampleCountOf } from './statistics-json.ts';
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 500;
 const COLUMNS_MAX = 100;
-/** Rows in one call of `complete`: for whole objects, for totals, and for a sort key. */
+/** Maximum number of rows in one call of `complete`: for whole objects, for totals, and for a sort key. */
 const OBJECTS_AT_ONCE = 50;
 const TOTALS_AT_ONCE = 125;
 const SORT_KEYS_AT_ONCE = 250;
-/** Rows times samples per counter, in one call of `complete` and in one response (about 25 MB). */
+/**
+ * Limits for the number of rows multiplied by the samples per counter: in one call of `complete`, and in one response
+ * (about 25 MB).
+ */
 const SAMPLES_AT_ONCE = 250;
 const SAMPLES_MAX = 50_000;
 
@@ -79,7 +82,7 @@ export async function listAnswer<T>(source: ListSource<T>, query: URLSearchParam
   const found = await sorted(matching, sortKeys, query);
   if (page === null) {
     const objects = completed(source, found, query);
-    // The first batch is made before the headers: it may fail, or find a member that does not answer.
+    // The first batch is made before the headers are sent, because it may fail, or find a member that does not answer.
     const first = await objects.next();
     return withSilentNodes(rows(joined(first.done ? [] : [first.value], objects)), source.silentNodes?.());
   }
@@ -110,7 +113,7 @@ export function objectAnswer(object: JsonObject, query: URLSearchParams, silentN
   return withSilentNodes(json({ ...projected(object, columnsOf(query)), ...silentField(silentNodes) }), silentNodes);
 }
 
-/** For lists that ignore `page` in RabbitMQ: their clients expect an array. */
+/** Removes `page` from a query. RabbitMQ ignores it for some lists, so their clients expect an array. */
 export function withoutPaging(query: URLSearchParams): URLSearchParams {
   return new URLSearchParams([...query].filter(([name]) => name !== 'page'));
 }
@@ -311,7 +314,7 @@ async function sorted<T>(
   const isReverse = flagOf(query, 'sort_reverse');
   const isStable = flagOf(query, 'sort_stable');
   if (keys.length === 0) return isReverse ? [...list].reverse() : list;
-  // Equal rows that are reversed twice keep their order.
+  // For a stable descending order, reverse before and after sorting. Equal rows then keep their order.
   const unsorted = isReverse && isStable ? [...keys.keys()].reverse() : [...keys.keys()];
   const indexes = await new Slices().sorted(unsorted, (a, b) => compareValues(keys[a]!, keys[b]!));
   const ordered = indexes.map((index) => list[index]!);

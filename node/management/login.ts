@@ -1,8 +1,8 @@
 /**
  * Finds the user of a request from its `Authorization` header: Basic with name and password, or Bearer with a token.
  *
- * Routes filter lists by vhost synchronously. If another server decides about vhosts, it is therefore asked for all of
- * them during the login. Its answers are cached.
+ * Routes filter lists by vhost synchronously. If another server decides about access to vhosts, the login therefore
+ * asks it about all vhosts. Its answers are cached.
  */
 import { hash } from 'node:crypto';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
@@ -14,7 +14,7 @@ import { SplitRights } from '../access/split-rights.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
 import { ApiError, type ApiUser, notAuthorised, type UserTag } from './route.ts';
 
-/** Tags of which each includes the tag `management`. */
+/** The tags that include the tag `management`. */
 const MANAGEMENT_TAGS: readonly UserTag[] = ['administrator', 'monitoring', 'policymaker', 'management'];
 
 const REFUSALS: Readonly<Record<UserTag, string>> = {
@@ -70,7 +70,7 @@ export class Login {
       rights instanceof UserRights ? '' : hash('sha256', JSON.stringify([address, name, password]), 'base64');
     const user = new LoggedIn(result.user, result.tags, rights, rightsKey);
     if (!needsTag) return user;
-    // `checkTag` refuses the request.
+    // Only log here. `checkTag` refuses the request.
     if (!user.has('management')) this.onRefused(refusedLoginText(user.name, 'the user has no management tag'), address);
     const permissions = rights instanceof SplitRights ? rights.permissions : rights;
     if (permissions instanceof AskedRights) {
@@ -89,7 +89,10 @@ export class MissingCredentials extends ApiError {
   }
 }
 
-/** Makes the web UI show its login page. Other answers with status 401 mean that a permission is missing. */
+/**
+ * Returns the error that makes the web UI show its login page. Other answers with status 401 mean that a permission is
+ * missing.
+ */
 export function loginRequired(): ApiError {
   return new ApiError(401, 'login_required', 'there is no valid session: log in again');
 }

@@ -24,7 +24,7 @@ export interface ApiUser {
   has(tag: UserTag): boolean;
   /** Returns whether the user may connect to the virtual host. */
   mayEnter(vhost: string): boolean;
-  /** Returns whether lists show the objects of the virtual host: those who may enter it see them, and `monitoring`. */
+  /** Returns whether lists show the objects of the virtual host. This needs access to it, or the tag `monitoring`. */
   maySee(vhost: string): boolean;
 }
 
@@ -123,11 +123,13 @@ export interface Route {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** With parameters: `/api/queues/:vhost/:name`. GET answers HEAD too. */
   readonly path: string;
-  /** The least tag that is needed. `any`: a login, but no tag; it requires `takesAnyVhost`. Null: no login. */
+  /**
+   * The lowest tag that is needed. `any` needs a login but no tag, and requires `takesAnyVhost`. Null needs no login.
+   */
   readonly tag: UserTag | 'any' | null;
   /**
-   * A path with the parameter `vhost` is for administrators and for users who may enter that virtual host, which must
-   * exist. True: the route checks this itself.
+   * By default, the server checks that the `vhost` of the path exists, and that the user is an administrator or may
+   * enter it. If true, the route does these checks itself.
    */
   readonly takesAnyVhost?: boolean;
   /** One sentence for the OpenAPI document. */

@@ -1,6 +1,6 @@
 /**
- * Keeps answers for a short time, so that many dashboards that ask for the same cost as much as one. A request that
- * arrives while the answer is being made waits for it.
+ * Caches answers for a short time, so that identical requests from many dashboards are computed once. A request that
+ * arrives during the computation waits for its result.
  */
 /** An answer is kept 400 times as long as it took to make, within these limits. */
 const LIFETIME_FACTOR = 400;
@@ -15,7 +15,10 @@ export interface CompleteAnswer {
   readonly body: Buffer;
 }
 
-/** The answer must be streamed to each client instead, so that it is never in memory as a whole. */
+/**
+ * Thrown if an answer is too large to cache. It must then be streamed to each client, so that it is never in memory as
+ * a whole.
+ */
 export class TooLargeToShare extends Error {}
 
 interface Entry {

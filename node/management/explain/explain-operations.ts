@@ -1,6 +1,6 @@
 /**
- * Collects the state of objects in the whole cluster and has it explained. The rules are in the `explain-*`
- * files, which know neither nodes nor the metadata.
+ * Collects the state of objects in the whole cluster and passes it to the rules that explain it. The rules are in the
+ * `explain-*` files, which know neither nodes nor the metadata.
  */
 
 import {
@@ -51,7 +51,7 @@ import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
 import { nearBinding } from './route/near-binding.ts';
 import { walkRoute } from './route/route-walk.ts';
 
-/** Binding keys that are compared with a routing key that matches nothing. */
+/** Maximum number of binding keys that are compared with an unroutable key. */
 const KNOWN_KEYS_MAX = 1000;
 
 export interface ExplainParts {
@@ -226,7 +226,7 @@ export class NodeExplainOperations implements ExplainOperations {
     }));
   }
 
-  /** Rows of a queue from the node that leads it. Null: no answer. */
+  /** Returns the rows of a queue from its leader, or null if the leader does not answer. */
   private async askLeader(
     { id, vhost, name, leader }: QueueDefinition,
     about: 'queues' | 'consumers',

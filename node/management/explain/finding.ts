@@ -1,6 +1,6 @@
 /**
- * What `explain` answers: findings about the cluster, one object or a route, the most important first.
- * Each finding is a sentence, with the evidence for it and advice.
+ * The results of `explain`: findings about the cluster, one object or a route, the most important first. Each finding
+ * is a sentence, with the evidence for it and advice.
  */
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Finding, Fix, Severity } from './finding-types.ts';
@@ -36,7 +36,7 @@ export interface ClusterExplanation extends Explanation {
 export interface Viewer {
   readonly vhosts: readonly string[];
   readonly seesNodes: boolean;
-  /** Routing keys are part of messages, so they are shown only to users who could consume these. */
+  /** Returns whether the user could consume messages with this routing key. Only then may the user see the key. */
   mayRead(exchange: ExchangeDefinition, routingKey: string): Promise<boolean>;
 }
 

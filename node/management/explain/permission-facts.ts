@@ -39,7 +39,7 @@ export function publisherOf(
   return { user, mayWrite: write, mayUseKey: pattern === null || allows(pattern, routingKey) };
 }
 
-/** An empty pattern allows the empty name only. */
+/** Returns whether a permission pattern matches a name. An empty pattern matches only the empty name. */
 function allows(pattern: string, name: string): boolean {
   const compiled = compilePattern(pattern === '' ? '^$' : pattern);
   return compiled.type === 'pattern' && compiled.test(name) === 'match';

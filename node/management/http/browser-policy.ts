@@ -86,9 +86,10 @@ export function checkOrigin(policy: BrowserPolicy, request: Request): void {
  */
 export function checkOriginOfGet(policy: BrowserPolicy, request: Request): void {
   const { headers } = request;
-  // A browser adds neither of these by itself, and a page of another site needs a preflight for them.
+  // A browser never adds these headers by itself. A page of another site needs a preflight to send them.
   if (headers['x-requested-with'] !== undefined || /^bearer /i.test(headers.authorization ?? '')) return;
-  // Without HTTPS, only the Referer shows the page. A page can suppress it, but cannot pretend to be no browser.
+  // Without HTTPS, only the Referer identifies the page. A page can suppress the Referer, but it cannot hide the
+  // browser's User-Agent.
   const isUnlabelled = headers.origin === undefined && headers['user-agent']?.startsWith('Mozilla/') === true;
   const origin = isUnlabelled ? (/^https?:\/\/[^/]+/.exec(headers.referer ?? '')?.[0] ?? 'null') : headers.origin;
   if (!isCrossOrigin({ headers: { ...headers, origin } }) || isNamedOrigin(policy, headers.origin ?? '')) return;
@@ -100,7 +101,10 @@ function isNamedOrigin({ allowedOrigins }: BrowserPolicy, origin: string): boole
   return origin !== '*' && allowedOrigins.includes(origin);
 }
 
-/** Browsers send Sec-Fetch-Site only over HTTPS and to localhost. Other programs send neither header. */
+/**
+ * Returns whether a page of another origin sent the request. Browsers send Sec-Fetch-Site only over HTTPS and to
+ * localhost. Other programs send neither that header nor Origin.
+ */
 function isCrossOrigin({ headers }: Pick<Request, 'headers'>): boolean {
   const site = headers['sec-fetch-site'];
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';

@@ -29,7 +29,9 @@ export class HttpConnection implements PendingHandshake {
   private readonly accepted: Accepted;
   private readonly context: HttpContext;
   private readonly responses = new Set<ServerResponse>();
-  /** Called if the connection closes. A response that waits behind another one gets no event then. */
+  /**
+   * Functions to call when the connection closes. Node.js emits no event on a response that waits behind another one.
+   */
   private readonly aborts = new Set<() => void>();
   private timer: TimerHandle | null = null;
 

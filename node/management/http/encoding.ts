@@ -13,7 +13,7 @@ export interface EncodedAnswer extends Omit<CompleteAnswer, 'body'> {
 
 /** Smaller answers are not compressed. */
 const COMPRESSED_BYTES_MIN = 1024;
-/** Larger answers are compressed while they are made. Keeping megabytes of buffers causes full garbage collections. */
+/** Larger answers are compressed piece by piece. Keeping megabytes of buffers causes full garbage collections. */
 const UNCOMPRESSED_BYTES_MAX = 256 * 1024;
 const GZIP = { level: constants.Z_BEST_SPEED };
 const compress = promisify<Buffer, { level: number }, Buffer>(gzip);

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
 import { ApiError, badRequest } from '../route.ts';
 
-/** This much of each body is not counted, so that uploads cannot block ordinary requests. */
+/** Number of bytes of each body that do not count towards the total, so that uploads cannot block ordinary requests. */
 const UNCOUNTED_BYTES = 16 * 1024;
 
 export class RequestBodies {

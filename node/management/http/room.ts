@@ -1,7 +1,6 @@
 /**
  * Limits the connections of one HTTP listener. They must not use up the file descriptors of AMQP clients, links and
- * files. In turn, they may use a part of the reserved descriptors, so that a node that is full of clients can still be
- * monitored.
+ * files. They may use some of the reserved descriptors, so that a node at its connection limit can still be monitored.
  */
 import type { DescriptorLimits } from '../../../cluster/drivers/peer/descriptors.ts';
 

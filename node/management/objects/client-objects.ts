@@ -61,7 +61,7 @@ export async function subscriptionFields(reader: ObjectReader, { name }: Client)
   return { subscriptions: rows.get(name)?.['subscriptions'] ?? null };
 }
 
-/** An MQTT connection is named by its client id. */
+/** Returns the name that the client gave to its connection. For MQTT, this is the client id. */
 function providedNameOf(connection: JsonObject): string | null {
   const key = String(connection['protocol']).includes('MQTT') ? 'client_id' : 'connection_name';
   const name = valueAt(connection, `client_properties.${key}`);
@@ -141,7 +141,7 @@ export async function ownerFields({ survey }: ObjectReader, { owner }: QueueDefi
   return {};
 }
 
-/** A client may have closed since it was found. */
+/** Returns the object of a client. Its state is `closed` if the client has closed since it was found. */
 function clientObject(client: Client, rows: ReadonlyMap<string, JsonObject>): JsonObject {
   const row = rows.get(client.name) ?? { ...client, state: 'closed' };
   return { ...row, user_who_performed_action: client.user, ...REDUCTIONS, ...GARBAGE_COLLECTION };

@@ -32,7 +32,7 @@ export function contextObjects(node: string, listeners: readonly ListenerStatus[
     }));
 }
 
-/** Without the brackets of an IPv6 address. */
+/** Returns the address of a listener, without the brackets of IPv6. */
 function addressOf(listener: ListenerStatus): string {
   return listener.interface.replace(/^\[(.*)\]$/, '$1');
 }

@@ -34,7 +34,10 @@ export class ObjectReader {
   readonly hasQueueTotals: boolean;
   private readonly statistics: StatisticsOperations;
   private readonly history: History | null;
-  /** Kept apart from those of the survey: a member of the first release has rows, but no statistics. */
+  /**
+   * Members that sent no statistics. This list differs from that of the survey: a member of the first release has rows,
+   * but no statistics.
+   */
   private readonly nodesWithoutStatistics = new Set<string>();
 
   /** @throws ApiError 400 */
@@ -73,7 +76,7 @@ export class ObjectReader {
     });
   }
 
-  /** Returns the error for a connection or channel that no answering member has. */
+  /** Returns the error for a connection or channel that none of the responding members knows. */
   notFound(): ApiError {
     const names = this.silentNodes();
     if (names.length === 0) return notFound();

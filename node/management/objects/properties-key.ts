@@ -1,6 +1,7 @@
 /**
- * The `properties_key` of a binding, which tells the bindings between two objects apart in a path: the form-encoded
- * routing key, then `~` and a hash if there are arguments. Without both, it is `~`.
+ * Computes the `properties_key`, which identifies one of the bindings between two objects in a path. It is the
+ * form-encoded routing key, followed by `~` and a hash if there are arguments. With neither key nor arguments, it is
+ * `~`.
  *
  * RabbitMQ hashes with a function of the Erlang runtime, so its hashes differ. Clients read the key from a list.
  */

@@ -126,7 +126,7 @@ function constants(object: JsonObject): readonly QueueKey[] {
   return Object.entries(object).map(([name, value]) => defined(name, () => value));
 }
 
-/** A pid is `<NODE.QUEUE_ID>`. */
+/** Returns the node names in a list of pids. A pid is `<NODE.QUEUE_ID>`. */
 function nodesOfPids(pids: JsonValue): JsonValue {
   return Array.isArray(pids) ? pids.map((pid: string) => pid.slice(1, pid.lastIndexOf('.'))) : [];
 }

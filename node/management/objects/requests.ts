@@ -46,7 +46,7 @@ export async function changeAsUser(
   }
 }
 
-/** In a path, the default exchange is called `amq.default`. */
+/** Returns the exchange that a path names. In a path, the default exchange is called `amq.default`. */
 export function exchangeName(parameter = ''): string {
   return parameter === DEFAULT_EXCHANGE_ALIAS ? '' : parameter;
 }
@@ -58,7 +58,10 @@ export function declaredName(kind: 'queue' | 'exchange', parameter = ''): string
   return name;
 }
 
-/** Accepts the strings "true" and "false" too, as RabbitMQ does. @throws ApiError 400 */
+/**
+ * Reads a boolean. Accepts the strings "true" and "false" too, as RabbitMQ does.
+ * @throws ApiError 400
+ */
 export function booleanField(body: JsonObject, name: string, fallback: boolean): boolean {
   const value = body[name] ?? fallback;
   if (value === true || value === 'true') return true;
@@ -66,7 +69,10 @@ export function booleanField(body: JsonObject, name: string, fallback: boolean):
   throw badRequest(`${name}: expected true or false`);
 }
 
-/** Accepts a number too, as RabbitMQ does. Without a fallback, the field is required. @throws ApiError 400 */
+/**
+ * Reads a string. Accepts a number too, as RabbitMQ does. Without a fallback, the field is required.
+ * @throws ApiError 400
+ */
 export function textField(body: JsonObject, name: string, fallback?: string): string {
   const value = body[name] ?? fallback;
   if (value === undefined) throw badRequest(`[{key_missing,${name}}]`);
@@ -74,7 +80,10 @@ export function textField(body: JsonObject, name: string, fallback?: string): st
   return shortText(name, String(value));
 }
 
-/** Accepts an empty list too: PHP and Erlang write an empty map that way. @throws ApiError 400 */
+/**
+ * Reads the arguments. Accepts an empty list too: PHP and Erlang write an empty map that way.
+ * @throws ApiError 400
+ */
 export function argumentsField(body: JsonObject): FieldTable {
   const value = body['arguments'] ?? {};
   if (Array.isArray(value) && value.length === 0) return [];

@@ -61,7 +61,7 @@ export function resourceOf({ path }: Route): string {
   return path.replace(/^\/api\//, '/').split('/')[1] ?? '';
 }
 
-/** By convention, the summary of a list begins with "Lists". */
+/** Returns whether a route returns a list. By convention, its summary then begins with "Lists". */
 export function isList({ method, summary }: Route): boolean {
   return method === 'GET' && summary.startsWith('Lists ');
 }

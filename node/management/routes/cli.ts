@@ -35,7 +35,10 @@ export const cliRoutes: readonly Route[] = [
   },
 ];
 
-/** The built module is in dist/lib in a package, and in dist/node/management/routes for the tests. */
+/**
+ * Returns the file of the script. This module is built into dist/lib for a package, and into
+ * dist/node/management/routes for the tests.
+ */
 function scriptFile(): URL {
   const inPackage = new URL('../../bin/rabbitmqadmin', import.meta.url);
   return existsSync(inPackage) ? inPackage : new URL('../../../../bin/rabbitmqadmin', import.meta.url);

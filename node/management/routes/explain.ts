@@ -1,6 +1,7 @@
 /**
- * Routes that explain the cluster, an object or a route in sentences, and the removal of a node that a finding offers.
- * A user who may see an object may have it explained. Only administrators may ask about the permissions of another user.
+ * Routes that explain the cluster, an object or a route in sentences, and the route that removes a node, which findings
+ * offer as a fix. A user who may see an object may ask for its explanation. Only administrators may ask about the
+ * permissions of another user.
  */
 import { whenDecided } from '../../access/access.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';

@@ -96,7 +96,10 @@ function alarmAnswer(nodes: readonly { readonly node: string; readonly alarms: r
 
 const QUEUES_NAMED_MAX = 100;
 
-/** The status covers all queues. The response names only queues that the user may see. */
+/**
+ * Returns a check for queues that depend on this node. The status covers all queues. The response names only queues
+ * that the user may see.
+ */
 function criticalCheck(path: string, summary: string, rule: CriticalRule, reason: string): Route {
   const handle: Route['handle'] = async (request, operations) => {
     const { objects, node } = operations;

@@ -64,7 +64,7 @@ function answerOf(contentType: string, pieces: string | Buffer): Answer {
   return { status: 200, headers: { 'content-security-policy': POLICY }, body: { type: 'text', contentType, pieces } };
 }
 
-/** Everybody can read the script, so it has no client secret. */
+/** Returns the script with the OAuth 2 settings. It needs no login, so it must not contain the client secret. */
 function bootstrapScript(config: NodeConfig): string {
   const servers = oauthResources(config)
     .filter(({ isIdpInitiated }) => !isIdpInitiated)

@@ -101,7 +101,10 @@ function traceFields({ payloadBytesMax, ...others }: TraceStatus): JsonObject {
   return { ...others, max_payload_bytes: payloadBytesMax };
 }
 
-/** Ends at the size that the file had when it was listed, because a running trace keeps appending. */
+/**
+ * Yields the contents of a trace file. Stops at the size that the file had when it was listed, because a running trace
+ * keeps appending.
+ */
 async function* contentsOf(traces: NodeTraces, { name, size }: TraceFile): AsyncIterable<Buffer> {
   for (let offset = 0; offset < size; ) {
     const part = await traces.readFile(name, offset);

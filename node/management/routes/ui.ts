@@ -35,7 +35,10 @@ function fileRoute(path: string, handle: Route['handle']): Route {
   return { method: 'GET', path, tag: null, summary: 'Returns a file of the web UI.', handle };
 }
 
-/** Relative links would be wrong at `/prefix` without a final slash. Without a prefix, they allow a proxy to add one. */
+/**
+ * Returns the start page. With a path prefix, its links become absolute, because relative links would be wrong at
+ * `/prefix` without a final slash. Without a prefix, they stay relative, so that a proxy can add one.
+ */
 async function page(pathPrefix: string): Promise<Answer> {
   const html = (await read('index.html')).toString().replaceAll('"./', () => `"${pathPrefix || '.'}/`);
   return file('text/html', html, { 'content-security-policy': PAGE_POLICY });
@@ -53,7 +56,10 @@ function file(type: string, pieces: string | Buffer, headers: Readonly<Record<st
   return { status: 200, headers, body: { type: 'text', contentType: `${type}; charset=utf-8`, pieces } };
 }
 
-/** The built module is in dist/lib in a package, and in dist/node/management/routes for the tests. */
+/**
+ * Reads a file of the UI. This module is built into dist/lib for a package, and into dist/node/management/routes for
+ * the tests.
+ */
 function read(name: string): Promise<Buffer> {
   const inPackage = new URL(`ui/${name}`, import.meta.url);
   return readFile(existsSync(inPackage) ? inPackage : new URL(`../../../lib/ui/${name}`, import.meta.url));

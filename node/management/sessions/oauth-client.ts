@@ -171,7 +171,7 @@ function secureUrl(value: JsonValue | undefined, name: string): URL {
   throw unavailable(`${name}: expected an https:// URL`);
 }
 
-/** Omits empty values. */
+/** Adds query parameters to a URL. Omits empty values. */
 function withQuery(url: URL, fields: Fields): string {
   for (const [name, value] of Object.entries(fields)) if (value !== '') url.searchParams.set(name, value);
   return url.href;

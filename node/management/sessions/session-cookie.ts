@@ -19,7 +19,7 @@ export class SessionCookie {
     this.attributes = `Path=${pathPrefix || '/'}; HttpOnly; SameSite=Strict`;
   }
 
-  /** Returns the keys in a request, that of HTTPS first. */
+  /** Returns the keys in a request. The key of the HTTPS cookie comes first. */
   read(headers: ApiRequest['headers']): readonly SessionKey[] {
     const pairs = String(headers['cookie'] ?? '').split(/;\s*/);
     return [`${SECURE_PREFIX}${this.name}=`, `${this.name}=`].flatMap(

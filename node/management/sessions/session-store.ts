@@ -45,7 +45,10 @@ export class SessionStore {
     await this.share(command);
   }
 
-  /** Never revives a session. Of two changes to the same version, the first one wins. */
+  /**
+   * Stores a new version of a session, unless the session has ended. Of two changes to the same version, the first one
+   * wins.
+   */
   async renew(session: WebSession): Promise<void> {
     const command: Command = { type: 'renew-session', session };
     if (this.isShared(session.id) && (await this.share(command))) return;
@@ -81,7 +84,10 @@ export class SessionStore {
     }
   }
 
-  /** Called after a change of the metadata, which shows that the log works again. */
+  /**
+   * Proposes the logouts again that are not in the metadata yet. Called after a change of the metadata, which shows
+   * that the log works again.
+   */
   private async repeatLogouts(): Promise<void> {
     const ids = [...this.ended].filter((id) => this.isShared(id));
     if (ids.length > 0) await this.share({ type: 'end-sessions', ids });

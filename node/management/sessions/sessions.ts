@@ -97,7 +97,9 @@ export class Sessions {
     });
   }
 
-  /** Finds the session, and refreshes its token if that is due. Waits while another request replaces an expired one. */
+  /**
+   * Finds the session, and refreshes its token if that is due. Waits while another request replaces an expired token.
+   */
   private async refreshed(request: Request): Promise<Found | null> {
     for (;;) {
       const found = this.find(request);
@@ -112,8 +114,10 @@ export class Sessions {
   }
 
   /**
+   * Refreshes the token. Returns false if another request, on any node, has started to do so.
+   *
    * Providers may revoke the login if a refresh token is used twice. A request therefore first takes a lease, by
-   * postponing the time of the refresh. Returns false if another request, on any node, was first.
+   * postponing the time of the refresh.
    */
   private async refresh({ key, session, secrets }: Found, grant: Grant): Promise<boolean> {
     const { store, oauth, clock } = this.parts;

@@ -16,7 +16,7 @@ export interface AskedCluster {
   readonly view: MetadataView;
   /** Null: this node is alone. */
   readonly questions: Pick<PeerQuestions, 'ask' | 'isLinked'> | null;
-  /** This node's own answer. */
+  /** Returns this node's own answer. */
   answer(question: StatisticsQuestion): object;
 }
 
@@ -77,14 +77,14 @@ export class ClusterQuestions {
     return sum;
   }
 
-  /** Null: no answer. */
+  /** Returns the statistics of a member, or null if it does not answer. */
   async node(member: NodeDefinition): Promise<(StatisticsAnswer & { readonly facts: Report }) | null> {
     const answer = await this.ask(member, { of: 'node', times: this.times }, layouts.nodes);
     if (answer === null) return null;
     return { ...answer, facts: (answer.raw['facts'] ?? {}) as Report };
   }
 
-  /** In the order in which they joined. */
+  /** Returns the members in the order in which they joined. */
   members(): readonly NodeDefinition[] {
     return [...this.cluster.view.rows('nodes')].sort((a, b) => (a.joinedAt ?? 0) - (b.joinedAt ?? 0));
   }
@@ -94,7 +94,7 @@ export class ClusterQuestions {
     return nodeId === cluster.nodeId || (isUp !== false && cluster.questions?.isLinked(nodeId) === true);
   }
 
-  /** The plain answer of a member; null if there is none. */
+  /** Returns the unprocessed answer of a member, or null if it does not answer. */
   async askRaw(member: NodeDefinition, question: StatisticsQuestion): Promise<Report | null> {
     const { cluster } = this;
     if (member.nodeId === cluster.nodeId) {
@@ -122,7 +122,8 @@ export class ClusterQuestions {
   ): Promise<(StatisticsAnswer & { readonly raw: Report }) | null> {
     const raw = await this.askRaw(member, question);
     if (raw === null || !Array.isArray(raw['rows']) || !Array.isArray(raw['columns'])) return null;
-    const answer = raw as unknown as StatisticsAnswer; // as `answerStatistics` made it, perhaps of another release
+    // the result of `answerStatistics`, possibly from another release
+    const answer = raw as unknown as StatisticsAnswer;
     const places = layout.columns.map((name) => answer.columns.indexOf(name));
     const isSame = answer.columns.length === places.length && places.every((place, column) => place === column);
     const rows = isSame ? answer.rows : answer.rows.map(([key, measured]) => [key, inOrder(measured, places)] as const);

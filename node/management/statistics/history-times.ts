@@ -1,6 +1,6 @@
 /**
- * The times of the samples that a history consists of: multiples of the increment, so that all nodes give the same
- * ones.
+ * Computes the times of the samples in a history. They are multiples of the increment, so they are the same on all
+ * nodes.
  */
 import { AdminRefusal } from '../../admin/operations.ts';
 import type { History, SampleRange } from '../../admin/statistics-operations.ts';

@@ -1,6 +1,6 @@
 /**
- * The counters of each kind of object: the columns of its samples, and how they become the counters that operators
- * see, by RabbitMQ's names.
+ * Defines the columns in the samples of each kind of object, and maps them to the counters that operators see. The
+ * counters have RabbitMQ's names.
  *
  * Source: responses of RabbitMQ 3.13.7.
  */
@@ -51,7 +51,7 @@ const sums: Readonly<Record<string, readonly string[]>> = {
   messages: lengths,
 };
 
-/** One column per name, in this order. */
+/** Returns a layout with one column per name, in this order. */
 function layout(...columns: readonly (readonly [CounterGroup, keyof History, readonly string[]])[]): Layout {
   const singles = columns.flatMap(([group, range, names]) => names.map((name) => ({ name, group, range })));
   const specs: CounterSpec[] = singles.map((single, index) => ({ ...single, columns: [index] }));
@@ -99,7 +99,7 @@ export const layouts = {
 
 export type LayoutName = keyof typeof layouts;
 
-/** The index of a column that the layout has. */
+/** Returns the index of a column. The layout must have that column. */
 export function columnOf(name: LayoutName, column: string): number {
   return layouts[name].columns.indexOf(column);
 }

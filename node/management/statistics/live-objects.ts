@@ -1,8 +1,8 @@
 /**
  * Reads the counters of this node's live objects into samples, whose columns are those of `layouts.ts`.
  *
- * The counters are plain fields that the data plane raises; reading them costs it nothing. A queue is counted by the
- * node that leads it, an exchange by the nodes that its publishers are connected to.
+ * The counters are plain fields that the data plane increments, so sampling adds no work per message. A queue is
+ * counted on the node that leads it. An exchange is counted on the nodes of its publishers.
  */
 import type { ExchangeCounters } from '../../broker/exchange/exchange.ts';
 import type { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';

@@ -40,7 +40,7 @@ export class LocalStatistics {
     this.sampler = sampler;
   }
 
-  /** Measures each object when it is asked for. Leaves out those that are counted by other nodes. */
+  /** Yields the statistics of each object. Skips objects that are counted by other nodes. */
   *objects(kind: NamedKind, keys: readonly string[], times: HistoryTimes): Generator<MeasuredObject> {
     const isViewed = areViewed(keys, times);
     if (kind === 'queues') {
@@ -140,18 +140,20 @@ function areViewed(keys: readonly string[], times: HistoryTimes): boolean {
   return keys.length <= VIEWED_COUNT_MAX && Object.values(times).some((range) => range !== null);
 }
 
-/** The counter at the end of `node id.incarnation.counter`: it rises with each connection. */
+/**
+ * Returns the counter at the end of a connection id (`node id.incarnation.counter`). It increases with each connection.
+ */
 function numberOf({ identity }: ClientConnection): number {
   const { connectionId } = identity;
   return Number(connectionId.slice(connectionId.lastIndexOf('.') + 1));
 }
 
-/** As operators see it in lists of channels. */
+/** Returns the name of a channel as lists show it. */
 export function channelName(connectionName: string, number: number): string {
   return `${connectionName} (${number})`;
 }
 
-/** The keys of all objects of a kind, from the metadata. */
+/** Yields the keys of all objects of a kind, from the metadata. */
 export function* allKeys(view: MetadataView, kind: NamedKind): Generator<string> {
   if (kind === 'vhosts') for (const { name } of view.rows('vhosts')) yield name;
   else for (const { vhost, name } of view.rows(kind)) yield rowKey(vhost, name);

@@ -24,7 +24,10 @@ export interface Samples {
   readAt(timeMs: number, into: Row): boolean;
 }
 
-/** @param samples null: it has none, since its counters were always 0 */
+/**
+ * Returns the statistics of one object.
+ * @param samples null if its counters have always been 0
+ */
 export function measure(layout: Layout, current: Row, samples: Samples | null, times: HistoryTimes): Measured {
   const row = new Float64Array(current.length);
   samples?.readRates(row);
@@ -46,7 +49,7 @@ export function measure(layout: Layout, current: Row, samples: Samples | null, t
   return measured;
 }
 
-/** A loop is several times as fast as spreading a typed array. */
+/** Copies a row into an array. A loop is several times as fast as spreading a typed array. */
 function numbersOf(row: Row): number[] {
   const numbers: number[] = [];
   for (let i = 0; i < row.length; i++) numbers.push(row[i]!);

@@ -1,6 +1,6 @@
 /**
  * The figures of this node's process, by the names of RabbitMQ's `GET /api/nodes` and `/api/nodes/:node/memory`:
- * memory, disk, file descriptors, event loop, and how many connections, channels and queues came and went.
+ * memory, disk, file descriptors, event loop, and the churn of connections, channels and queues.
  *
  * Warren has no Erlang VM. `docs/statistics.md` says what the figures of the VM stand for.
  */
@@ -19,7 +19,7 @@ import { type Measured, measure } from './measured.ts';
 import type { AnsweringFigures } from './statistics-answers.ts';
 import type { TieredSamples } from './tiered-samples.ts';
 
-/** RabbitMQ's limit of Erlang processes. Here, only memory and file descriptors limit the objects that are counted. */
+/** RabbitMQ's limit of Erlang processes. Warren only reports it: memory and file descriptors are its real limits. */
 const PROCESSES_MAX = 1_048_576;
 
 export interface FiguresParts {
@@ -130,7 +130,7 @@ export class NodeFigures implements AnsweringFigures {
   }
 }
 
-/** How many events wait for the event loop on average: what corresponds to Erlang's run queue. */
+/** Measures the average number of events that wait for the event loop. This corresponds to Erlang's run queue. */
 class EventLoopQueue {
   /** In the last sampling interval. */
   waiting = 0;
@@ -146,7 +146,10 @@ class EventLoopQueue {
   }
 }
 
-/** Parts of RabbitMQ's breakdown that are in `other_proc` here: V8 does not say which objects the memory is for. */
+/**
+ * Parts of RabbitMQ's memory breakdown that Warren includes in `other_proc`, because V8 does not report memory by
+ * purpose.
+ */
 const unknownParts = {
   connection_readers: 0,
   connection_writers: 0,

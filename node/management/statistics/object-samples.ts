@@ -1,9 +1,11 @@
 /**
  * The samples of all objects of one kind: queues, exchanges, connections or channels.
  *
- * An object that was never used has none. One that is used has a sample for each interval of the last minute, or of a
- * longer time while operators look at it. One whose counters have not changed for a minute keeps its last sample only.
- * When statistics have used up their memory, objects get the two samples that a rate needs.
+ * The number of samples depends on the use of the object:
+ * - Never used: none.
+ * - In use: one for each interval of the last minute, or of a longer time while operators view the object.
+ * - Unchanged for a minute: only the last sample.
+ * - At the memory limit of the statistics: only the two samples that a rate needs.
  */
 import type { Layout } from './layouts.ts';
 import type { Row } from './live-objects.ts';
@@ -36,7 +38,7 @@ class Entry {
 }
 
 export class ObjectSamples<K extends object> {
-  /** Statistics have used up their memory. */
+  /** True if the statistics have reached their memory limit. */
   isTight = false;
   private readonly entries = new Map<K, Entry>();
   private readonly single: SampleStore;
@@ -74,7 +76,7 @@ export class ObjectSamples<K extends object> {
   /**
    * Takes a sample of one object.
    * @param change filled with the difference to its last sample
-   * @returns false if there is none
+   * @returns false if the object has not changed
    */
   take(key: K, row: Row, change: Row): boolean {
     const entry = this.entries.get(key);
@@ -99,19 +101,19 @@ export class ObjectSamples<K extends object> {
     else this.subtract(entry, row, change);
   }
 
-  /** The object is gone. Fills `change` like `compare`. */
+  /** Removes the samples of an object that has ended. Fills `change` like `compare`. */
   end(key: K, row: Row, change: Row): void {
     this.compare(key, row, change);
     this.entries.get(key)?.ring.end();
     this.entries.delete(key);
   }
 
-  /** Null: the counters of the object were always 0. */
+  /** Returns the samples of an object, or null if its counters have always been 0. */
   find(key: K): Samples | null {
     return this.entries.get(key)?.ring ?? null;
   }
 
-  /** An operator looks at the history of this object. */
+  /** Records that an operator is viewing the history of this object. */
   view(key: K): void {
     const entry = this.entries.get(key);
     if (entry === undefined) return;
@@ -146,7 +148,7 @@ export class ObjectSamples<K extends object> {
     return true;
   }
 
-  /** The object has not changed. */
+  /** Takes the sample of an unchanged object. After a minute without changes or viewers, drops its history. */
   private rest(entry: Entry, row: Row): void {
     const { ring } = entry;
     if (ring.rows === 1) {
@@ -169,7 +171,7 @@ export class ObjectSamples<K extends object> {
   }
 }
 
-/** A loop: it runs for every object that was never used. */
+/** Returns whether all columns are 0. Uses a plain loop, because it runs for every unused object. */
 function isZero(row: Row): boolean {
   for (let i = 0; i < row.length; i++) if (row[i] !== 0) return false;
   return true;

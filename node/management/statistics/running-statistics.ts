@@ -1,6 +1,6 @@
 /**
- * The statistics of one node, put together: the sampler with its timer, the figures of the process, and the answers to
- * operators and to other nodes.
+ * Combines the parts of one node's statistics: the sampler with its timer, the figures of the process, and the answers
+ * to operators and to other nodes.
  */
 import type { StatisticsOperations } from '../../admin/statistics-operations.ts';
 import type { BrokerConnectionRegistry } from '../../broker/connection-registry.ts';
@@ -78,7 +78,7 @@ export class RunningStatistics {
   }
 
   answer(question: Readonly<Record<string, unknown>> | StatisticsQuestion): object {
-    // As `ClusterQuestions` of this or another node made it.
+    // The question comes from `ClusterQuestions` on this or another node.
     return answerStatistics(question as StatisticsQuestion, this.local, this.figures, () => {
       if (!this.isStopped) this.restart();
     });

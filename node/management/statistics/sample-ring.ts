@@ -1,8 +1,8 @@
 /**
- * The latest samples of one object, oldest overwritten first. A sample is a time (Unix ms) and one number per column.
+ * A ring buffer with the latest samples of one object. A sample is a time (Unix ms) and one number per column.
  *
- * Between two samples, the columns have the values of the earlier one. `sinceMs` says how long the oldest sample was
- * valid before it was taken, so that an object that does not change needs one sample only.
+ * Between two samples, the columns have the values of the earlier one. `sinceMs` is the time since which the object has
+ * had the values of the oldest sample. An object that does not change therefore needs only one sample.
  */
 import type { Row } from './live-objects.ts';
 import type { SampleStore } from './sample-store.ts';
@@ -33,7 +33,10 @@ export class SampleRing {
     return this.length === 0 ? 0 : this.store.arrayOf(this.block)[this.startOf(0)]!;
   }
 
-  /** @param sinceMs when the object got these values, if that is known: for the first sample only */
+  /**
+   * Adds a sample.
+   * @param sinceMs when the object got these values, if that is known. Used only for the first sample.
+   */
   push(timeMs: number, row: Row, sinceMs = timeMs): void {
     // If the clock was set back, the stored samples can't be compared with new ones.
     if (timeMs <= this.newestMs) this.length = 0;
@@ -48,7 +51,7 @@ export class SampleRing {
     if (isFull) this.sinceMs = this.timeAt(this.length - 1);
   }
 
-  /** The newest sample is still valid. Only for a ring that has room for one sample. */
+  /** Moves the time of the newest sample to `timeMs`. Only for a ring with room for one sample. */
   extend(timeMs: number): void {
     this.store.arrayOf(this.block)[this.startOf(0)] = timeMs;
   }
@@ -76,7 +79,7 @@ export class SampleRing {
     return true;
   }
 
-  /** Reads the change per second between the two newest samples; 0 if there are less. */
+  /** Reads the change per second between the two newest samples; 0 if there are fewer than two. */
   readRates(into: Row): void {
     if (this.length < 2) {
       into.fill(0);
@@ -110,7 +113,7 @@ export class SampleRing {
     this.sinceMs = sinceMs;
   }
 
-  /** The ring is not used after this. */
+  /** Releases the memory of the ring. The ring must not be used afterwards. */
   end(): void {
     this.store.giveBack(this.block);
     this.length = 0;
@@ -141,7 +144,7 @@ export class SampleRing {
     for (let i = 0; i < into.length; i++) into[i] = array[start + i]!;
   }
 
-  /** Where the sample begins that is `age` samples older than the newest one. */
+  /** Returns the start index of a sample. The newest sample has the `age` 0. */
   private startOf(age: number): number {
     const { rows, rowLength } = this.store;
     return this.store.startOf(this.block) + ((this.head - age + rows) % rows) * rowLength;

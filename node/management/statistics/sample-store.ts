@@ -2,8 +2,7 @@
  * Memory for samples: equal blocks in a few large arrays.
  *
  * Thousands of objects have a ring of samples each. If each ring had an array of its own, the garbage collector would
- * have to look at all of them. A store keeps the blocks of rings with the same shape, and gives a block again that was
- * returned.
+ * have to look at all of them. A store holds the blocks of all rings with the same shape, and reuses released blocks.
  */
 
 const CHUNK_BYTES = 256 * 1024;
@@ -53,7 +52,7 @@ export class SampleStore {
     this.chunks.length = 0;
   }
 
-  /** The array that has the block; the block begins at `startOf`. */
+  /** Returns the array that contains the block. The block begins at `startOf`. */
   arrayOf(block: number): Float64Array {
     return this.chunks[Math.floor(block / this.blocksPerChunk)]!;
   }

@@ -1,9 +1,9 @@
 /**
- * Takes a sample of everything on this node in each interval, some objects at a time.
+ * Samples all objects of this node once per interval, in slices.
  *
- * The totals of the node and of its vhosts are the sums of what their connections, channels and queues have done. They
- * grow by the difference between two samples of an object, and by the last difference when it ends. So they stay
- * right when objects come and go, and no message costs more than the counters of its own channel and queue.
+ * The totals of the node and of its vhosts are sums over their connections, channels and queues. Each sample adds the
+ * object's change since its previous sample, and an object that ends adds its last change. The totals therefore stay
+ * correct when objects end, and a message only updates the counters of its own channel and queue.
  *
  * Has no timer: see `sampling.ts`.
  */
@@ -27,16 +27,16 @@ import { SampleSum } from './sample-sum.ts';
 import { type Retention, type Tier, TieredSamples, tiersOf } from './tiered-samples.ts';
 import { addChange, addDiskChange, addQueueLevels, levelColumns, newVhostRow, vhostColumns } from './vhost-row.ts';
 
-/** Objects between two yields: far less than 10 ms. */
+/** Number of objects between two yields. They take far less than 10 ms. */
 const SLICE_COUNT = 1000;
-/** With more vhosts, those that come later have a history of some minutes only. */
+/** Maximum number of vhosts with a long history. Further vhosts keep only a few minutes. */
 const LONG_HISTORIES_MAX = 200;
-/** Memory for the samples of objects. Above it, they keep only what rates need. */
+/** Memory limit for the samples of objects. Above it, objects keep only the samples that rates need. */
 const OBJECT_BYTES_MAX = 32 * 1024 * 1024;
 /** With more objects than this, totals are those of the last pass. */
 const PRESENT_COUNT_MAX = 2000;
 
-/** The broker's objects, as far as they are sampled. */
+/** The parts of the broker that the sampler reads. */
 export interface SampledBroker {
   readonly topology: {
     readonly vhosts: ReadonlyMap<string, { readonly exchanges: ReadonlyMap<string, Exchange> }>;
@@ -53,9 +53,9 @@ export interface SamplerLimits extends SampleLimits {
 /** The totals of one vhost. */
 class Totals {
   readonly samples: TieredSamples;
-  /** Levels are those of the last pass. */
+  /** The totals. Levels, such as queue lengths, are from the last complete pass. */
   readonly row = newVhostRow();
-  /** Levels of the present pass. */
+  /** The levels of the pass in progress. */
   readonly next = newVhostRow();
 
   constructor(samples: TieredSamples) {
@@ -109,7 +109,10 @@ export class Sampler implements EndedCounters {
     return this.all.reduce((total, objects) => total + objects.bytes, 0);
   }
 
-  /** Samples everything once. Let the event loop run between two steps. @param isMemoryLow histories are dropped */
+  /**
+   * Samples everything once. The caller must let the event loop run between two steps.
+   * @param isMemoryLow if true, histories are dropped
+   */
   *pass(nowMs: number, isMemoryLow: boolean): Generator<void> {
     const { bytes } = this;
     for (const objects of this.all) {
@@ -151,7 +154,10 @@ export class Sampler implements EndedCounters {
     addChange(this.totalsOf(vhost).row, vhostColumns.connectionCounters, this.connectionChange);
   }
 
-  /** The samples of these vhosts together. @param only null: the whole node */
+  /**
+   * Returns the sum of the samples of these vhosts.
+   * @param only null for the whole node
+   */
   samplesOf(only: readonly string[] | null): Samples {
     if (only === null) return this.node;
     return new SampleSum(only.flatMap((vhost) => this.vhosts.get(vhost)?.samples ?? []));

@@ -1,6 +1,6 @@
 /**
- * Runs the sampler once in each interval: at the multiples of the interval, so that the samples of all nodes are of
- * the same moments and can be added up.
+ * Runs the sampler at each multiple of the interval. All nodes therefore take their samples at the same times, so the
+ * samples can be added up.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 

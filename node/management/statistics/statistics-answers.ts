@@ -17,7 +17,7 @@ import { type LayoutName, layouts } from './layouts.ts';
 import type { ClientKind, LocalStatistics, MeasuredObject, NamedKind } from './local-statistics.ts';
 import type { Measured } from './measured.ts';
 
-/** Objects in one answer. It is made in one turn of the event loop. */
+/** Maximum number of objects in one answer. An answer is computed in one turn of the event loop. */
 export const KEYS_MAX = 500;
 /** With histories, an object is up to a hundred times as large. */
 export const KEYS_WITH_HISTORY_MAX = 20;

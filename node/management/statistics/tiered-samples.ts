@@ -17,7 +17,7 @@ export interface Retention {
   readonly intervalSeconds: number;
 }
 
-/** The tiers of objects with these retention times. They share the memory of each tier. */
+/** Returns the tiers for these retention times. All objects share the memory of each tier. */
 export function tiersOf({ columns }: Layout, retention: readonly Retention[], shortestMs: number): readonly Tier[] {
   return retention.map(({ ageSeconds, intervalSeconds }) => {
     const intervalMs = Math.max(intervalSeconds * 1000, shortestMs);

@@ -1,6 +1,6 @@
 /**
- * The columns of a sample of a vhost, or of the node, and which columns of its queues, connections and channels they
- * add up.
+ * Defines the columns in a sample of a vhost or of the node. Each is the sum of a column of its queues, connections or
+ * channels.
  */
 import { columnOf, layouts } from './layouts.ts';
 import type { Row } from './live-objects.ts';
@@ -8,7 +8,7 @@ import type { Row } from './live-objects.ts';
 const ready = columnOf('vhosts', 'messages_ready');
 
 export const vhostColumns = {
-  /** The first column of what channels count, of what connections count, and of disk reads and writes. */
+  /** The first column of each group: channel counters, connection counters, and disk reads and writes. */
   channelCounters: 0,
   connectionCounters: columnOf('vhosts', 'recv_oct'),
   diskCounters: columnOf('vhosts', 'disk_reads'),
@@ -19,7 +19,7 @@ export const vhostColumns = {
   consumers: columnOf('vhosts', 'consumers'),
 } as const;
 
-/** Columns that are levels, not totals: they are counted anew each time. */
+/** Columns that are levels, such as queue lengths. Each pass computes them from zero. */
 export const levelColumns = [
   vhostColumns.ready,
   vhostColumns.unacknowledged,

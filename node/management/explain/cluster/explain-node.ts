@@ -68,7 +68,10 @@ function down({ member, members, copyCount, dependent, startCommand }: NodeState
   );
 }
 
-/** `spare` is the number of further failures that the majority survives. It is negative without a majority. */
+/**
+ * Counts the votes of the members. `spare` is the number of further failures that the majority survives. It is negative
+ * without a majority.
+ */
 function votesOf(members: readonly MemberStatus[]): { readonly spare: number; readonly tally: string } {
   const voters = members.filter(({ kind }) => kind === 'disc');
   const running = voters.filter(({ isRunning }) => isRunning).length;

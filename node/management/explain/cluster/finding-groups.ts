@@ -1,6 +1,6 @@
 /**
- * Limits the findings of many objects. Findings with the same severity and code form a group, which keeps those that
- * concern the most messages and counts the others. Groups from several nodes can be merged. Pure.
+ * Limits the findings of many objects. Findings with the same severity and code form a group. A group keeps the
+ * findings that concern the most messages, and only counts the rest. Groups from several nodes can be merged. Pure.
  */
 import { byVhostAndName } from '../../../admin/objects/slices.ts';
 import type { Finding, FoundObject } from '../finding-types.ts';
@@ -8,7 +8,10 @@ import { count } from '../words.ts';
 
 const SHOWN_MAX = 3;
 
-/** Within one severity: causes before their effects, and lost messages before delayed ones. Other codes follow. */
+/**
+ * The order of codes within one severity: causes before their effects, and lost messages before delayed ones. Other
+ * codes come last.
+ */
 const URGENT_CODES: readonly string[] = [
   'alarm',
   'node-down',
@@ -55,7 +58,10 @@ export class FindingGroups {
     return [...this.groups.values()];
   }
 
-  /** Returns the findings with their objects, by urgency of their codes. A last one counts the rest of each group. */
+  /**
+   * Returns the findings with their objects, the most urgent code first. After each group, one more finding states how
+   * many were left out.
+   */
   findings(): Finding[] {
     const groups = this.list().sort((a, b) => rankOf(a) - rankOf(b));
     return groups.flatMap(({ shown, total }): Finding[] => {

@@ -16,7 +16,7 @@ import { unroutableKeysOf } from '../route/exchange-facts.ts';
 import { messageCountOf } from '../route/explain-exchange.ts';
 import { type FindingGroup, FindingGroups } from './finding-groups.ts';
 
-/** A node reports the exchanges with the most unroutable messages. */
+/** Maximum number of exchanges that a node reports. It chooses those with the most unroutable messages. */
 const EXCHANGES_MAX = 50;
 /** Warnings that describe a configuration, or repeat that a node is down. Only `explain queue` shows them. */
 const OMITTED: ReadonlySet<string> = new Set(['replicas-missing', 'dead-letter-cycle', 'expires', 'message-ttl']);
@@ -72,7 +72,10 @@ export function runningIds({ view, nodeId, peers }: ExplainParts): ReadonlySet<s
   return new Set(running.map((node) => node.nodeId));
 }
 
-/** A cheap test that most queues pass: empty, no lost dead letters, and exactly the running replicas are in sync. */
+/**
+ * Returns true if the queue needs no examination: it is empty, has lost no dead letters, and exactly its running
+ * replicas are in sync. This test is cheap, and most queues pass it.
+ */
 function isQuiet(queue: LiveQueue, running: ReadonlySet<string>): boolean {
   if (queue.readyCount + queue.unsettledCount + queue.counters.deadLettersLost > 0) return false;
   const { replication } = queue.definition;

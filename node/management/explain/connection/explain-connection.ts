@@ -5,7 +5,7 @@ import { explainAlarms, type NodeAlarmState } from '../cluster/explain-alarms.ts
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import { count, duration } from '../words.ts';
 
-/** More output than this, unread by the client, is worth a warning. */
+/** A warning is given if the client has more unread output than this. */
 const UNREAD_BYTES = 64 * 1024;
 /** A publisher with more unconfirmed messages than this waits for confirms. */
 const UNCONFIRMED_MANY = 1000;
@@ -26,7 +26,7 @@ export interface ConnectionState {
   readonly user: string;
   readonly vhost: string;
   readonly state: string;
-  /** What keeps the node from reading the client's socket; null: nothing. */
+  /** The reason why the node does not read the client's socket, or null. */
   readonly heldBy: string | null;
   /** Null if unknown. */
   readonly heldMs: number | null;

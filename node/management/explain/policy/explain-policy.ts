@@ -5,7 +5,7 @@ import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { count, names } from '../words.ts';
 
-/** Objects for which something is true: the first names, and the number of all. */
+/** A list of objects, shortened to the first names and the total number. */
 export interface ObjectList {
   readonly names: readonly string[];
   readonly count: number;
@@ -19,7 +19,7 @@ export interface OverruledObjects extends ObjectList {
 export interface PolicyState {
   readonly policy: PolicyDefinition;
   readonly isOperator: boolean;
-  /** What is wrong with its definition; null: nothing. */
+  /** The error in its definition, or null. */
   readonly definitionProblem: string | null;
   readonly queues: ObjectList;
   readonly exchanges: ObjectList;

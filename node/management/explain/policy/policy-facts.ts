@@ -9,7 +9,7 @@ import type { PolicyNames } from '../../../admin/table-operations.ts';
 import type { ObjectList, OverruledObjects, PolicyState } from './explain-policy.ts';
 import { ExaminedPolicy } from './policy-verdict.ts';
 
-/** Objects that are examined before others get their turn. */
+/** Number of objects that are examined before other work may run. */
 const PER_SLICE = 200;
 const NAMES_MAX = 10;
 

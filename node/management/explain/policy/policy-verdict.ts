@@ -1,6 +1,4 @@
-/**
- * Why a policy does not apply to a queue or exchange. Pure.
- */
+/** Finds the reason why a policy does not apply to a queue or exchange. Pure. */
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { isMeantFor, type PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import { compilePattern, type Pattern, type PatternError } from '../../../../proto/base/pattern.ts';
@@ -17,7 +15,10 @@ export class ExaminedPolicy {
     this.pattern = compilePattern(policy.pattern);
   }
 
-  /** Returns null if the policy applies. @param winner the policy of the same kind that applies; null: none */
+  /**
+   * Returns why the policy does not apply, or null if it does.
+   * @param winner the policy of the same kind that applies; null: none
+   */
   missOf(subject: PolicySubject, winner: PolicyDefinition | null): PolicyMiss | null {
     if (winner?.name === this.policy.name) return null;
     if (this.pattern.type === 'error') return 'invalid-pattern';

@@ -7,7 +7,7 @@ import type { Vhost } from '../../../broker/vhost.ts';
 import { walkRoute } from '../route/route-walk.ts';
 import type { DeadLetterTarget } from './queue-state.ts';
 
-/** Queues that are followed in search of a cycle. */
+/** Maximum number of queues that are followed in search of a cycle. */
 const FOLLOWED_MAX = 100;
 /** Types whose routes follow from the routing key alone. */
 const BY_KEY: ReadonlySet<string> = new Set(['direct', 'topic', 'fanout']);
@@ -25,7 +25,7 @@ export function deadLetterTarget(vhost: Vhost, queue: LiveQueue): DeadLetterTarg
   };
 }
 
-/** Queues that get the dead letters. Null if their keys or headers decide, and nothing is known about these. */
+/** Returns the queues that get the dead letters. Returns null if that depends on keys or headers that are not known. */
 function queuesAfter(vhost: Vhost, queue: LiveQueue): { readonly queues: readonly string[] } | null {
   const { deadLetterExchange, deadLetterRoutingKey } = queue.settings;
   const exchange = deadLetterExchange === null ? undefined : vhost.exchanges.get(deadLetterExchange);
@@ -36,7 +36,10 @@ function queuesAfter(vhost: Vhost, queue: LiveQueue): { readonly queues: readonl
   return queuesForOwnKeys(vhost, queue, exchange);
 }
 
-/** Messages keep the keys with which they came: the name of the queue, or one of its binding keys. */
+/**
+ * Returns the queues that get dead letters with their original routing key: the name of the queue, or one of its
+ * binding keys.
+ */
 function queuesForOwnKeys(
   vhost: Vhost,
   queue: LiveQueue,
@@ -45,7 +48,7 @@ function queuesForOwnKeys(
   const { name } = queue.definition;
   const keys = new Set([name]);
   for (const { definition, source } of vhost.queues.get(name)?.bindingsTo.values() ?? []) {
-    // Any key can come through these.
+    // Such a binding can match any routing key.
     if (!['direct', 'topic'].includes(source.definition.type) || WILDCARD.test(definition.routingKey)) return null;
     keys.add(definition.routingKey);
   }
@@ -54,7 +57,7 @@ function queuesForOwnKeys(
   return { queues: [...queues] };
 }
 
-/** Returns the shortest way of dead letters from the queue back to it, or null. */
+/** Returns the shortest path of dead letters from the queue back to it, or null. */
 function cycleOf(vhost: Vhost, first: LiveQueue): readonly string[] | null {
   const start = first.definition.name;
   const cameFrom = new Map<string, string>();

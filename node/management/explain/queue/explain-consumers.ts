@@ -10,9 +10,9 @@ import type { ConsumerState, QueueState } from './queue-state.ts';
 
 /** A consumer whose deliveries are all younger than this is assumed to be working. */
 const QUICK_MS = 5000;
-/** Share of the consumer timeout from which a warning is given. */
+/** A warning is given when a delivery has reached this fraction of the consumer timeout. */
 const NEAR_TIMEOUT = 0.75;
-/** More unacknowledged messages than this without a prefetch limit are worth a warning. */
+/** A warning is given if a consumer without a prefetch limit has more unacknowledged messages than this. */
 const UNLIMITED_MAX = 10_000;
 
 type Rule = (queue: QueueState, active: readonly ConsumerState[]) => Finding | null;
@@ -49,7 +49,10 @@ function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolea
   return !isAutoAck && prefetch > 0 && unsettled >= prefetch;
 }
 
-/** All consumers have as many messages as they may have. That is normal for a busy queue, unless they keep them long. */
+/**
+ * Explains that all consumers have reached their prefetch limit. That is normal for a busy queue, unless they keep the
+ * messages for long.
+ */
 function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const full = active.filter(isAtPrefetch);
   if ((numbers?.ready ?? 0) === 0 || full.length === 0 || full.length < active.length) return null;
@@ -94,7 +97,10 @@ function describe({ consumerTag, connection, unsettled, prefetch, oldestMs }: Co
   return `consumer '${consumerTag}' of connection ${connection}: ${unsettled}${limit} unacknowledged${age}`;
 }
 
-/** The clients do not read, or other consumers of their channels use up a common limit. */
+/**
+ * Explains that the clients do not read their sockets, or that other consumers have used up the prefetch limit of the
+ * channel.
+ */
 function unread({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const closed = active.filter((consumer) => !consumer.isOpen && !isAtPrefetch(consumer));
   if ((numbers?.ready ?? 0) === 0 || closed.length === 0) return null;
@@ -123,7 +129,8 @@ function nearTimeout(_queue: QueueState, active: readonly ConsumerState[]): Find
 }
 
 function slow({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
-  if ((numbers?.ready ?? 0) > 0 && active.length > 0 && active.every(isAtPrefetch)) return null; // said by `blocked`
+  // `blocked` reports this
+  if ((numbers?.ready ?? 0) > 0 && active.length > 0 && active.every(isAtPrefetch)) return null;
   const late = active.filter(({ oldestMs }) => oldestMs !== null && oldestMs >= SLOW_MS);
   const oldest = oldestOf(late);
   if (oldest === null) return null;

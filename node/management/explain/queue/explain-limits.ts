@@ -7,7 +7,7 @@ import { raiseLimit } from '../fixes.ts';
 import { duration, names, share } from '../words.ts';
 import type { QueueState } from './queue-state.ts';
 
-/** Share of a limit from which a queue counts as full. */
+/** A queue counts as full at this fraction of a limit. */
 const FULL = 1;
 
 export function explainLimits(queue: QueueState): (Finding | null)[] {

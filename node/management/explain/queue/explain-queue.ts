@@ -105,7 +105,7 @@ function paused({ numbers }: QueueState): Finding | null {
   return warning('publishers-paused', text, [], 'Check the disk of the leader. Publishers continue by themselves.');
 }
 
-/** Answers "where is my message?". */
+/** Reports what has happened to the messages of the queue, to answer "where is my message?". */
 function totals({ numbers }: QueueState): Finding | null {
   const all = numbers?.totals ?? null;
   if (numbers === null || all === null) return null;

@@ -84,7 +84,10 @@ export function leaderNameOf(view: MetadataView, { leader }: QueueDefinition): s
   return leader === '' ? null : (view.get('nodes', leader)?.name ?? leader);
 }
 
-/** Proposes to double a limit. The lowest of argument, policy and operator policy applies, so the others cap it. */
+/**
+ * Proposes to double a limit. The proposal is capped, because the lowest limit of argument, policy and operator policy
+ * applies.
+ */
 function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: string): LimitPolicy | null {
   const argument = findField(queue.arguments, `x-${key}`);
   const declared = argument !== null && 'v' in argument ? Number(argument.v) : Infinity;
@@ -140,7 +143,7 @@ function numberOf(cell: Cell | undefined): number {
   return typeof cell === 'number' ? cell : 0;
 }
 
-/** Returns for each argument that has a value where the value in force comes from. */
+/** Returns the source of the effective value of each argument that is set. */
 export function originsOf(queue: QueueDefinition, policies: EffectivePolicy): Readonly<Record<string, string>> {
   const origins: Record<string, string> = {};
   for (const { name, policyKey, kind } of queueArguments) {
@@ -162,7 +165,7 @@ function policyText({ policy, operatorPolicy }: EffectivePolicy, key: string, va
   return `${key} of policy '${policy?.name ?? ''}'`;
 }
 
-/** Says of each policy of a vhost whether it applies to the object, and if not, why. */
+/** Returns a verdict for each policy of a vhost: whether it applies to the object, and if not, why. */
 export function verdictsOf(
   subject: PolicySubject,
   effective: EffectivePolicy,

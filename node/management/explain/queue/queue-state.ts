@@ -30,7 +30,7 @@ export interface QueueNumbers {
   readonly readyBytes: number;
   /** running, flow, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;
-  /** Since the leader started to lead the queue. Null if an older release leads it. */
+  /** Totals since the current leader took over. Null if the leader runs an older release. */
   readonly totals: {
     readonly published: number;
     readonly acknowledged: number;
@@ -55,11 +55,11 @@ export interface DeadLetterTarget {
   readonly exists: boolean;
   /** Queues that get the dead letters. Null if that depends on the key or the headers of each message. */
   readonly queues: readonly string[] | null;
-  /** Queues through which dead letters come back to this queue, beginning and ending with it; null: no cycle. */
+  /** The cycle of queues through which dead letters return, from this queue to this queue. Null if there is none. */
   readonly cycle: readonly string[] | null;
 }
 
-/** A policy of the queue's vhost, and why it does not apply to the queue; null: it applies. */
+/** A policy of the queue's vhost, and why it does not apply to the queue. The reason is null if it applies. */
 export interface PolicyVerdict {
   readonly name: string;
   readonly isOperator: boolean;
@@ -88,9 +88,9 @@ export interface QueueState {
   readonly vhost: string;
   readonly name: string;
   readonly type: 'classic' | 'quorum';
-  /** What is wrong with its definition; null: nothing. */
+  /** The error in its definition, or null. */
   readonly definitionProblem: string | null;
-  /** Name of the node that leads it; null: none does. */
+  /** Name of the leader's node, or null if there is no leader. */
   readonly leader: string | null;
   /** Null: the leader does not answer. */
   readonly numbers: QueueNumbers | null;

@@ -46,7 +46,7 @@ export function walkDeadLetters(
   return walks;
 }
 
-/** A dead-letter routing key replaces all keys of the message. */
+/** Returns the message as a dead letter. A dead-letter routing key replaces all its keys. */
 function afterDeath(before: Addressing, routingKey: string | null): Addressing {
   if (routingKey === null) return before;
   const { CC: _copies, BCC: _blindCopies, ...headers } = before.headers;

@@ -8,7 +8,7 @@ import type { ExchangeState, MissedKey } from './explain-exchange.ts';
 import { nearBinding } from './near-binding.ts';
 import { walkRoute } from './route-walk.ts';
 
-/** Returns the recent unroutable keys on this node, except those that have got a route since. */
+/** Returns the recent unroutable keys on this node, except keys that have become routable. */
 export function unroutableKeysOf(vhost: Vhost, exchange: Exchange, monotonicMs: number): readonly UnroutableKey[] {
   const keys = exchange.unroutable?.recent(monotonicMs) ?? [];
   return keys.filter(({ routingKey }) => walkRoute(vhost, exchange, routingKey, null).queues.length === 0);

@@ -136,7 +136,7 @@ function alternate({ exchange, alternate: name, isAlternateMissing }: RouteStep)
   return isAlternateMissing && name !== null ? alternateMissing(exchange, name) : null;
 }
 
-/** Why the message does not reach the queue that the user expected. */
+/** Explains why the message does not reach the queue that the user expected. */
 function expected(route: RouteState): Finding | null {
   const { expected: wanted, walk, exchange } = route;
   if (wanted === null) return null;

@@ -6,7 +6,7 @@
 import type { BindingDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 
-/** Bindings of an exchange that are compared with a key. */
+/** Maximum number of bindings that are compared with a key. */
 const COMPARED_MAX = 1000;
 /** In shorter words, a different letter is usually intended. */
 const WORD_LENGTH_MIN = 4;
@@ -38,7 +38,7 @@ export function correctKey(bindingKey: string, routingKey: string, type: 'direct
   const pattern = bindingKey.split('.');
   const words = routingKey.split('.');
   const isTopic = type === 'topic';
-  // Align the words with the pattern: a `#` takes the surplus.
+  // Align the words with the pattern: a `#` matches the extra words.
   const hashAt = isTopic ? pattern.indexOf('#') : -1;
   if (hashAt >= 0) words.splice(hashAt, words.length - pattern.length + 1, '#');
   const wrong = [...pattern.keys()].filter((at) => pattern[at] !== words[at] && !(isTopic && pattern[at] === '*'));

@@ -45,7 +45,7 @@ class Recorder extends Matches {
   private readonly taken = new Set<Binding>();
 
   override take(binding: Binding): void {
-    if (this.taken.has(binding)) return; // it matches several keys
+    if (this.taken.has(binding)) return; // the binding matches several keys
     this.taken.add(binding);
     this.found++;
     const { destination, definition } = binding;

@@ -72,7 +72,7 @@ async function importDefinitions(request: ApiRequest, { definitions, records }: 
   return length === 0 ? NO_CONTENT : { ...NO_CONTENT, headers: { 'x-skipped-items': String(length) } };
 }
 
-/** Refuses a mistyped value, which could otherwise turn a dry run into a real import. */
+/** Reads a boolean parameter. Refuses a mistyped value, which could otherwise turn a dry run into a real import. */
 function queryFlag({ query }: ApiRequest, name: string): boolean {
   const value = query.get(name) ?? 'false';
   if (value !== 'true' && value !== 'false') throw badRequest(`${name}: expected true or false`);

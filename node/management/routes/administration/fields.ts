@@ -25,7 +25,7 @@ export function optionalText(body: JsonObject, name: string): string | null {
   return value === null ? null : asText(value, name);
 }
 
-/** Also accepts "true" and "false", which rabbitmqadmin sends. */
+/** Reads a boolean. Also accepts "true" and "false", which rabbitmqadmin sends. */
 export function optionalFlag(body: JsonObject, name: string): boolean | null {
   const value = body[name] ?? null;
   if (value === null || typeof value === 'boolean') return value;
@@ -67,7 +67,7 @@ function checkLength(name: string, chars: number): void {
     throw badRequest(`${name}: expected at most ${TEXT_CHARS_MAX} characters, found ${chars}`);
 }
 
-/** The message names the type and not the value, which may be a password. */
+/** Returns the error for a field of the wrong type. It omits the value, which may be a password. */
 function wrongType(name: string, expected: string, value: JsonValue): ApiError {
   const type = value === null ? 'null' : Array.isArray(value) ? 'list' : typeof value;
   return badRequest(`${name}: expected ${expected}, found type ${type}`);

@@ -4,7 +4,7 @@ import { encodingOf, fileText } from '../../../../proto/base/file-text.ts';
 import { formParts } from '../../../protocols/multipart.ts';
 import { type ApiRequest, badRequest } from '../../route.ts';
 
-/** Most parts in a form. Clients send the file and at most a few other fields. */
+/** Maximum number of parts in a form. Clients send the file and at most a few other fields. */
 export const PARTS_MAX = 16;
 
 /** @throws ApiError 400 for an invalid form or encoding */

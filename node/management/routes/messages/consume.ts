@@ -13,11 +13,11 @@ import { encodingOf } from './requests.ts';
 
 const PATH = '/api/consume/:vhost/:queue';
 const EVENT_STREAM = 'text/event-stream';
-/** Shorter than the time-outs of common proxies. */
+/** The default wait of a long poll. It is shorter than the time-outs of common proxies. */
 const DEFAULT_WAIT_MS = 20_000;
 const WAIT_MS_MAX = 300_000;
 const TOKENS_MAX = 1000;
-/** Proxies must neither cache a response nor collect it, for example to compress it. */
+/** Headers that keep proxies from caching or buffering a response, for example to compress it. */
 const UNBUFFERED = { 'cache-control': 'no-store, no-transform', 'x-accel-buffering': 'no' };
 
 const STATUS_BY_KIND: Readonly<Record<RefusalKind, number>> = {

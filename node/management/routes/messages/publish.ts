@@ -54,7 +54,7 @@ function payloadOf({ payload, payload_encoding: encoding = null }: JsonObject): 
   return body;
 }
 
-/** RabbitMQ answers with the code and text that closed its internal channel. */
+/** Returns the error for a refused publish. As in RabbitMQ, it has the AMQP reply code and text. */
 function publishError({ kind, message }: Refusal): ApiError | null {
   if (kind === 'not-found') return new ApiError(404, 'not_found', 'exchange_not_found');
   if (kind === 'precondition-failed') return badRequest(`406 PRECONDITION_FAILED - ${message}`);

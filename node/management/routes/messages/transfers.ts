@@ -81,7 +81,7 @@ function startRoute(action: TransferAction, summary: string): Route {
   };
 }
 
-/** A misspelled filter would otherwise select all messages. */
+/** Refuses unknown fields. A misspelled filter would otherwise select all messages. */
 function refuseUnknown(fields: JsonObject, known: readonly string[]): void {
   const unknown = Object.keys(fields).find((name) => !known.includes(name));
   if (unknown !== undefined) throw badRequest(`unknown field '${unknown.slice(0, 50)}': expected ${known.join(', ')}`);

@@ -131,7 +131,7 @@ function quorumQueueOf(request: ApiRequest, operations: BrokerOperations): Queue
   return queue;
 }
 
-/** A script that removes a node must learn that replicas were left on it. */
+/** Throws if any queue was not changed. A script that removes a node must learn that replicas remain on it. */
 function checkOutcomes(outcomes: readonly MemberOutcome[]): void {
   const failed = outcomes.filter(({ error }) => error !== '');
   if (failed[0] === undefined) return;
@@ -145,7 +145,7 @@ function unavailable(reason: string): ApiError {
   return new ApiError(503, 'service_unavailable', reason);
 }
 
-/** An unknown position is an empty string, as in RabbitMQ. */
+/** Returns the object of one member. An unknown position is an empty string, as in RabbitMQ. */
 function memberObject({ nodeName, role, logEnd, committed, epoch }: QuorumMember): JsonObject {
   const position = (value: number): number | string => (value < 0 ? '' : value);
   return {

@@ -1,4 +1,4 @@
-/** Searches pages, objects and settings by a part of their name, as far as the user may see them. */
+/** Searches the pages, objects and settings that the user may see, by a part of their name. */
 import { api, withQuery } from '../api/client.ts';
 import type { ListPage } from '../components/list-controls.tsx';
 import { href } from './address.ts';
@@ -19,7 +19,7 @@ interface Named {
 }
 
 const RESULTS_MAX = 12;
-/** More than are shown, because the server does not sort by relevance. */
+/** Number of results to request. It is higher than the number shown, because the server does not sort by relevance. */
 const CANDIDATES_MAX = 50;
 
 /** The API and the UI use the same paths for these objects. */
@@ -33,7 +33,7 @@ const LISTS: readonly (readonly [list: string, kind: string, tag: UserTag])[] = 
   ['nodes', 'node', 'monitoring'],
 ];
 
-/** Returns the best matches first. `error` is that of a source whose results are missing, or null. */
+/** Returns the matches, the best first. If a source has failed, `error` is its error. */
 export async function find(text: string): Promise<{ readonly found: readonly Found[]; readonly error: unknown }> {
   const pages = listedRoutes().map(({ title, pattern }) => ({ name: title, kind: 'page', href: `#${pattern}` }));
   if (text === '') return { found: pages.sort((a, b) => a.name.localeCompare(b.name)), error: null };

@@ -35,7 +35,9 @@ export function Footer() {
   );
 }
 
-/** A browser can only follow a GET request. Other methods link to the reference. */
+/**
+ * Links to the API call of the page. A browser can only follow a GET request, so other methods link to the reference.
+ */
 function ApiCall({ call }: { readonly call: string }) {
   const [, method = 'GET', path = call] = /^([A-Z]+) (.*)/.exec(call) ?? [];
   return (

@@ -103,7 +103,7 @@ function DataWarning() {
   return <p class="stale">No data from {silentNodes.value.join(', ')}. Lists and totals may be incomplete.</p>;
 }
 
-/** Hidden from screen readers, which would announce it every second. */
+/** Shows the age of the data. It is hidden from screen readers, which would announce it every second. */
 function Age({ sinceMs }: { readonly sinceMs: number }) {
   const [nowMs, setNowMs] = useState(Date.now());
   useEffect(() => {

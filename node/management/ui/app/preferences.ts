@@ -35,7 +35,7 @@ const isSystemDark = signal(darkSystem.matches);
 darkSystem.addEventListener('change', ({ matches }) => (isSystemDark.value = matches));
 theme.subscribe((name) => document.documentElement.setAttribute('data-theme', name));
 
-/** For drawings on a canvas, which do not follow the style sheet. */
+/** Whether the theme is dark. Drawings on a canvas need this, because they do not follow the style sheet. */
 export const isDark = computed(() => (theme.value === 'system' ? isSystemDark.value : theme.value === 'dark'));
 
 /** Restricts the path of a list to the selected virtual host: `queues` or `queues/%2F`. */

@@ -17,7 +17,7 @@ interface RouteOptions {
   /** The entry of the navigation bar that is marked. */
   readonly section: (typeof SECTIONS)[number];
   readonly title: string;
-  /** The least tag that is needed. Default: `management`. */
+  /** The lowest tag that is needed. Default: `management`. */
   readonly tag?: UserTag;
   /** Keeps a page without parameters out of the menus, for example under its second address. */
   readonly isUnlisted?: boolean;

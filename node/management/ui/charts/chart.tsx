@@ -91,7 +91,7 @@ function usePlot(spec: ChartSpec, period: Period) {
   return element;
 }
 
-/** The cursor keeps its place on the axis, so that it stays under the pointer while the chart moves. */
+/** Tracks the cursor. It keeps its place on the axis, so that it stays under the pointer while the chart moves. */
 function useCursor(times: readonly number[], [startMs, endMs]: Period) {
   const [share, setShare] = useState<number | null>(null);
   const distance = (timeMs: number): number => Math.abs(timeMs - startMs - (share ?? 1) * (endMs - startMs));

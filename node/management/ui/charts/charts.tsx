@@ -17,7 +17,7 @@ interface ChartsProps {
   readonly queue?: { readonly vhost: string; readonly name: string };
   /** Marks only the events of this node. */
   readonly node?: string;
-  /** Set for queues, exchanges, connections and channels, of which nodes keep few samples. */
+  /** Set for queues, exchanges, connections and channels. Nodes keep only a few samples of them. */
   readonly hasShortHistory?: boolean;
 }
 

@@ -33,7 +33,10 @@ export function marksOf(events: readonly TimelineEvent[], spanMs: number): reado
   }));
 }
 
-/** Names repeated events once, at their last occurrence, so that the text ends with the latest state. */
+/**
+ * Describes the events of a mark. A repeated event appears once, at its last occurrence, so that the text ends with the
+ * latest state.
+ */
 function describeAll(events: readonly TimelineEvent[]): string {
   const merged = new Map<string, readonly [TimelineEvent, count: number]>();
   for (const event of events) {

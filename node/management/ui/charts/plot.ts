@@ -12,7 +12,7 @@ export const MARGINS = { top: 10, right: 68, bottom: 24, left: 0 };
 const DASHES = { solid: [], dashed: [5, 4], dotted: [1.5, 3] };
 const ROUND_FACTORS = [1, 1.2, 1.6, 2, 3, 4, 5, 6, 8, 10];
 
-/** Follows the size of its element. Other lines or another theme need a new `Plot`. */
+/** A chart that follows the size of its element. Create a new `Plot` if the set of lines or the theme changes. */
 export class Plot {
   private readonly plot: uPlot;
   private readonly resizes: ResizeObserver;
@@ -79,7 +79,7 @@ function seriesOf({ stroke }: Line, color: string): uPlot.Series {
   };
 }
 
-/** Returns a round number from `peak` upwards. Its half is a whole number. */
+/** Returns a round number that is at least `peak`. Half of it is an integer. */
 function axisMax(peak: number, isBytes: boolean): number {
   if (peak <= 10) return Math.max(2, 2 * Math.ceil(peak / 2));
   if (isBytes) return 2 ** Math.ceil(Math.log2(peak));
@@ -87,7 +87,7 @@ function axisMax(peak: number, isBytes: boolean): number {
   return power * (ROUND_FACTORS.find((factor) => factor * power >= peak) ?? 10);
 }
 
-/** Leaves out a label that the left edge would cut off. */
+/** Returns the labels of the time axis, except a label that the left edge would cut off. */
 function timeLabels(plot: uPlot, times: number[], _axis: number, _space: number, stepMs: number): string[] {
   const length = stepMs < 60_000 ? 8 : 5;
   return times.map((ms) => (plot.valToPos(ms, 'x') < 26 ? '' : new Date(ms).toTimeString().slice(0, length)));

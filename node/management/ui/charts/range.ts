@@ -30,7 +30,7 @@ export function sparklineQuery(...names: readonly HistoryName[]): Query {
   return queryOf(names, RANGES[0]);
 }
 
-/** Asks for one more sample, because the first rate needs two. */
+/** Returns the query for a range. It asks for one extra sample, because the first rate needs two. */
 function queryOf(names: readonly HistoryName[], { ageSeconds, incrementSeconds }: (typeof RANGES)[number]): Query {
   return Object.fromEntries(
     names.flatMap((name) => [

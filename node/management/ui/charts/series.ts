@@ -12,7 +12,7 @@ export interface LineStyle {
   /** The name of a colour in the style sheet. */
   readonly color: 'in' | 'out' | 'ready' | 'unacked' | 'warn';
   readonly stroke?: 'dashed' | 'dotted';
-  /** Left out of sparklines, and of charts while all its values are 0. */
+  /** A minor line is omitted from sparklines. Charts omit it while all its values are 0. */
   readonly isMinor?: boolean;
 }
 
@@ -33,13 +33,13 @@ export interface ChartSpec {
 /** An object of the API with counters. The API leaves out counters that have never changed. */
 export type Counted = object | null | undefined;
 
-/** The line of a length or a level. */
+/** Returns the line of a length or a level. */
 export function levelLine(source: Counted, key: string, style: LineStyle): Line {
   const points = samplesOf(source, key).map(({ timestamp, sample }) => [timestamp, sample] as const);
   return { ...style, current: Reflect.get(source ?? {}, key) ?? null, points: new Map(points) };
 }
 
-/** The line of a counter's change per second. It has no value where the counter restarted. */
+/** Returns the line of a counter's change per second. It has no value where the counter restarted. */
 export function rateLine(source: Counted, key: string, style: LineStyle): Line {
   const points = samplesOf(source, key).flatMap(({ timestamp, sample }, i, samples) => {
     const before = samples[i - 1];

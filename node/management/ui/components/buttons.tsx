@@ -12,7 +12,7 @@ export interface ButtonProps {
   readonly children: ComponentChildren;
 }
 
-/** A disabled button keeps the keyboard focus. */
+/** A button that keeps the keyboard focus while it is disabled. */
 export function Button({ kind, label, isDisabled, onClick, children }: ButtonProps & { onClick(): unknown }) {
   return (
     <button
@@ -70,7 +70,10 @@ export function Choice<T>({ label, options, value, onChange }: ChoiceProps<T>) {
   );
 }
 
-/** Browsers offer the Clipboard API only over HTTPS and on localhost. */
+/**
+ * Copies text to the clipboard. Browsers offer the Clipboard API only over HTTPS and on localhost, so there is a
+ * fallback.
+ */
 async function copy(text: string): Promise<void> {
   if (isSecureContext) return navigator.clipboard.writeText(text);
   const fill = (event: ClipboardEvent): void => {

@@ -13,7 +13,7 @@ interface DialogProps {
   readonly children: ComponentChildren;
 }
 
-/** Is open for as long as it is rendered. */
+/** A modal dialog. It is open for as long as it is rendered. */
 export function Dialog({ title, isWide, onClose, children }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
@@ -72,7 +72,7 @@ export interface Confirmation {
   readonly button: string;
   /** Default: `danger`. */
   readonly kind?: 'danger' | 'primary';
-  /** The dialog shows an error that this throws, and remains open. */
+  /** Runs the action. If it throws, the dialog shows the error and remains open. */
   run(): unknown;
   /** The toast after success. */
   readonly done?: string;

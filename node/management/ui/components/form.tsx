@@ -14,7 +14,10 @@ interface FormProps {
   readonly submit: string;
   /** With `danger`, a dialog starts with the focus on Cancel. */
   readonly kind?: 'primary' | 'danger' | 'plain';
-  /** The form shows an error that this throws. The result `false` keeps a dialog open and shows no toast. */
+  /**
+   * Submits the form. If it throws, the form shows the error. If it returns `false`, a dialog stays open and no toast
+   * is shown.
+   */
   onSubmit(): unknown;
   /** The toast after success. */
   readonly done?: string | undefined;
@@ -172,7 +175,10 @@ export function CheckField(props: FieldProps<boolean>) {
   );
 }
 
-/** Replaces the value '' with the selected virtual host, or with the first one. */
+/**
+ * A field that selects a virtual host. If its value is '', it starts with the selected virtual host, or with the first
+ * one.
+ */
 export function VhostField(props: Omit<FieldProps<string>, 'label'>) {
   const preferred = selectedVhost.value || (vhostNames.value[0] ?? '');
   useLayoutEffect(() => {

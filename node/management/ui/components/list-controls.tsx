@@ -67,7 +67,7 @@ export function Filter({ label }: { readonly label: string }) {
   );
 }
 
-/** A column that the user has chosen is shown on narrow screens too. */
+/** Returns the columns to show. A column that the user has chosen is shown on narrow screens too. */
 export function chosenColumns<T>(columns: readonly Column<T>[], choice: ColumnChoice): readonly Column<T>[] {
   return columns
     .filter((column) => isChosen(column, choice))

@@ -12,9 +12,9 @@ interface SteadyRow<T> {
 
 /**
  * Returns the rows to show, and the event handlers of the table body. Figures are always current; new rows are added at
- * the end. A change by the user releases the rows, because the user expects to see its effect.
+ * the end. After a change by the user, the rows move immediately, because the user expects to see its effect.
  *
- * @param view identifies filter, order and page. The rows of another view replace the held rows.
+ * @param view identifies filter, order and page. The rows of another view replace the current rows.
  */
 export function useSteadyRows<T>(rows: readonly T[], keyOf: (row: T) => string, view: unknown) {
   const hasPointer = useSignal(false);

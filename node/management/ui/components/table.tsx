@@ -15,7 +15,7 @@ export interface Column<T> {
   readonly isTitleHidden?: boolean;
   /** Replaces the title in the head of the table. */
   readonly head?: ComponentChildren;
-  /** 3 is hidden below 1200 pixels, 2 below 768 pixels. */
+  /** Columns with priority 3 are hidden below 1200 pixels, and those with priority 2 below 768 pixels. */
   readonly priority?: 1 | 2 | 3;
   /** The cell below the rows. */
   total?(rows: readonly T[]): ComponentChildren;

@@ -36,7 +36,10 @@ export interface Graph {
 
 const COLUMN_BOXES_MAX = 7;
 
-/** Replaces the excess of each column by one box, and bundles parallel edges. Drops edges to unknown boxes. */
+/**
+ * Replaces the boxes that do not fit in a column with one box, and bundles parallel edges. Drops edges to unknown
+ * boxes.
+ */
 export function boundedGraph(boxes: readonly Box[], edges: readonly Edge[]): Graph {
   const unique = [...new Map(boxes.map((box) => [box.id, box])).values()];
   const shownIds = new Map<string, string>();
@@ -52,7 +55,7 @@ export function boundedGraph(boxes: readonly Box[], edges: readonly Edge[]): Gra
   return { columns, edges: bundled(edges, shownIds) };
 }
 
-/** Prefers the current box and boxes with a problem. */
+/** Chooses the boxes to keep. Prefers the current box and boxes with a problem. */
 function keptOf(boxes: readonly Box[]): ReadonlySet<Box> {
   if (boxes.length <= COLUMN_BOXES_MAX) return new Set(boxes);
   const rank = ({ isCurrent, tone }: Box): number => (isCurrent ? 0 : 1 + ['bad', 'warn', undefined].indexOf(tone));

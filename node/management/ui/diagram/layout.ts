@@ -102,7 +102,7 @@ class Grid {
       return { ...placed, path, x: target.x - straight / 2, y: target.y };
     }
     if (isShared('from')) {
-      // A third of the way, so that the labels of two crossing edges do not meet.
+      // Place the label a third of the way along, so that the labels of two crossing edges do not overlap.
       path += bend(start, gap, target.y);
       return { ...placed, path, x: start.x + gap * 0.37, y: start.y + (target.y - start.y) * 0.26 };
     }
@@ -121,7 +121,7 @@ function bend({ x, y }: Point, width: number, endY: number): string {
   return `C${x + width / 2} ${y} ${x + width / 2} ${endY} ${x + width} ${endY}`;
 }
 
-/** A box follows all boxes to its left that lead to it. */
+/** Sorts the boxes so that each comes after all boxes to its left that lead to it. */
 function readingOrder(boxes: ReadonlyMap<string, PlacedBox>, edges: readonly PlacedEdge[]): readonly PlacedBox[] {
   const forward = edges.filter(({ source, target }) => source.depth < target.depth);
   const order = new Set<PlacedBox>();

@@ -72,7 +72,10 @@ function Unavailable({
   );
 }
 
-/** The port that has served the page is reached at the address of the page, which also works behind a proxy. */
+/**
+ * Returns the WebSocket URL of a protocol. For the port that served the page, it uses the page's address, which also
+ * works behind a proxy.
+ */
 function urlOf({ prefix }: Protocol, { own, ports }: ExamplePorts): string | null {
   const offered = ports.filter((port) => port.prefix === prefix);
   if (prefix === own && offered[0] !== undefined)

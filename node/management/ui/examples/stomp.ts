@@ -25,7 +25,7 @@ export const stomp: Protocol = {
   },
 };
 
-/** The headers of CONNECT are not escaped. */
+/** Returns the text of a frame. The headers of CONNECT are not escaped. */
 function frameOf(command: string, headers: Headers, body: string): string {
   const escaped = (value: string): string => value.replace(/[\\:\n\r]/g, (letter) => ESCAPES[letter]!);
   const lines = Object.entries(headers).map(

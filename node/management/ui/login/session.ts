@@ -1,4 +1,7 @@
-/** Opens, resumes and ends the session. Its cookie is not visible to scripts, so the node is asked about it. */
+/**
+ * Opens, resumes and ends the session. Its cookie is not visible to scripts, so this module asks the node whether there
+ * is a session.
+ */
 import { signal } from '@preact/signals';
 import { ApiError, api, baseUrl, messageOf, withQuery } from '../api/client.ts';
 import { type CurrentUser, currentUser } from '../app/user.ts';
@@ -54,7 +57,9 @@ function explained(error: unknown): string {
   return reason;
 }
 
-/** Only input restarts the idle time-out. The requests that update a page do not. */
+/**
+ * Reports user input to the node, which restarts the idle time-out. The requests that update a page do not restart it.
+ */
 function reportActivity(): void {
   let reportedAtMs = 0;
   const report = (): void => {

@@ -195,7 +195,7 @@ function targetOf(vhost: string): string {
   return vhost === '' ? 'definitions' : path`definitions/${vhost}`;
 }
 
-/** The browser would derive the content type from the name of the file. */
+/** Returns the file with the content type of JSON. The browser would derive the type from the file name. */
 function asJson(file: File): Blob {
   return new Blob([file], { type: 'application/json' });
 }

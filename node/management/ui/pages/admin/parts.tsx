@@ -52,7 +52,7 @@ export function actionsColumn<T>(buttons: (row: T) => ComponentChildren): Column
   return { title: 'Actions', isTitleHidden: true, cell: (row) => <div class="admin-actions">{buttons(row)}</div> };
 }
 
-/** PUT also replaces an object, which a form for adding one must not do unnoticed. */
+/** Throws if the object exists. PUT would silently replace it. */
 export async function checkIsNew(target: string, noun: string): Promise<void> {
   try {
     await api.get(target);

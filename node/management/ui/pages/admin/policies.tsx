@@ -98,7 +98,7 @@ function PolicyList({
   );
 }
 
-/** The API has no filter for policies. */
+/** Returns whether a policy matches the filter. The API has no filter for policies. */
 function matchesFilter({ name }: Policy): boolean {
   const text = queryValue('name');
   if (queryValue('use_regex') !== 'true') return name.toLowerCase().includes(text.toLowerCase());
@@ -109,7 +109,10 @@ function matchesFilter({ name }: Policy): boolean {
   }
 }
 
-/** Reads the list, which needs only the tag `management`, so that every user can follow the link from a queue. */
+/**
+ * Shows one policy. It reads the list of policies, which needs only the tag `management`, so that every user can follow
+ * the link from a queue.
+ */
 function PolicyDetails({ kind, vhost, name }: PolicyName & { readonly kind: PolicyKind }) {
   const target = path`${kind.base}/${vhost}/${name}`;
   const list = useApi<readonly Policy[]>(path`${kind.base}/${vhost}`);

@@ -117,7 +117,7 @@ async function review(change: Change, verb: string): Promise<Review> {
   }
 }
 
-/** Unlike `withQuery`, this keeps empty values: an empty pattern is valid. */
+/** Returns the path of the preview. Unlike `withQuery`, it keeps empty values, because an empty pattern is valid. */
 function previewPath({ target, body }: Change): string {
   const fields = Object.entries(body).map(([name, value]) => [
     name,

@@ -66,7 +66,10 @@ export function VhostForm({ vhost }: { readonly vhost?: VhostSettings }) {
   );
 }
 
-/** Asks the queues for their lengths, because the statistics of a virtual host lag behind and can be disabled. */
+/**
+ * Asks for confirmation, then deletes the virtual host. It reads the lengths from the queues, because the statistics of
+ * a virtual host lag behind and can be disabled.
+ */
 export async function askToDeleteVhost(name: string): Promise<void> {
   const queues = await api.get<readonly { messages?: Figure }[]>(
     path`queues/${name}?columns=messages&disable_stats=true&enable_queue_totals=true`,

@@ -42,7 +42,7 @@ export function ClientState({ state }: { readonly state: string | undefined }) {
   return <span class="dim">{state}</span>;
 }
 
-/** `since 14:32:10: low on memory`, or '' if the connection is not throttled. */
+/** Returns `since 14:32:10: low on memory`, or '' if the connection is not throttled. */
 export function throttleText({ held_by, held_since }: Connection): string {
   return held_by ? `since ${formatTime(held_since)}: ${held_by}` : '';
 }

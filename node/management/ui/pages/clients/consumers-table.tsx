@@ -67,12 +67,12 @@ export function formatPrefetch(count: number | undefined): string {
   return count === 0 ? 'no limit' : formatCount(count);
 }
 
-/** Whole minutes, so that healthy consumers keep their order. */
+/** Returns the age of the oldest delivery in whole minutes, so that healthy consumers keep their order in the table. */
 function heldMinutes({ oldest_unacknowledged_ms: ms = 0 }: Consumer): number {
   return Math.floor(ms / 60_000);
 }
 
-/** Channels are numbered from 1. Other consumers belong directly to their connection. */
+/** Links to the channel of a consumer. Channels are numbered from 1; a consumer without one links to its connection. */
 function clientLink({ channel_details: { name, connection_name, number, user } }: Consumer) {
   if (!hasTag('monitoring') && user !== currentUser.value?.name) return shortName(name);
   return number > 0 ? <ChannelLink name={name} /> : <ConnectionLink name={connection_name} />;

@@ -14,7 +14,7 @@ export interface Connection extends Client {
   readonly protocol?: string;
   readonly protocol_details?: MqttDetails | StompDetails;
   readonly subscriptions?: readonly Subscription[];
-  /** What keeps the node from reading the connection, and since when (Unix ms). */
+  /** The reason why the node does not read the connection, and since when (Unix ms). */
   readonly held_by?: string | null;
   readonly held_since?: number | null;
   readonly channels?: number;

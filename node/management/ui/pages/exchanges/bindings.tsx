@@ -178,7 +178,10 @@ function endsPath({ vhost, source, destination, destination_type }: Ends): strin
   return path`bindings/${vhost}/e/${source}/${destination_type === 'queue' ? 'q' : 'e'}/${destination}`;
 }
 
-/** Dots are encoded inside the key, because a browser would resolve the segments `.` and `..`. */
+/**
+ * Returns the API path of a binding. Dots in the key are encoded, because a browser would resolve the segments `.` and
+ * `..`.
+ */
 function bindingPath(binding: Binding): string {
   return endsPath(binding) + path`/${binding.properties_key.replaceAll('.', '%2E')}`;
 }

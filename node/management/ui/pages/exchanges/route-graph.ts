@@ -1,6 +1,6 @@
 /**
  * Turns the explanation of a route into the boxes and edges of a diagram. Each box stands one column to the right of
- * the box from which the message first reaches it. The ways of dead letters are dashed. Pure.
+ * the box from which the message first reaches it. The paths of dead letters are dashed. Pure.
  */
 import type { Box, Edge } from '../../diagram/graph.ts';
 import { plural } from '../../format.ts';
@@ -74,7 +74,7 @@ class RouteGraph {
   }
 }
 
-/** An exchange has one box for each routing key, because the keys take different bindings. */
+/** Returns the id of a box. An exchange has one box for each routing key, because the keys match different bindings. */
 function idOf(kind: Kind, name: string, deadKey: DeadKey): string {
   return JSON.stringify(kind === 'queue' ? [name] : [name, deadKey]);
 }

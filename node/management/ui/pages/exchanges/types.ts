@@ -14,7 +14,7 @@ export interface Exchange {
   readonly message_stats?: Readonly<Partial<Record<`publish_${'in' | 'out'}_details`, { readonly rate: number }>>>;
 }
 
-/** An exchange on the way of a message. */
+/** An exchange on the path of a message. */
 export interface RouteStep {
   readonly exchange: string;
   readonly type: string;
@@ -25,7 +25,7 @@ export interface RouteStep {
     readonly destination_type: Kind;
     readonly routing_key: string;
   }[];
-  /** Null unless the message takes it. */
+  /** Null unless the message goes to the alternate exchange. */
   readonly alternate_exchange: string | null;
 }
 

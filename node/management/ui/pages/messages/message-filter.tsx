@@ -34,7 +34,9 @@ export function commandOptions(filter: Filter): readonly string[] {
   return Object.entries(filter).map(([name, text]) => `--${name.replace('_', '-')} ${shellWord(text)}`);
 }
 
-/** A search can read the whole queue, so it starts with Enter and not while the user types. */
+/**
+ * The fields of the filter. A search can read the whole queue, so it starts with Enter and not while the user types.
+ */
 export function MessageFilter() {
   const filter = currentFilter();
   const fields = { body: useSignal(''), routing_key: useSignal(''), header: useSignal(''), exchange: useSignal('') };

@@ -97,7 +97,7 @@ function Browser({ call, filter, counts, ...source }: BrowserProps) {
   );
 }
 
-/** An action applies to the selected messages, or else to all that match the filter. */
+/** Returns the messages that an action applies to: the selected ones, or else all that match the filter. */
 function scopeOf(ids: readonly string[], filter: Filter): { readonly scope: Scope; readonly words: string } {
   if (ids.length > 0) return { scope: { ids }, words: 'the selected messages' };
   if (hasConditions(filter)) return { scope: { filter: transferFilter(filter) }, words: 'all matching messages' };
@@ -151,7 +151,9 @@ function SearchState({ peek, filter }: Pick<SummaryProps, 'peek' | 'filter'>) {
   );
 }
 
-/** A cursor only leads forward, so the cursors of the earlier pages are remembered. */
+/**
+ * Buttons for the previous and next page. A cursor only leads forward, so the cursors of earlier pages are remembered.
+ */
 function Pager({ next }: { readonly next: string | null }) {
   const cursor = queryValue('cursor');
   const earlier = useSignal<readonly string[]>([]);

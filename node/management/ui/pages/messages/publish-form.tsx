@@ -83,7 +83,7 @@ export function PublishForm({ vhost, exchange = '', queue }: PublishFormProps) {
   );
 }
 
-/** The server would ignore a misspelled property. */
+/** Refuses unknown properties. The server would silently ignore a misspelled one. */
 function checked(properties: Values): Values {
   const names = PROPERTIES.map(({ name }) => name);
   const unknown = Object.keys(properties).find((name) => !names.includes(name));

@@ -20,7 +20,10 @@ const VERBS = {
   Copy: { action: 'copy', effect: 'will be copied. This queue does not change.' },
   Delete: { action: 'delete', effect: 'will be lost, and not dead-lettered. This cannot be undone.' },
 } as const;
-/** Messages per second. The consumers of the origin have already failed once, and should not get a burst. */
+/**
+ * The default rate for returning dead letters, in messages per second. Their consumers have already failed once, so a
+ * burst is avoided.
+ */
 const RETURN_RATE = '100';
 
 export type Verb = keyof typeof VERBS;
@@ -105,7 +108,7 @@ function useTarget(vhost: string, verb: Verb) {
   return { target: { [kind.value]: name.value, ...(hasKey && { routing_key: routingKey.value }) }, fields };
 }
 
-/** Both results are null until the current question has an answer. */
+/** Counts the messages of the transfer. Both results are null until the count for the current input has arrived. */
 function useCount(question: CountQuestion): { readonly counted: Counted | null; readonly error: unknown } {
   const key = JSON.stringify(question);
   const isSettled = useSettled(key) === key;

@@ -2,7 +2,7 @@
 import { api, path, request } from '../../api/client.ts';
 import type { QueueProps, Transfer } from './types.ts';
 
-/** The fields of a transfer that choose its messages. Without both, it takes all. */
+/** The fields of a transfer that choose its messages. If neither is set, it takes all messages. */
 export interface Scope {
   readonly ids?: readonly string[];
   readonly filter?: object;
@@ -34,7 +34,10 @@ export async function nextProgress(transfer: Transfer): Promise<Transfer> {
   return api.get(transferPath(transfer));
 }
 
-/** Uses the length of the queue if that is enough, and otherwise a dry run, which is cancelled with `stopped`. */
+/**
+ * Counts the messages of a transfer. Uses the length of the queue if possible, and otherwise a dry run, which `stopped`
+ * cancels.
+ */
 export async function countMessages(question: CountQuestion, stopped: AbortSignal): Promise<Counted> {
   const { vhost, queue, scope, countMax, isToOrigin } = question;
   const source = path`queues/${vhost}/${queue}`;

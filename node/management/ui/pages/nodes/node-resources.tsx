@@ -53,7 +53,7 @@ export function resourceCharts(node: ClusterNode): readonly ChartSpec[] {
   ];
 }
 
-/** Not polled, because the node has to walk its heap for these figures. */
+/** Shows the memory by purpose. It is not polled, because the node has to walk its heap for these figures. */
 export function MemoryUse({ name }: { readonly name: string }) {
   const use = useApi<{ readonly memory: Memory | 'not_available' }>(path`nodes/${name}/memory`, { isPolled: false });
   return (

@@ -61,7 +61,7 @@ export function useReplication(): (name: string) => Replication | undefined {
   return (name) => data?.find(({ node }) => node === name);
 }
 
-/** Plain text for users who may not open the page of a node. */
+/** Links to a node. Shows plain text to users who may not open its page. */
 export function NodeLink({ name }: { readonly name: string }) {
   return <Name text={name} href={hasTag('monitoring') ? href`nodes/${name}` : null} />;
 }

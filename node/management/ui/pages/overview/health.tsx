@@ -54,7 +54,10 @@ function addressOf({ kind, vhost, name }: FoundObject): string {
   return kind === 'node' ? href`nodes/${name}` : href`${kind}s/${vhost}/${name || 'amq.default'}`;
 }
 
-/** Does not change with the figures in a sentence. An object can have several warnings or wrong bindings. */
+/**
+ * Returns a key for a finding that stays the same when its figures change. An object can have several warnings or wrong
+ * bindings.
+ */
 function keyOf({ code, label, object, sentence, fixes }: Finding): string {
   const detail = code === 'node-warning' ? sentence : code === 'wrong-binding' ? fixes[0]?.requests : null;
   return JSON.stringify([code, object ?? label, detail]);

@@ -7,7 +7,7 @@ import type { Queue, RateName } from './types.ts';
 /** `no consumers` is not listed, because it is normal for a queue that collects dead letters. */
 const SERIOUS = ['invalid', 'down', 'minority', 'full', 'stuck'];
 
-/** A leader of an older release reports no condition. */
+/** Returns the state of a queue. A leader of an older release reports no condition. */
 export function stateOf({ condition, state }: Queue): { word: string; tone: 'bad' | 'warn' | undefined } {
   const word = condition ?? state;
   if (word === 'running') return { word, tone: undefined };
@@ -27,7 +27,10 @@ export function flagsOf({ durable, auto_delete, exclusive }: Queue): string[] {
   ];
 }
 
-/** The API omits counters that are 0, so a rate is unknown only if the other statistics are missing too. */
+/**
+ * Returns a rate of the queue. The API omits counters that are 0, so a rate is unknown only if the other statistics are
+ * missing too.
+ */
 export function rateOf({ message_stats, consumers }: Queue, name: RateName): number | undefined {
   return message_stats?.[`${name}_details`]?.rate ?? (consumers === undefined ? undefined : 0);
 }

@@ -59,7 +59,7 @@ export function MessageFlow({ queue }: { readonly queue: QueueDetails }) {
   );
 }
 
-/** Every queue is bound to the default exchange, which is shown only if there is no other binding. */
+/** Returns the exchanges that lead to the queue. The default exchange is included only if there is no other binding. */
 function sources(queue: QueueDetails, all: readonly Binding[]): Part {
   const bindings = all.length === 1 ? all : all.filter(({ source }) => source !== '');
   const names = [...new Set(bindings.map(({ source }) => source))];
@@ -98,7 +98,10 @@ function consumerBox(consumer: Consumer, isStuck: boolean): Box {
   return { ...box, note: consumer.ack_required ? held : 'automatic ack' };
 }
 
-/** With a fixed routing key, the targets are the queues that it reaches. Otherwise, any binding may match. */
+/**
+ * Finds the targets of dead letters. With a fixed routing key, the targets are the queues that it reaches. Otherwise,
+ * any binding may match.
+ */
 function useDeadLetters(queue: QueueDetails): Part {
   const { vhost } = queue;
   const exchange = textSetting(queue, 'dead-letter-exchange');
@@ -124,7 +127,7 @@ function useDeadLetters(queue: QueueDetails): Part {
   return { boxes, edges };
 }
 
-/** For texts, an argument takes precedence over a policy. */
+/** Returns the text value of a setting. An argument takes precedence over a policy. */
 function textSetting(queue: QueueDetails, name: string): string | undefined {
   const value = queue.arguments[`x-${name}`] ?? queue.effective_policy_definition?.[name];
   return typeof value === 'string' ? value : undefined;
