@@ -1,4 +1,4 @@
-/** Asks a queue a question, and repeats it while the queue's leader moves. For the control plane. */
+/** Asks a queue a question, and repeats it while the queue's leader moves. It is meant for the control plane. */
 import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
 import { Refusal } from '../broker/refusal.ts';
 import type { Session } from '../broker/session.ts';
@@ -8,7 +8,7 @@ import { delay, type Timers } from './timers.ts';
 export const ATTEMPTS_MAX = 100;
 export const RETRY_MS = 50;
 
-/** Never resolves with `moved`. */
+/** Returns the queue's reply, which is never `moved`. */
 export async function askQueue(
   session: Session,
   timers: Timers,

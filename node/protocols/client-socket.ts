@@ -45,7 +45,7 @@ export interface ClientSocket {
   onLoggedIn?(): void;
   /** Returns the negotiated parameters and the client's certificate. Null without TLS or after the socket closed. */
   tlsStatus(): TlsStatus | null;
-  /** The names in the client's verified certificate; null if there is none. */
+  /** Returns the names in the client's verified certificate, or null if there is none. */
   peerNames(): CertificateNames | null;
   /** Replaces the listener. */
   listen(listener: SocketListener): void;

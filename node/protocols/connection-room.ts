@@ -8,7 +8,7 @@ import type { Handshakes } from './handshakes.ts';
 export type Shortage = 'descriptors' | 'connections';
 
 export interface RoomLimits {
-  /** Sockets with this number or a higher one are too many. */
+  /** Limit for the descriptor of a client socket. Every descriptor must be lower. */
   readonly descriptors: number;
   /** `connection_max`; Infinity for none. */
   readonly connections: number;
@@ -21,10 +21,13 @@ export class ConnectionRoom {
   private connections = 0;
   /** Connections whose descriptor is above the limit. */
   private high = 0;
-  /** Number of connections below the limit when descriptors ran out; Infinity if there are enough. */
+  /**
+   * Number of connections that fitted below the descriptor limit when it was reached. Infinity while there is no
+   * shortage.
+   */
   private fitting = Infinity;
 
-  /** @param onShortage called for each connection that takes another one's place or finds none */
+  /** @param onShortage called for each new connection that replaces another one or is refused */
   constructor(
     limits: RoomLimits,
     handshakes: Pick<Handshakes, 'giveUpOldest'>,
@@ -35,18 +38,18 @@ export class ConnectionRoom {
     this.onShortage = onShortage;
   }
 
-  /** Open sockets of clients, those that have not logged in among them. */
+  /** Number of open client sockets, including those that have not logged in. */
   get count(): number {
     return this.connections;
   }
 
   /**
-   * @param descriptor of the new socket
-   * @returns false: it has to be closed. Otherwise `leave` is called as soon as it is closed.
+   * Admits a new socket. Returns false if the caller must close it. After true, the caller must call `leave` as soon as
+   * the socket has closed.
    */
   enter(descriptor: number): boolean {
     const isHigh = descriptor >= this.limits.descriptors;
-    if (isHigh) this.fitting = this.connections - this.high; // every lower number is taken
+    if (isHigh) this.fitting = this.connections - this.high; // all lower descriptors are in use
     const connectionsMax = Math.min(this.fitting, this.limits.connections);
     if (this.connections >= connectionsMax) {
       this.onShortage(this.connections >= this.limits.connections ? 'connections' : 'descriptors');

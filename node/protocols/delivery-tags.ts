@@ -86,7 +86,7 @@ export class DeliveryTags<Holding> {
   private readonly stragglers = new LazyMap<number, Straggler<Holding>>();
   private readonly entry = new UnsettledEntry<Holding>();
 
-  /** @returns the delivery tag of a delivery that needs no ack. */
+  /** Returns the next delivery tag, for a delivery that needs no ack. */
   skip(): number {
     const tag = this.next;
     if (tag === this.base) this.base = tag + 1;
@@ -95,7 +95,7 @@ export class DeliveryTags<Holding> {
     return tag;
   }
 
-  /** @returns the delivery tag. */
+  /** Adds a delivery and returns its tag. */
   add(holding: Holding, epoch: number, position: number): number {
     const tag = this.next;
     this.put(tag, holding, epoch, position);
@@ -111,7 +111,7 @@ export class DeliveryTags<Holding> {
     return page.holdings[tag & page.mask] !== null;
   }
 
-  /** Removes and returns it; null when no unsettled delivery has this tag. */
+  /** Removes and returns the unsettled delivery with this tag, or returns null if there is none. */
   take(tag: number): UnsettledEntry<Holding> | null {
     if (tag < this.base) return this.takeStraggler(tag);
     if (tag >= this.next) return null;
@@ -125,7 +125,7 @@ export class DeliveryTags<Holding> {
     return entry;
   }
 
-  /** Removes and returns the oldest one with a tag of at most `tag`; null when there is none. Call until null. */
+  /** Removes and returns the oldest delivery whose tag is at most `tag`, or returns null if there is none. */
   takeOldest(tag: number): UnsettledEntry<Holding> | null {
     if (this.stragglers.size > 0) {
       for (const oldest of this.stragglers.keys()) return oldest <= tag ? this.takeStraggler(oldest) : null;
@@ -134,7 +134,7 @@ export class DeliveryTags<Holding> {
     return this.base <= tag && this.base < this.next ? this.take(this.base) : null;
   }
 
-  /** The newest delivery tag given; 0 when none was. */
+  /** The tag of the latest delivery; 0 before the first one. */
   get lastTag(): number {
     return this.next - 1;
   }

@@ -63,7 +63,8 @@ export class Endings implements Flushable {
     this.left = ENDED_PER_TURN_MAX;
     this.stopSome();
     while (this.stopping.length === 0 && this.releasing.length > 0 && this.left > 0) this.releaseShare();
-    if (this.left < ENDED_PER_TURN_MAX) this.turn.markDirty(this); // for the rest, or for a new share
+    // continues the work and resets the budget in the next turn
+    if (this.left < ENDED_PER_TURN_MAX) this.turn.markDirty(this);
   }
 
   private stopSome(): void {

@@ -1,5 +1,5 @@
 /**
- * A new connection until its protocol is known: waits for eight bytes, then passes the socket to that protocol.
+ * Detects the protocol of a new connection: waits for eight bytes, then passes the socket to that protocol.
  *
  * A client with an unknown protocol receives `AMQP 0 0 9 1` and is disconnected (behaviours 5, 7). A silent client is
  * disconnected after the handshake time-out (behaviour 8).
@@ -14,7 +14,7 @@ import type { TimerHandle } from './timers.ts';
 
 const PREFERRED_HEADER = Buffer.from('AMQP\x00\x00\x09\x01', 'latin1');
 
-/** After our header the client gets this long to read it and close. */
+/** Time for a refused client to read our protocol header and close the connection. */
 const REFUSAL_LINGER_MS = 1000;
 
 /** Returns an acceptor that serves each connection with the protocol that its first bytes name. */

@@ -13,13 +13,13 @@ import type { Timers } from './timers.ts';
 import type { UnfinishedContents } from './unfinished-contents.ts';
 
 export interface FrontEndSettings {
-  /** Proposed to clients, which may only lower it. Bytes. */
+  /** The frame size in bytes that is proposed to clients. They may only lower it. */
   readonly frameMax: number;
-  /** Largest frame before the client has answered connection.tune. Bytes. */
+  /** Maximum frame size in bytes before the client has answered connection.tune. */
   readonly initialFrameMax: number;
   readonly channelMax: number;
   readonly channelConsumersMax: number;
-  /** Proposed; 0 for none. */
+  /** The heartbeat interval that is proposed to clients; 0 for none. */
   readonly heartbeatSeconds: number;
   readonly handshakeTimeoutMs: number;
   /** `auth_mechanisms`, in the configured order. */

@@ -1,6 +1,6 @@
 /**
  * Connections that have not logged in yet. Their number is limited, so that they cannot use up the memory. At the
- * limit, the oldest one is closed instead of the new one: a normal client logs in quickly, so slow clients cannot lock
+ * limit, the oldest one is closed instead of the new one. A normal client logs in quickly, so slow clients cannot lock
  * it out.
  */
 export interface PendingHandshake {
@@ -16,7 +16,10 @@ export class Handshakes {
   private readonly pending = new Set<PendingHandshake>();
   private isCrowded = false;
 
-  /** @param onCrowd called when the limit is reached, again only after half of them have gone */
+  /**
+   * @param onCrowd called when the limit is reached. It is not called again until the count has fallen to half the
+   * limit.
+   */
   constructor(max: number, onCrowd: (max: number) => void) {
     this.max = max;
     this.onCrowd = onCrowd;
@@ -40,7 +43,7 @@ export class Handshakes {
     if (this.pending.size <= this.max / 2) this.isCrowded = false;
   }
 
-  /** Returns false if there is no pending handshake. */
+  /** Closes the oldest connection. Returns false if there is none. */
   giveUpOldest(): boolean {
     for (const oldest of this.pending) {
       this.pending.delete(oldest);

@@ -29,7 +29,7 @@ export abstract class QueueSubscription implements ConsumerSink {
   private readonly timers: Timers;
   private isFlowOpen = true;
   private isAnnounced = false;
-  /** Ends the wait in `subscribe`. A queue need not answer a holder that was released. */
+  /** Ends the wait in `subscribe`. It is needed because a queue may never answer a holder that was released. */
   private endAsking: ((reply: QueueReply) => void) | null = null;
 
   constructor(session: Session, timers: Timers, queue: Queue, request: SubscribeRequest) {
@@ -52,7 +52,7 @@ export abstract class QueueSubscription implements ConsumerSink {
 
   abstract onAckTimeout(holder: HolderId, timeoutMs: number): void;
 
-  /** An active subscription cannot continue. `error` is a Refusal, unless there is a bug. */
+  /** Called when an active subscription cannot continue. `error` is a Refusal, unless there is a bug. */
   protected abstract onLost(error: unknown): void;
 
   /** Returns whether the queue may deliver. Called by `updateFlow`, and after each successful subscription. */
@@ -62,7 +62,10 @@ export abstract class QueueSubscription implements ConsumerSink {
     return this.state === 'cancelled' || this.state === 'released';
   }
 
-  /** Also resolves if the subscription is cancelled or released meanwhile. @throws Refusal */
+  /**
+   * Subscribes to the queue. Also resolves if the subscription is cancelled or released meanwhile.
+   * @throws Refusal
+   */
   async subscribe(): Promise<void> {
     for (let attempt = 1; this.state === 'subscribing'; attempt++) {
       const queue = this.session.findAgain(this.queue);
@@ -115,7 +118,7 @@ export abstract class QueueSubscription implements ConsumerSink {
     else this.onLost(this.lost(reason));
   }
 
-  /** The queue as error messages name it. */
+  /** Returns the queue as error messages name it. */
   protected describeQueue(): string {
     return `queue '${this.queue.definition.name}' in vhost '${this.session.identity.vhost}'`;
   }
@@ -131,7 +134,7 @@ export abstract class QueueSubscription implements ConsumerSink {
     return new Promise((resolve) => {
       this.endAsking = resolve;
       const onQueueReply = (_queue: Queue, _token: number, reply: QueueReply): void => {
-        // Deliveries can follow before the promise continues.
+        // Activate now, because deliveries can arrive before the code that awaits the promise runs.
         if (reply.type === 'subscribed' && this.state === 'subscribing') this.activate();
         resolve(reply);
       };

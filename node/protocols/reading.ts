@@ -38,7 +38,7 @@ class Reading {
   readonly nextBuffer = (): Buffer => this.next;
 
   readonly onRead = (bytes: number, buffer: Uint8Array): boolean => {
-    const read = buffer as Buffer; // what nextBuffer gave
+    const read = buffer as Buffer; // the buffer that `nextBuffer` returned
     const chunk = read.subarray(0, bytes);
     if (this.taker.borrow(chunk)) {
       this.next = shared;

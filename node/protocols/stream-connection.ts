@@ -34,7 +34,7 @@ export abstract class StreamConnection implements InputOwner, OutboxOwner, Pendi
     this.outbox = new Outbox(socket, node.buffers, node.broker.turn, this);
   }
 
-  /** Tells the client the reason and ends the connection. Throws an error again if it is a bug. */
+  /** Tells the client the reason and ends the connection. Rethrows the error if it is a bug. */
   abstract fail(cause: unknown): void;
   abstract warn(text: string): void;
   abstract onInputEnd(): void;
@@ -127,7 +127,7 @@ export abstract class StreamConnection implements InputOwner, OutboxOwner, Pendi
     this.socket.destroy();
   }
 
-  /** Silence does not count while the broker holds back the client's input. */
+  /** Checks that the client sends input in time. The time does not count while the broker has paused the socket. */
   private watchSilence(silentMsMax: number, silentMs: number): void {
     if (silentMs >= silentMsMax) {
       this.onSilence();

@@ -64,7 +64,8 @@ function peerCertificateOf(socket: TLSSocket): PeerCertificate | null {
     const validity = `${timeText(certificate.validFrom)} - ${timeText(certificate.validTo)}`;
     return { names: certificateNames(certificate.raw), validity };
   } catch (error) {
-    if (error instanceof MalformedDer) return null; // OpenSSL accepts more encodings; such a certificate names no user
+    // OpenSSL accepts encodings that our parser refuses; such a certificate names no user
+    if (error instanceof MalformedDer) return null;
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Limits the memory of partly received messages, for all connections together. Unlike a complete message, such a part
- * cannot be written to disk, and its rest is not read during a memory alarm. Above the limit, the connection with the
- * most bytes is therefore closed. A single message of the maximum size always fits.
+ * Limits the memory of partly received messages, for all connections together. A partial message cannot be written to
+ * disk, and the rest of it is not read during a memory alarm. Above the limit, the connection with the most bytes is
+ * therefore closed. A single message of the maximum size always fits.
  */
 
 /** The default limit, as a fraction of the memory watermark. */

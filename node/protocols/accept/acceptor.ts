@@ -13,7 +13,7 @@ import type { ConnectionEnds } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 
 export interface Accepted {
-  /** Paused. Its read buffer may already contain bytes. */
+  /** A paused socket. Its read buffer may already contain bytes. */
   readonly socket: Socket | TLSSocket;
   readonly ends: ConnectionEnds;
   /** Removes the connection from the count of open connections. May be called more than once. */

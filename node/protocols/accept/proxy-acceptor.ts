@@ -39,7 +39,7 @@ export function proxiedEnds(ofProxy: ConnectionEnds, client: ProxyHeader['client
   return { ...client, accessHost: isLoopbackAddress(client.peerHost) ? ofProxy.peerHost : client.peerHost };
 }
 
-/** Leaves the socket paused, with the bytes after the header in its read buffer. */
+/** Reads the header. Leaves the socket paused, with the following bytes in its read buffer. */
 function readHeader(
   { socket }: Accepted,
   refuse: (reason: string) => void,

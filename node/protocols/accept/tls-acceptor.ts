@@ -42,7 +42,7 @@ export function tlsAcceptor(tls: ListenerTls, context: AcceptContext, next: Acce
   };
 }
 
-/** The message of an OpenSSL error also contains codes and a source position. */
+/** Returns a short reason for an error. The full message of OpenSSL also contains codes and a source position. */
 function reasonOf(error: Error): string {
   return 'reason' in error ? String(error.reason) : error.message;
 }

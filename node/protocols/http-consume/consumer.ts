@@ -117,7 +117,7 @@ export class HttpConsumer extends QueueSubscription {
     const lease = { epoch, position, number: ++counters.deliver, untilMs, isSent: false };
     if (isRedelivered) counters.redeliver++;
     if (session.isTraced) session.traceDelivery(CHANNEL_NUMBER, this.queue.definition.name, message, isRedelivered);
-    // A leader that has restarted can deliver a message again that still has a lease.
+    // A leader that has restarted can redeliver a message that still has a lease.
     this.leases.delete(position);
     this.leases.set(position, lease);
     message.own();

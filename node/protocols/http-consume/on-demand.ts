@@ -8,7 +8,7 @@ export class OnDemandHttpConsumers {
 
   constructor(context: ConsumeContext) {
     this.context = context;
-    // After a restart, other nodes ask about the tokens of the previous process.
+    // Serve the questions from the start: after a restart, other nodes ask about the tokens of the previous process.
     context.questions?.serveAbout(QUESTION_SUBJECT, async (question) =>
       JSON.stringify(await (await this.load()).settling.answer(question)),
     );

@@ -39,11 +39,11 @@ export interface ConsumeRequest extends QueueAccess {
 
 export type Outcome = keyof typeof SettleOutcome;
 
-/** The tokens of a request that are in neither list were settled. */
+/** The result of settling tokens. A token that is in neither list was settled. */
 export interface Settlement {
-  /** These identify no unsettled delivery of this user and queue. */
+  /** Tokens that identify no unsettled delivery of this user and queue. */
   readonly gone: readonly string[];
-  /** A node did not confirm these in time. They may have been settled. */
+  /** Tokens that a node did not confirm in time. They may have been settled. */
   readonly unconfirmed: readonly string[];
 }
 

@@ -24,7 +24,7 @@ interface Framing {
 const EVENTS: Framing = { first: 'data: ', before: 'data: ', after: '\n\n' };
 const LIST: Framing = { first: '', before: ',', after: '' };
 
-/** Writes a comment whenever the consumer is woken without a delivery. */
+/** Yields the events of a stream. Yields a comment line whenever the consumer is woken without a delivery. */
 export async function* eventStream(
   consumer: HttpConsumer,
   encoding: PayloadEncoding,
@@ -46,7 +46,7 @@ export async function* refusedStream(refusal: Refusal): AsyncGenerator<Buffer> {
   yield Buffer.from(`retry: ${RETRY_MS}\n${endEvent(refusal)}`);
 }
 
-/** @param consumer has cancelled its subscription */
+/** Yields the JSON list of a poll. The consumer must have cancelled its subscription. */
 export async function* messageList(
   consumer: HttpConsumer,
   encoding: PayloadEncoding,

@@ -17,7 +17,9 @@ import { type Owner, Settling } from './settling.ts';
 
 /** Maximum number of consumers, including the answered polls whose messages are not settled yet. */
 const CONSUMERS_MAX = 10_000;
-/** The other connections of the HTTP listener stay free for acknowledgements and operators. */
+/**
+ * The fraction of the listener's connections that consumers may use. The rest is for acknowledgements and operators.
+ */
 const HTTP_CONNECTIONS_SHARE = 1 / 2;
 const DEFAULT_COUNTS = { stream: 10, poll: 1 } as const;
 const COUNT_NAMES = { stream: 'prefetch', poll: 'count' } as const;
@@ -56,7 +58,7 @@ export class HttpConsumers implements HttpConsuming {
     }
   }
 
-  /** The prefetch limits the deliveries, so a poll never takes a message that it has to requeue. */
+  /** Runs a long poll. The prefetch limits the deliveries, so a poll never takes a message that it has to requeue. */
   async poll(request: ConsumeRequest, waitMs: number): Promise<AsyncIterable<Buffer>> {
     const consumer = await this.subscribe(request, 'poll');
     if (consumer.next === null && !consumer.isEnded) await within(waitMs, consumer.changed());
@@ -97,7 +99,10 @@ export class HttpConsumers implements HttpConsuming {
     }
   }
 
-  /** AMQP reports a queue whose node is down as missing. An HTTP client must learn that it can try again. */
+  /**
+   * Returns the error to report. AMQP reports a queue as missing if its node is down, but an HTTP client must learn
+   * that it can try again.
+   */
   private errorFor({ vhost, queue }: QueueAccess, error: unknown): unknown {
     const isNotFound = error instanceof Refusal && error.kind === 'not-found';
     const exists = this.context.broker.topology.vhosts.get(vhost)?.queues.has(queue) === true;
@@ -158,7 +163,11 @@ export class HttpConsumers implements HttpConsuming {
     throw new Refusal('limit-reached', `${unacked} messages of earlier polls are not acknowledged (${setting})`);
   }
 
-  /** A consumer timeout of the queue takes precedence, as it does for other protocols. @throws Refusal */
+  /**
+   * Returns the time-out for acknowledgements. A consumer timeout of the queue takes precedence, as it does for other
+   * protocols.
+   * @throws Refusal
+   */
   private ackTimeoutOf({ ackTimeoutMs }: ConsumeRequest, queue: Queue): number {
     const { values, broker } = this.context;
     const ofQueue = broker.topology.queuesById.get(queue.id)?.queue.settings.consumerTimeoutMs;

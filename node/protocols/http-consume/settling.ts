@@ -1,11 +1,11 @@
 /**
- * Passes acknowledgements to the node that has the consumer. The node that gets the request checks the permissions.
- * The consumer's node checks that user and queue are those of the consumer. The questions between nodes are:
+ * Passes acknowledgements to the node that has the consumer. The node that gets the request checks the permissions. The
+ * consumer's node checks that user and queue are those of the consumer. The questions between nodes are:
  *
- *   {action: 'settle', user, vhost, queue, tokens, outcome}   -> {gone, unconfirmed}
- *   {action: 'close', user, vhost, queue, consumer}           -> {}
+ * {action: 'settle', user, vhost, queue, tokens, outcome}   -> {gone, unconfirmed} {action: 'close', user, vhost,
+ * queue, consumer}           -> {}
  *
- * A release that does not know them answers null, like a node that is unreachable.
+ * A node of an older release answers null, so it is treated as unreachable.
  */
 import { within } from '../../admin/messages/waiting.ts';
 import { REPORT_TIMEOUT_MS, type Report } from '../../admin/peers/peer-questions.ts';
@@ -68,7 +68,7 @@ export class Settling {
     }
   }
 
-  /** Answers a question of another node. Returns null for one of a later release. */
+  /** Answers a question of another node. Returns null for an unknown question, which a later release may ask. */
   async answer({ action, user, vhost, queue, tokens, outcome, consumer }: Report): Promise<Report | null> {
     if (typeof user !== 'string' || typeof vhost !== 'string' || typeof queue !== 'string') return null;
     const owner = { user, vhost, queue };

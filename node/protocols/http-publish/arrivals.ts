@@ -2,12 +2,12 @@
  * Gives new connections priority over requests for a short time.
  *
  * Node.js accepts one connection per turn of the event loop, and a turn that serves hundreds of requests takes many
- * milliseconds. The last of 256 clients that connect to a busy port would wait for a second. So requests are held back
- * while every turn brings a new connection, which keeps these turns short.
+ * milliseconds. The last of 256 clients that connect to a busy port would wait for a second. Requests are therefore
+ * delayed as long as each turn accepts a new connection. This keeps those turns short.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 
-/** Longest time for which requests are held back. */
+/** Maximum delay of a request. */
 export const HOLD_MS_MAX = 10;
 
 export interface HeldRequest {

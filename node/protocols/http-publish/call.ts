@@ -22,7 +22,7 @@ import { fieldsOf } from './request/formats.ts';
 import { keyDigestOf } from './request/idempotency-key.ts';
 import type { Target } from './request/target.ts';
 
-/** Node.js ignores the headers after the first 1,000 or more, and one of them could be the key. */
+/** Maximum number of headers. Node.js silently drops headers after about 1,000, which could drop `Idempotency-Key`. */
 const HEADERS_MAX = 100;
 const STATS_PATH = /^\/stats\/?(\?|$)/;
 const RETRY_HINT = 'repeat the request with the same Idempotency-Key';

@@ -38,7 +38,7 @@ import type { Target } from './request/target.ts';
 import type { Account } from './stats.ts';
 
 const CHANNEL_NUMBER = 1;
-/** Limit of an account's unconfirmed messages. A client that gives up and connects again escapes back-pressure. */
+/** Limit of an account's unconfirmed messages. Without it, a client could escape back-pressure by reconnecting. */
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The connection of a client. */
@@ -178,7 +178,7 @@ export class HttpClient implements ClientConnection, PublisherSink {
     this.owner.close(text);
   }
 
-  /** Ends the session. A pending message still goes to its queues, and counts for its account until then. */
+  /** Ends the session. A pending message still goes to its queues, and counts for its account until it is confirmed. */
   end(): void {
     this.isEnded = true;
     this.account.connectionCount--;
@@ -241,7 +241,10 @@ export class HttpClient implements ClientConnection, PublisherSink {
   }
 }
 
-/** Copies the parts, because the body may be a small range of the request's buffer. */
+/**
+ * Returns the further parts of a large body. They are copied, because the body may be a small range of the request's
+ * buffer.
+ */
 function tailOf(body: Buffer): Buffer[] {
   const parts: Buffer[] = [];
   for (let at = PART_BUFFER_BYTES; at < body.length; at += PART_BUFFER_BYTES) {

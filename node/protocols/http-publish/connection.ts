@@ -68,7 +68,10 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
     this.setDeadline(this.context.settings.requestMs);
   }
 
-  /** Returns the same object for a repeated URL, by which the client finds its route. @throws HttpRefusal */
+  /**
+   * Parses a URL. A repeated URL gives the same object, so that the client can reuse its route.
+   * @throws HttpRefusal
+   */
   targetOf(url: string): Target {
     if (this.lastTarget?.url !== url) this.lastTarget = targetOf(url);
     return this.lastTarget;
@@ -134,7 +137,7 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
     this.countTraffic();
     this.isClosing ||= !response.shouldKeepAlive;
     this.setDeadline(this.isClosing ? LINGER_MS : this.context.settings.idleMs);
-    // A confirm arrives while a queue is at work, so the next request waits for the next turn.
+    // A confirm is called from inside a queue, so the next request must not start before the next turn.
     if (this.waiting.length > 0) setImmediate(() => this.beginNext());
   }
 
@@ -230,7 +233,7 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
   }
 }
 
-/** statelessd answers 424 if the broker refuses its connection for a user and vhost. */
+/** Returns the answer to a refused login or vhost. Its status is 424, as in statelessd. */
 function refusedConnection(reason: string): HttpRefusal {
   return new HttpRefusal(424, reason);
 }

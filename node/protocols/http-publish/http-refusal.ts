@@ -2,7 +2,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { Refusal, RefusalKind } from '../../broker/refusal.ts';
 
-/** An explanation may quote the request. */
+/** Maximum length of an explanation, which may quote the request. */
 const REASON_LENGTH_MAX = 1000;
 
 const STATUS_OF_KIND: Readonly<Partial<Record<RefusalKind, number>>> = {

@@ -1,6 +1,6 @@
 /**
  * Checks the credentials of a request with the backends of the node. A connection keeps the result for a few seconds,
- * for requests with the same `Authorization` header. A change of an internal user ends that time at once.
+ * for requests with the same `Authorization` header. A change of an internal user invalidates the result immediately.
  */
 
 import type { AuthResult } from '../../access/access.ts';

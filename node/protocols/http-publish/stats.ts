@@ -3,7 +3,10 @@ import { hostname } from 'node:os';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { dropOldest } from '../../access/drop-oldest.ts';
 
-/** Tokens can have any number of user names. The accounts that logged in longest ago are dropped. */
+/**
+ * Maximum number of accounts, because tokens can have any number of user names. At the limit, the account with the
+ * oldest login is dropped.
+ */
 const ACCOUNTS_MAX = 10_000;
 const MONITORING_TAGS = ['administrator', 'monitoring'];
 
@@ -40,7 +43,7 @@ export class Stats {
     return account;
   }
 
-  /** Lists the accounts of other users only for a viewer with a monitoring tag. */
+  /** Returns the answer to `GET /stats`. Only a viewer with a monitoring tag sees the accounts of other users. */
   report(viewer: { readonly user: string; readonly tags: readonly string[] }, port: number, wallMs: number): object {
     const seesAll = viewer.tags.some((tag) => MONITORING_TAGS.includes(tag));
     const accounts = [...this.accounts.values()].filter(({ user }) => seesAll || user === viewer.user);

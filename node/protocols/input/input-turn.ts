@@ -2,7 +2,7 @@
  * Limits the time that all connections together spend on input in one turn. A limit per connection is not enough,
  * because the times of busy connections add up.
  *
- * Only connections that have recently used up their own share wait. They continue in later turns, in the order in
+ * A connection has to wait only if it has recently used up its own share. They continue in later turns, in the order in
  * which they began to wait.
  */
 import type { Clock } from '../../../proto/base/clock.ts';

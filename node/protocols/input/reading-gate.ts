@@ -1,6 +1,6 @@
 /**
- * Pauses and resumes the reading of one socket. Reading stops with the first reason, and resumes in the turn after
- * the last reason was released.
+ * Pauses and resumes the reading of one socket. Callers add and remove reasons to pause. Reading resumes in the turn
+ * after the last reason was removed.
  *
  * It also limits the work per turn. After INPUT_BYTES_PER_TURN or INPUT_MS_PER_TURN, the connection waits until the
  * other connections were served. The time limit covers expensive input, such as a message for ten thousand queues.
@@ -63,7 +63,7 @@ export class ReadingGate implements Flushable, InputWaiter {
     return this.reasons.size === 0;
   }
 
-  /** The oldest reason; null when the socket is read. */
+  /** The oldest reason to pause, or null if the socket is being read. */
   get heldBy(): HoldReason | null {
     for (const reason of this.reasons.values()) return reason;
     return null;
@@ -83,7 +83,7 @@ export class ReadingGate implements Flushable, InputWaiter {
     if (this.reasons.delete(reason) && this.reasons.size === 0) this.turn.markDirty(this);
   }
 
-  /** Called with every chunk; may stop reading until the next turn. */
+  /** Counts the bytes of a chunk. May stop reading until the next turn. */
   count(bytes: number): void {
     if (this.turnBytes === 0 && !this.isResumed) this.startTurn();
     this.turnBytes += bytes;
@@ -92,7 +92,9 @@ export class ReadingGate implements Flushable, InputWaiter {
     else if (this.isBusy && !this.isStopped && !this.mayGoOn()) this.stop();
   }
 
-  /** Hot path: called before each frame, or whole message, is handled; may stop reading after it until the next turn. */
+  /**
+   * Counts a frame or a whole message before it is handled. May stop reading after it until the next turn. Hot path.
+   */
   countFrame(): void {
     if (--this.framesToLook < 0) this.look();
   }

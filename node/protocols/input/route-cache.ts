@@ -19,7 +19,7 @@ import type { Route } from '../../broker/session.ts';
 export const ROUTES_PER_CONNECTION_MAX = 16_384;
 /** Routes that each channel may cache regardless of the connection's limit. */
 const ROUTES_PER_CHANNEL_MIN = 16;
-/** Misses after which a full cache is emptied, because other routes are evidently in use. */
+/** Number of misses after which a full cache is emptied. So many misses show that its routes are no longer in use. */
 const STRANGERS_MAX = 4 * ROUTES_PER_CONNECTION_MAX;
 
 export class CachedRoute {
@@ -72,7 +72,7 @@ export class RouteCache<Entry extends { readonly key: Buffer } = CachedRoute> {
     return this.budget.routes >= ROUTES_PER_CONNECTION_MAX && this.byKey.size >= ROUTES_PER_CHANNEL_MIN;
   }
 
-  /** Also called when the channel closes: the budget is the connection's. */
+  /** Empties the cache. Also call it when the channel closes, to return its part of the connection's budget. */
   clear(): void {
     this.budget.routes -= this.byKey.size;
     this.byKey.clear();

@@ -11,7 +11,7 @@ import type { FrontEndContext } from '../front-end-context.ts';
 import { type UnfinishedOwner, UnfinishedShare } from '../unfinished-contents.ts';
 import { ReadingGate, type ReadingGateOwner } from './reading-gate.ts';
 
-/** A parser that keeps its input while it is stopped. `push` and `resume` throw what the input causes. */
+/** A parser that keeps its input while it is stopped. `push` and `resume` throw if the input is invalid or refused. */
 export interface StreamParser {
   readonly bufferedBytes: number;
   push(chunk: Buffer): void;
@@ -112,7 +112,7 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
       if (chunk === null) this.parser.resume();
       else this.parser.push(chunk);
     } catch (error) {
-      // Expected: an invalid packet or a refusal. The owner throws a bug again.
+      // Expected: an invalid packet or a refusal. `fail` rethrows any other error, because that is a bug.
       this.owner.fail(error);
     }
     const addedBytes = this.parser.bufferedBytes - this.unfinished.bytes;

@@ -15,7 +15,10 @@ import { ExchangeCheck } from './connection/exchange-check.ts';
 import type { MqttContext, MqttParts } from './context.ts';
 import { TopicMapping } from './mapping/topic-mapping.ts';
 
-/** Room for topic and properties. A packet that exceeds max_message_size by more is refused before it is buffered. */
+/**
+ * Room for topic and properties. A packet that exceeds max_message_size by more than this is refused before it is
+ * buffered.
+ */
 const PUBLISH_HEAD_BYTES_MAX = 128 * 1024;
 
 export class MqttFrontEnd {

@@ -10,7 +10,7 @@ import type { PortService, ServiceParts } from './service.ts';
 export interface PluginProtocol {
   /** Identifies the protocol in the counts of login attempts. */
   readonly name: string;
-  /** Rows of this table need the service even without clients or plugins, for example to expire. */
+  /** If this table has rows, the service runs even without clients or plugins, for example to expire them. */
   readonly table: TableName | null;
   readonly plugins: readonly ProtocolPlugin[];
   /** Loads the code of the protocol. */

@@ -1,6 +1,6 @@
 /**
  * Checks the fields of a request and converts them to the properties and the body of a message. An empty field counts
- * as absent, as HTML forms need it.
+ * as absent, because HTML forms also send their empty fields.
  *
  * Source: the field names of statelessd.
  */
@@ -51,7 +51,7 @@ export function isFieldName(name: string): boolean {
 }
 
 /**
- * Ignores unknown fields, as statelessd does.
+ * Converts the fields of a request. Ignores unknown fields, as statelessd does.
  * @param isPersistentByDefault applies if there is no `delivery_mode`
  * @throws HttpRefusal
  */

@@ -6,11 +6,11 @@
  */
 import { badRequest } from '../http-refusal.ts';
 
-/** The fields of a request, by their names with underscores. Of several with the same name, the last one counts. */
+/** The fields of a request, by their names with underscores. If a name is repeated, its last value is used. */
 export type Fields = Map<string, Buffer>;
 
 export const FIELDS_MAX = 64;
-/** A longer name is not one of ours. */
+/** Fields with longer names are ignored. No known field has such a name. */
 const NAME_BYTES_MAX = 255;
 const AMPERSAND = 0x26;
 const EQUALS = 0x3d;

@@ -6,7 +6,7 @@ import { flagOf, isFieldName } from './content.ts';
 import { FIELDS_MAX, type Fields, readForm, setField } from './form.ts';
 import { jsonObjectOf } from './json.ts';
 
-/** `JSON.parse` cannot be interrupted, and needs many times the memory of its input. */
+/** Maximum size of a JSON body. `JSON.parse` cannot be interrupted, and needs many times the memory of its input. */
 export const JSON_BYTES_MAX = 1024 * 1024;
 const RAW_HINT = 'to publish the document itself, add ?raw=true to the URL';
 
@@ -16,7 +16,10 @@ const FORMATS = new Map<string, 'form' | 'multipart' | 'json'>([
   ['application/json', 'json'],
 ]);
 
-/** Only a multipart form needs a promise. @throws HttpRefusal */
+/**
+ * Returns the fields of a request. The result is a promise only for a multipart form.
+ * @throws HttpRefusal
+ */
 export function fieldsOf(
   headers: IncomingHttpHeaders,
   query: ReadonlyMap<string, Buffer>,
@@ -50,7 +53,10 @@ async function readMultipart(contentType: string, body: Buffer, fields: Fields):
   return fields;
 }
 
-/** Refuses unknown names, so that a document that was meant as the message is never published in part. */
+/**
+ * Reads the fields of a JSON body. Refuses unknown names, because the client may have meant the whole document as the
+ * message.
+ */
 function readJson(body: Buffer, fields: Fields): void {
   if (body.length > JSON_BYTES_MAX) throw tooLarge('the JSON object', JSON_BYTES_MAX, RAW_HINT);
   for (const [name, value] of Object.entries(jsonObjectOf('the body of the request', body))) {

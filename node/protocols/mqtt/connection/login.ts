@@ -1,8 +1,9 @@
 /**
- * Finds the user and the vhost of a CONNECT, and checks the credentials. The first of each line that exists counts:
+ * Finds the user and the vhost of a CONNECT, and checks the credentials. For each of them, the first source that exists
+ * is used:
  *
- *   user    name and password; the client's certificate (mqtt.ssl_cert_login); mqtt.default_user
- *   vhost   `vhost:user`; the mapping of certificates; the mapping of ports; mqtt.vhost
+ * user    name and password; the client's certificate (mqtt.ssl_cert_login); mqtt.default_user vhost   `vhost:user`;
+ * the mapping of certificates; the mapping of ports; mqtt.vhost
  *
  * Source: the behaviour of RabbitMQ's MQTT plugin.
  */
@@ -71,7 +72,7 @@ export async function logIn(
   return { mechanism, identity };
 }
 
-/** The name may be missing, because a token contains it. */
+/** Checks a name and a password. The name may be missing if the password is a token, which contains the name. */
 function byPassword({ node }: MqttContext, socket: ClientSocket, { username, password }: Connect): Attempt | null {
   if (username === null && password === null) return null;
   const name = username ?? '';

@@ -2,8 +2,8 @@
  * Executes the requests of a client in their order: PUBLISH, PUBREL, SUBSCRIBE, UNSUBSCRIBE and DISCONNECT.
  *
  * A request waits in the backlog while an earlier one is incomplete. A publish also waits during an alarm or
- * back-pressure. The socket is read until the backlog is full, so pings and the acknowledgements of deliveries pass the
- * waiting requests. A blocked publisher can thus stay connected, and drain the queue that caused the alarm.
+ * back-pressure. The socket is read until the backlog is full, so pings and the acknowledgements of deliveries overtake
+ * the waiting requests. A blocked publisher can thus stay connected, and drain the queue that caused the alarm.
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts';
@@ -72,7 +72,7 @@ export class Requests implements Flushable, AlarmListener {
     try {
       this.executeBacklog();
     } catch (error) {
-      // Expected: an invalid or refused request. The connection throws a bug again.
+      // Expected: an invalid or refused request. `fail` rethrows any other error, because that is a bug.
       connection.fail(error);
     }
     if (!this.isIdle || connection.isEnded) return;
@@ -125,7 +125,7 @@ export class Requests implements Flushable, AlarmListener {
       return false;
     }
     try {
-      // A client that has left will repeat its unacknowledged messages, but not those with QoS 0.
+      // A client that has disconnected will resend its unacknowledged messages, but not those with QoS 0.
       if (isBlocked && (view.qos > 0 || this.alarms.isMemoryCritical)) publishing.discard(view);
       else publishing.publish(view);
       return true;

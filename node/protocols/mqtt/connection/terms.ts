@@ -10,7 +10,9 @@ import type { MqttProperties } from '../../../../proto/mqtt/properties.ts';
 import type { MqttSettings } from '../../../config/settings/mqtt.ts';
 import { IN_FLIGHT_MAX } from '../delivery/in-flight.ts';
 
-/** Publishes with QoS 1 or 2 that an MQTT 5 client may have incomplete. They share their disk syncs. */
+/**
+ * Maximum number of unfinished QoS 1 and 2 publishes of an MQTT 5 client. Concurrent publishes share their disk syncs.
+ */
 export const RECEIVE_MAXIMUM = 1024;
 const NEVER_EXPIRES = 0xffff_ffff;
 
@@ -24,7 +26,7 @@ export interface Terms {
   readonly keepAliveSeconds: number;
   /** 0: the session ends with the connection. Infinity: it never expires. */
   readonly expirySeconds: number;
-  /** Unacknowledged deliveries. */
+  /** Maximum number of unacknowledged deliveries. */
   readonly inFlightMax: number;
   /** The limits for packets to the client. */
   readonly packetBytesMax: number;
@@ -58,7 +60,7 @@ export function grantedExpiry(seconds: number, settings: MqttSettings): number {
   return Math.min(seconds === NEVER_EXPIRES ? Number.POSITIVE_INFINITY : seconds, settings.sessionExpirySecondsMax);
 }
 
-/** Only MQTT 5 can tell a client to use another interval. */
+/** Returns the keep-alive interval to use. Only MQTT 5 can tell a client to use another interval than it asked for. */
 function grantedKeepAlive({ version, keepAliveSeconds }: Connect, secondsMax: number | null): number {
   if (version < 5 || secondsMax === null) return keepAliveSeconds;
   return Math.min(keepAliveSeconds || secondsMax, secondsMax);

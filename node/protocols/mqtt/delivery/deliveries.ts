@@ -178,7 +178,8 @@ export class Deliveries implements Ending {
     if (queued !== null && this.client.exactlyOnce.wasReceived(queued)) return true;
     const packetId = this.inFlight.idFor(consumer, position);
     const other = this.inFlight.get(packetId);
-    // After a failover, the queue can deliver a message that is still in flight. Its acknowledgement settles both.
+    // After a failover, the queue can redeliver a message that is still in flight. One acknowledgement settles both
+    // deliveries.
     if (other !== undefined) return isUnsettledCopy(other, delivery);
     if (this.inFlight.size >= this.client.terms.inFlightMax) return false;
     const flight: Flight = { awaits: 'publish', consumer, epoch, position };
@@ -215,7 +216,7 @@ export class Deliveries implements Ending {
     return true;
   }
 
-  // Acknowledgements. Unknown packet ids are no error: they may belong to an earlier connection.
+  // Acknowledgements. An unknown packet id is not an error, because it may belong to an earlier connection.
 
   /** Hot path. */
   onPuback(packetId: number, reasonCode: number): void {
@@ -235,7 +236,8 @@ export class Deliveries implements Ending {
     } else if (flight?.awaits === 'pubcomp') {
       this.sendPubrel(packetId);
     } else if (flight === undefined && !this.client.session.isPresent) {
-      // In a resumed session, the message may still follow. After a PUBREL, the client would take it for a new one.
+      // In a resumed session, the PUBLISH may not have been resent yet. After a PUBREL, the client would treat it as a
+      // new message.
       connection.sendAck(PacketType.pubrel, packetId, ReasonCode.packetIdNotFound);
     }
   }

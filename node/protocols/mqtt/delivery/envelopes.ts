@@ -28,7 +28,7 @@ export interface Envelope {
 
 interface Cached {
   address: Address;
-  /** The result of `plainQosOf`. With -1, the properties must be equal too. */
+  /** The result of `plainQosOf`. If it is -1, a cache hit also needs equal properties. */
   readonly plainQos: number;
   /** One character per byte. */
   readonly rawProperties: string;
@@ -50,7 +50,7 @@ export class Envelopes {
     this.generation = source.generation;
   }
 
-  /** Returns null if the client must not get the message from this source. Hot path. */
+  /** Returns the envelope of a message, or null if the client must not get it from this source. Hot path. */
   of(message: Message): Envelope | null {
     if (this.generation !== this.source.generation) this.clear();
     const { address } = message;

@@ -23,10 +23,10 @@ export interface Flight {
 }
 
 export class InFlight extends LazyMap<number, Flight> {
-  /** Starts at random, because a client may still hold QoS 2 ids of its previous connection. */
+  /** The counter starts at a random value, because a client may still hold QoS 2 ids of its previous connection. */
   private counter = Math.floor(Math.random() * OTHER_IDS);
 
-  /** Returns the packet id for a delivery. Only an id that is derived from the position can be in use. */
+  /** Returns the packet id for a delivery. If the id is derived from the position, it may still be in use. */
   idFor(consumer: QueueConsumer | null, position: number): number {
     if (consumer?.source.kind === 'qos1') return (position % POSITION_IDS) + 1;
     for (let tries = 0; tries < OTHER_IDS; tries++) {

@@ -22,7 +22,10 @@ export class LagGuard implements QueueReplySink {
   private timer: TimerHandle | null = null;
   private isPaused = false;
   private pausedMs = 0;
-  /** A moving average. A queue on another node reports only the number of its messages. */
+  /**
+   * The moving average of the message size. It is needed because a queue on another node reports only its message
+   * count.
+   */
   private messageBytes = MESSAGE_OVERHEAD_BYTES;
   private isReported = false;
 
@@ -42,7 +45,7 @@ export class LagGuard implements QueueReplySink {
     this.pausedMs = 0;
   }
 
-  /** Called for every message of the queue. Hot path. */
+  /** Returns whether a message must be discarded. Called for every message of the queue. Hot path. */
   discards(message: Message): boolean {
     this.messageBytes += (message.memoryBytes - this.messageBytes) >> 6;
     if (this.isDiscarding) this.consumer.queue.counters.dropped++;

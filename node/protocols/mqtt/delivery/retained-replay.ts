@@ -7,7 +7,10 @@ import { delay } from '../../timers.ts';
 import type { MqttClient } from '../connection/client.ts';
 import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 
-/** Filters without retained messages are answered immediately, so thousands of them could block the event loop. */
+/**
+ * Maximum number of filters per turn. Those without retained messages need no waiting, so thousands of them could block
+ * the event loop.
+ */
 const FILTERS_PER_TURN_MAX = 256;
 
 export class RetainedReplay {

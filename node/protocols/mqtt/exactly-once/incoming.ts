@@ -13,12 +13,15 @@ import { ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { ExactlyOnceClient } from '../interfaces/exactly-once.ts';
 import type { Journal, JournalRow } from './journal.ts';
 
-/** Maximum number of new publishes between journal and queues. Each slot takes a row in the queues that it reaches. */
+/**
+ * Maximum number of new publishes that have a slot but are not yet confirmed. Each slot needs a row in every queue that
+ * it reaches.
+ */
 export const ACTIVE_SLOTS_MAX = 64;
-/** Publisher ids of one journal. Every packet id may keep a slot from an earlier connection. */
+/** Number of publisher ids in one journal. Each packet id may keep a slot from an earlier connection. */
 const SLOTS_PER_JOURNAL = 65_536;
 const SLOT_IDS = KEYED_ID_MIN - IDEMPOTENT_ID_MIN;
-/** Limits of unanswered packets, and of messages that wait for the journal. Above them, the client is not read. */
+/** Limits of unanswered packets, and of messages that wait for the journal. Above them, the socket is not read. */
 export const UNANSWERED_MAX = 4096;
 export const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 

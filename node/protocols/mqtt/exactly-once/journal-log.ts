@@ -2,8 +2,8 @@
  * One connection's exclusive use of the queue of a journal (rule Q10).
  *
  * It appends records and consumes them again. A record is written when the queue has both confirmed and delivered it.
- * It stays unsettled as long as it is needed, so the queue gives it to the next connection. After anything unexpected,
- * the log fails, and a new one reads the queue from its beginning.
+ * It stays unsettled as long as it is needed, so the queue gives it to the next connection. Any unexpected event makes
+ * the log fail. A new log then reads the queue from its beginning.
  */
 import { randomInt } from 'node:crypto';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
@@ -140,7 +140,7 @@ export class JournalLog implements Journal, ConsumerSink, PublisherSink {
     this.complete();
   }
 
-  /** Ignored, because the number of exchanges in flight limits the records. */
+  /** Back-pressure is ignored, because the number of exchanges in flight already limits the records. */
   onPublisherFlow(): void {}
 
   onDelivery(_holder: HolderId, epoch: number, position: number, message: Message): void {

@@ -23,7 +23,7 @@ export interface Journal {
   put(key: number, values: readonly number[], done: (stamp: number) => void): void;
   /** Removes a row. `done` runs when that is durable, never inside this call. */
   delete(key: number, done: () => void): void;
-  /** Removes a row without a write of its own. The row may be back after a crash. */
+  /** Removes a row without a write of its own. The row may reappear after a crash. */
   forget(key: number): void;
   /** Runs `done` when all earlier changes are durable, possibly inside this call. */
   whenWritten(done: () => void): void;

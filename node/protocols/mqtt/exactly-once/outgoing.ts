@@ -26,7 +26,7 @@ class Exchange {
   stage: number = Stage.sent;
   /** Null until the queue has given the message to this connection. */
   delivery: QueuedDelivery | null = null;
-  /** True when the journal need not recognise the message any more. */
+  /** True when the message cannot be delivered again, so the journal no longer needs to identify it. */
   isOutOfQueue: boolean;
 
   constructor(key: number, packetId: number, queueId: number, epoch: number, position: number) {
@@ -121,7 +121,7 @@ export class Outgoing {
     else this.completed.add(exchange);
   }
 
-  /** The client has not taken the message, and keeps no state for it. */
+  /** Ends an exchange whose message the client has not accepted. The client keeps no state for it. */
   onRefused(packetId: number): void {
     const exchange = this.exchanges.get(packetId);
     if (exchange?.stage !== Stage.sent) return;
@@ -159,7 +159,7 @@ export class Outgoing {
     });
   }
 
-  /** Compares a message of the session's queue with the exchanges of earlier connections (rule Q8). */
+  /** Returns whether the client has received a message of the session's queue on an earlier connection (rule Q8). */
   private wasReceivedEarlier(delivery: QueuedDelivery): boolean {
     const { queue, epoch, position } = delivery;
     let isReceived = false;
@@ -175,7 +175,7 @@ export class Outgoing {
     return isReceived;
   }
 
-  /** The message was settled, or has expired. The client may still have its packet id. */
+  /** Handles an exchange whose message was settled or has expired. The client may still have its packet id. */
   private onMissing(exchange: Exchange, queue: Queue): void {
     if (exchange.stage === Stage.sent) {
       exchange.stage = Stage.released;

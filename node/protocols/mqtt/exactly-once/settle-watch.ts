@@ -9,7 +9,10 @@ export class SettleWatch implements QueueReplySink {
   private waiting: (() => void)[] = [];
   private isClosed = false;
 
-  /** If the queue has no leader at the moment, `done` waits for the barrier of a later call. */
+  /**
+   * Calls `done` when all settles so far are durable. If the queue has no leader, `done` waits for the barrier of a
+   * later call.
+   */
   whenStored(queue: Queue, done: () => void): void {
     this.waiting.push(done);
     this.ask(queue);

@@ -31,7 +31,7 @@ export interface ExactlyOnceClient {
   /** Call it once for each `onPublish`, in their order. */
   sendPubrec(packetId: number, reasonCode: number): void;
   sendPubcomp(packetId: number, reasonCode: number): void;
-  /** Back-pressure: with false, no `onPublish` follows until true. */
+  /** Applies back-pressure. After a call with false, `onPublish` is not called until a call with true. */
   setPublishFlow(isOpen: boolean): void;
   /** Sends a PUBLISH that `maySend` has deferred. */
   sendPublish(packetId: number): void;
@@ -80,6 +80,8 @@ export interface ExactlyOnceState {
   /** Called only after `sendPubrel`. */
   onPubcomp(packetId: number): void;
 
-  /** Called before the consumers are released and the session is closed. No call of the client may follow. */
+  /**
+   * Called before the consumers are released and the session is closed. The state must not call the client afterwards.
+   */
   close(): void;
 }

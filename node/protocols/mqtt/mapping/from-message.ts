@@ -45,7 +45,7 @@ const MAPPED_FLAGS =
   flagOf(PropertyPlace.replyTo);
 const EXPIRY_SECONDS_MAX = 0xffff_ffff;
 
-/** Returns the QoS of a message that has nothing else for a subscriber, or -1 if `publicationOf` is needed. */
+/** Returns the QoS of a message that has no other MQTT properties. Returns -1 if the caller needs `publicationOf`. */
 export function plainQosOf(message: Message): Qos | -1 {
   const { bytes, propertiesStart, propertiesEnd } = message;
   if ((readFlags(bytes, propertiesStart, propertiesEnd) & MAPPED_FLAGS) === 0) return message.isPersistent ? 1 : 0;
@@ -62,7 +62,8 @@ export function publicationOf(message: Message, mapping: TopicMapping, nowMs: nu
   const exact = exactProperties(headers);
   const replyKey = textOf(findField(headers, Header.replyToTopic)) ?? amqp.replyTo ?? '';
   const topic = textOf(findField(headers, Header.topic));
-  // Permissions were checked for the routing key, and dead-lettering can change it. So the topic must agree with it.
+  // Use the topic only if it agrees with the routing key. Permissions were checked for the key, and dead-lettering can
+  // change it.
   const isTopicValid =
     topic !== null && topicProblem(topic) === null && mapping.routingKeyOf(topic) === message.address.routingKey;
   const remainingMs = remainingMsOf(message, headers, nowMs);
@@ -88,13 +89,19 @@ function qosWith(message: Message, headers: FieldTable): Qos {
   return textOf(findField(headers, Header.qos)) === '2' ? 2 : 1;
 }
 
-/** Returns null for a message from AMQP, whose age is unknown, and for a dead letter, which has lost its expiration. */
+/**
+ * Returns the time until a message expires. Returns null for a message from AMQP, whose age is unknown, and for a dead
+ * letter, which has lost its expiration.
+ */
 function remainingMsOf(message: Message, headers: FieldTable, nowMs: number): number | null {
   const expiresAt = findField(headers, Header.expiresAt);
   return message.expirationMs >= 0 && expiresAt?.t === 'l' ? Number(expiresAt.v) - nowMs : null;
 }
 
-/** The result does not exceed the published interval, even if the clocks of two nodes differ. */
+/**
+ * Returns the remaining expiry interval. It never exceeds the published interval, even if the clocks of two nodes
+ * differ.
+ */
 function expirySecondsOf({ expirationMs }: Message, remainingMs: number): number {
   const secondsMax = expirationMs < EXPIRATION_MS_MAX ? expirationMs / 1000 : EXPIRY_SECONDS_MAX;
   return Math.ceil(Math.max(0, Math.min(remainingMs / 1000, secondsMax)));

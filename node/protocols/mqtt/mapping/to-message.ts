@@ -1,7 +1,7 @@
 /**
- * Converts what an MQTT client publishes into a Message. AMQP consumers see the properties and headers that
- * RabbitMQ 3.13 gives them, and also `reply_to`. Whatever this form loses goes into further headers, so that
- * from-message.ts restores it for MQTT subscribers.
+ * Converts what an MQTT client publishes into a Message. AMQP consumers see the properties and headers that RabbitMQ
+ * 3.13 gives them, and also `reply_to`. Additional headers keep the information that this form would lose, so that
+ * from-message.ts can restore it for MQTT subscribers.
  *
  * Hot path: a PUBLISH that has nothing but a QoS gets constant properties, and its payload stays in place.
  */
@@ -123,7 +123,10 @@ function expirationOf({ messageExpirySeconds }: MqttProperties): number {
   return messageExpirySeconds === undefined ? -1 : Math.min(messageExpirySeconds * 1000, EXPIRATION_MS_MAX);
 }
 
-/** With an interval of 0, a message still has a second to reach the subscribers that are ready for it. */
+/**
+ * Returns the header with the expiry time. With an interval of 0, a message still has one second to reach the
+ * subscribers that are ready for it.
+ */
 function expiryHeader(intervalMs: number, nowMs: number): Field {
   return [Header.expiresAt, { t: 'l', v: Math.floor(nowMs) + Math.max(intervalMs, 1000) }];
 }
@@ -179,7 +182,7 @@ function convert(source: MqttProperties) {
   return { headers, contentType, correlationId, replyTo: replyKey === REPLY_NAME ? null : replyKey };
 }
 
-/** Returns the user properties that can be headers. Of a repeated name, the first value counts. */
+/** Returns the user properties that can be headers. If a name is repeated, its first value is used. */
 function userHeaders({ userProperties = [] }: MqttProperties): Field[] {
   const headers = new Map<string, FieldValue>();
   for (const [name, value] of userProperties) {

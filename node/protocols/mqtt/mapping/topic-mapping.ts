@@ -1,9 +1,9 @@
 /**
- * Converts between MQTT topics and the keys of a topic exchange, as RabbitMQ 3.13 does: `/` is `.`, and `+` is
- * `*`. So a dot in a topic also separates levels, and a level `*` in a filter is also a wildcard.
+ * Converts between MQTT topics and the keys of a topic exchange, as RabbitMQ 3.13 does: `/` becomes `.`, and `+`
+ * becomes `*`. So a dot in a topic also separates levels, and a level `*` in a filter is also a wildcard.
  *
- * Unlike in RabbitMQ, a subscriber receives the topic as it was published (`exactTopicOf`), and never an invalid
- * one. These functions create strings: callers cache the results.
+ * Unlike in RabbitMQ, a subscriber receives the topic as it was published (`exactTopicOf`), and never an invalid one.
+ * These functions create strings: callers cache the results.
  */
 
 /** Largest short string of AMQP, and so of a routing key or binding key. */
@@ -44,7 +44,9 @@ export class TopicMapping {
     return this.isSparkplug ? topic.replace(SPARKPLUG_KEY, '$1.') : topic;
   }
 
-  /** Returns the topic if a message must carry it because its routing key gives another one, or else null. */
+  /**
+   * Returns the topic if it cannot be derived from its routing key, so that the message must carry it. Otherwise null.
+   */
   exactTopicOf(topic: string): string | null {
     const key = this.routingKeyOf(topic);
     return key !== null && this.topicOf(key) === topic ? null : topic;

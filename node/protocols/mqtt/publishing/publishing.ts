@@ -25,7 +25,9 @@ import { type PendingPublish, PendingPublishes } from './pending-publishes.ts';
 import { stamped } from './stamped.ts';
 import { TopicRoutes } from './topic-routes.ts';
 
-/** Memory of unanswered publishes above which further ones wait. Clients before MQTT 5 have no receive maximum. */
+/**
+ * Memory limit for unanswered publishes. Above it, new publishes wait. Clients before MQTT 5 have no receive maximum.
+ */
 const PENDING_BYTES_MAX = 4 * 1024 * 1024;
 
 export class Publishing implements PublisherSink, RetainSink {
@@ -81,7 +83,10 @@ export class Publishing implements PublisherSink, RetainSink {
     }
   }
 
-  /** Only defines the topic alias, which later publishes may use. @throws as `publish` */
+  /**
+   * Discards a publish, but records its topic alias, which later publishes may use.
+   * @throws as `publish`
+   */
   discard(view: PublishView): void {
     this.routes.ofPublish(view);
   }

@@ -26,7 +26,7 @@ const PAGE_BYTES = 64 * 1024;
 /** Longest wait for the table to catch up with its queue. The reader then asks again. */
 const CATCH_UP_MS = 2000;
 const CATCH_UP_POLL_MS = 1;
-/** Interval in which expired messages are removed, and the end of the leadership is noticed. */
+/** Interval at which the table removes expired messages and checks that this node is still the leader. */
 const UPKEEP_MS = 1000;
 
 export interface Page {

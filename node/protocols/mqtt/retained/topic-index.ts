@@ -2,11 +2,11 @@
  * A set of topics that is searched with MQTT topic filters. Pure.
  *
  * The topics are sorted, so each branch of the topic tree is one range, and a search skips the branches that cannot
- * match. Unlike in a tree of maps, the place of a search is only a text. Any node can continue the search from it, also
- * after topics were added or removed.
+ * match. The cursor of a search is a plain string. Any node can continue the search from it, even after topics were
+ * added or removed.
  *
- * A filter matches the same topics as its binding does. So a topic with dots is sorted by its path, in which they are
- * separators: its entry is the path, a zero character, and the topic.
+ * A filter matches the same topics as its binding does. A topic with dots is therefore sorted by its path, in which
+ * each dot is replaced by a slash. Its entry consists of the path, a zero character, and the topic.
  */
 import { matchesFilter } from '../../../../proto/mqtt/topics.ts';
 import type { TopicMapping } from '../mapping/topic-mapping.ts';

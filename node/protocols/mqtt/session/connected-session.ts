@@ -1,7 +1,7 @@
 /**
  * The session of one connection, from CONNECT until the connection has ended (MQTT 5, sections 3.1.2.4 and 4.1). It
- * holds the lock of its client id during that time. A session without expiry, will and shared subscriptions has no
- * record in the metadata.
+ * holds the lock of its client id during that time. A session has a record in the metadata only if it has an expiry
+ * interval, a will message or a shared subscription.
  */
 import { rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../../access/access.ts';
@@ -134,7 +134,7 @@ export class ConnectedSession implements MqttSession {
       const record = recordOf(services, request);
       if (record?.owner.connectionId !== claim.connectionId) throw takenOver();
       if (record.hasLostSubscriptions !== true) return true;
-      // The client subscribes again only in a new session. It still gets the messages in its queues.
+      // Report no session, so that the client subscribes again. It still gets the messages in its queues.
       this.isPresent = false;
       if (await putRecord(services, { ...record, hasLostSubscriptions: false })) return true;
       throw takenOver();

@@ -47,7 +47,7 @@ export class NodeSessions implements MqttSessions, MetadataListener {
     const { takeover, offline, nodeId } = this.services;
     for (const { table, key, before, after } of changes) {
       if (table === 'mqttSessions') {
-        // Another node has taken the record, because it got no answer from this one or considers it dead.
+        // Another node has taken over the record, because this node did not answer or was considered dead.
         const holder = takeover.holderOf(key)?.connectionId;
         if (before?.owner.connectionId === holder && after?.owner.connectionId !== holder) takeover.evict(key);
         offline.schedule(key);

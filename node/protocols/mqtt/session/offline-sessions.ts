@@ -2,8 +2,8 @@
  * Publishes the wills of disconnected clients and ends their sessions when they expire.
  *
  * Only the node that owns a record does this. If the owner is dead or has restarted, every node tries to become the
- * owner, and the version of the record lets one succeed. A will is published before it is removed from the record, so
- * a crash in between publishes it twice.
+ * owner, and a check of the record's version lets only one succeed. A will is published before it is removed from the
+ * record, so a crash in between publishes it twice.
  */
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { DeadlineHeap } from '../../../broker/deadlines.ts';

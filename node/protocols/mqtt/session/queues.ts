@@ -53,7 +53,7 @@ export async function deleteQueues(context: SessionsContext, queues: readonly Qu
   await Promise.all(queues.map(({ vhost, name, id }) => propose(context, { type: 'delete-queue', vhost, name, id })));
 }
 
-/** Handles the failure of a cleanup that is repeated elsewhere. Any error but a refusal is a bug. */
+/** Ignores a refusal during a cleanup that is repeated elsewhere. Rethrows any other error, because that is a bug. */
 export function ignoreRefusal(error: unknown): void {
   if (!(error instanceof Refusal)) throw error;
 }

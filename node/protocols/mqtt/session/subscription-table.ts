@@ -78,7 +78,7 @@ export class SubscriptionTable {
   match(kind: SessionQueueKind, routingKey: string, isOwn: boolean): SubscriptionMatch | null {
     const routed: Subscription[] = [];
     collect(this.root, routingKey.split('.'), 0, routed);
-    // The subscription has ended, and may have excluded this message.
+    // No subscription matches, so it has ended. Drop the message if that subscription may have excluded it.
     if (routed.length === 0) return isOwn || routingKey.startsWith('$') ? null : DEFAULT_MATCH[kind];
     const matching = routed.filter((each) => !(isOwn && each.isNoLocal) && !isHidden(routingKey, each));
     if (matching.length === 0) return null;

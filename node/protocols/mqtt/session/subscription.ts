@@ -91,7 +91,10 @@ export function checkSubscription({ broker, clientId }: SessionRequest, { bindin
   throw new Refusal('access-refused', `access to ${topic} refused for user '${identity.user}'`);
 }
 
-/** AMQP clients and imported definitions also create bindings, so missing or invalid arguments get defaults. */
+/**
+ * Returns the subscription of a binding. Missing or invalid arguments get defaults, because AMQP clients and imported
+ * definitions also create bindings.
+ */
 function subscriptionOf(binding: BindingDefinition, kind: Subscription['kind']): Subscription {
   const argument = (name: string): unknown => {
     const field = findField(binding.arguments, name);
@@ -109,7 +112,10 @@ function subscriptionOf(binding: BindingDefinition, kind: Subscription['kind']):
   };
 }
 
-/** The prefix lets the usual permissions and policies apply. The suffix differs from that of a session's queue. */
+/**
+ * Returns the queue name of a shared subscription. The prefix lets the usual permissions and policies apply. The suffix
+ * differs from that of a session's queue.
+ */
 function sharedQueueName(filter: string): string {
   const name = `mqtt-subscription-${filter}.shared`;
   return isQueueName(name) ? name : sharedQueueName(createHash('sha256').update(filter).digest('hex'));

@@ -1,6 +1,6 @@
 /**
  * Stores and publishes wills (MQTT 5, section 3.1.2.5). Any node may have to publish a will, without the login of its
- * client. So permissions are checked while the client is connected, and not when the will is published.
+ * client. Permissions are therefore checked while the client is connected, and not when the will is published.
  */
 import type { MqttSessionRecord, StoredWill } from '../../../../cluster/metadata/definitions.ts';
 import { MqttError } from '../../../../proto/mqtt/errors.ts';
