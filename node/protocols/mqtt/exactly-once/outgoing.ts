@@ -26,7 +26,7 @@ class Exchange {
   stage: number = Stage.sent;
   /** Null until the queue has given the message to this connection. */
   delivery: QueuedDelivery | null = null;
-  /** True when the message cannot be delivered again, so the journal no longer needs to identify it. */
+  /** True if the message is settled or is not from the session's own queue. The journal then need not recognise it. */
   isOutOfQueue: boolean;
 
   constructor(key: number, packetId: number, queueId: number, epoch: number, position: number) {
