@@ -87,8 +87,7 @@ function filesAt(place: string): readonly string[] {
       .replaceAll('*', '.*')}$`,
   );
   return readdirSync(folder)
-    // skips the attribute files of macOS and the lock files of Emacs
-    .filter((name) => names.test(name) && !/^\.[_#]/.test(name))
+    .filter((name) => names.test(name) && !/^\.[_#]/.test(name)) // skips macOS attribute files and Emacs locks
     .sort()
     .map((name) => join(folder, name));
 }
