@@ -2,8 +2,8 @@
  * Passes acknowledgements to the node that has the consumer. The node that gets the request checks the permissions. The
  * consumer's node checks that user and queue are those of the consumer. The questions between nodes are:
  *
- * {action: 'settle', user, vhost, queue, tokens, outcome}   -> {gone, unconfirmed} {action: 'close', user, vhost,
- * queue, consumer}           -> {}
+ *   {action: 'settle', user, vhost, queue, tokens, outcome}   -> {gone, unconfirmed}
+ *   {action: 'close', user, vhost, queue, consumer}           -> {}
  *
  * A node of an older release answers null, so it is treated as unreachable.
  */

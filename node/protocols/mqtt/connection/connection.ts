@@ -1,7 +1,7 @@
 /**
  * One MQTT connection: its socket, its state and its time limits. After the login, MqttClient handles the packets.
  *
- * new --CONNECT--> connecting --CONNACK--> running --> ended        (an error ends it in any state)
+ *   new --CONNECT--> connecting --CONNACK--> running --> ended        (an error ends it in any state)
  *
  * Packets that follow CONNECT are parsed after CONNACK. An error before CONNACK is reported in CONNACK. A later error
  * is reported in DISCONNECT, which only MQTT 5 allows a server to send.

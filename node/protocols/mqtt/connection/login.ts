@@ -2,8 +2,8 @@
  * Finds the user and the vhost of a CONNECT, and checks the credentials. For each of them, the first source that exists
  * is used:
  *
- * user    name and password; the client's certificate (mqtt.ssl_cert_login); mqtt.default_user vhost   `vhost:user`;
- * the mapping of certificates; the mapping of ports; mqtt.vhost
+ *   user    name and password; the client's certificate (mqtt.ssl_cert_login); mqtt.default_user
+ *   vhost   `vhost:user`; the mapping of certificates; the mapping of ports; mqtt.vhost
  *
  * Source: the behaviour of RabbitMQ's MQTT plugin.
  */
