@@ -71,7 +71,7 @@ test('the included configuration is valid, and so are its commented examples', (
   const text = readFileSync(join(repositoryRoot, 'deploy/debian/warren.conf'), 'utf8');
   assert.deepEqual(parseRabbitmqConf(text, 'warren.conf'), { entries: [], problems: [] });
   const examples = parseRabbitmqConf(text.replace(/^# (?=\S+ = )/gm, ''), 'warren.conf');
-  assert.equal(examples.entries.length, 6);
+  assert.equal(examples.entries.length, 8);
   assert.deepEqual(resolveConfig(examples.entries, examples.problems).warnings, []);
 });
 
