@@ -1,7 +1,7 @@
 /**
- * Records the messages that one connection has sent with QoS
- * 2. A queue delivers a message to the same consumer again if its new leader has not learned in time that the consumer
- * has it (rule Q9). Only durable queues change their leader, so other messages are not recorded.
+ * Records the messages that one connection has sent with QoS 2. A queue delivers a message to the same consumer again
+ * if its new leader has not learned in time that the consumer has it (rule Q9). Only durable queues change their
+ * leader, so other messages are not recorded.
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { QueuedDelivery } from '../interfaces/exactly-once.ts';
