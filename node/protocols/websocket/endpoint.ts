@@ -40,7 +40,10 @@ export function refusalOf({ url = '', headers }: IncomingMessage, endpoint: WebS
   return { status: 400, reason: `expected the sub-protocol ${subProtocols.join(' or ')}` };
 }
 
-/** Ports are not compared with the host of the request, because pages usually come from another port. */
+/**
+ * Returns whether an origin is configured or has the host name of the request. The port may differ, because pages
+ * usually come from another port.
+ */
 function isOriginAllowed(origin: string, host: string, allowed: readonly string[]): boolean {
   if (allowed.some((entry) => entry === '*' || entry.replace(/\/$/, '').toLowerCase() === origin.toLowerCase()))
     return true;

@@ -43,7 +43,10 @@ export class ExamplePage {
     return answerOf(200, type, this.read(name), { 'content-security-policy': policyOf(headers.host ?? '') });
   }
 
-  /** The built module is in dist/lib in a package, and in dist/node/protocols/websocket for the tests. */
+  /**
+   * Reads a file of the page. This module is built into dist/lib for a package, and into dist/node/protocols/websocket
+   * for the tests.
+   */
   private read(name: string): Buffer {
     if (!this.contents.has(name)) {
       const inPackage = new URL(`examples/${name}`, import.meta.url);
@@ -64,7 +67,10 @@ function answerOf(status: number, type: string, body: string | Buffer, own: Page
   return { status, headers: { ...headers, ...own }, body };
 }
 
-/** The page may open WebSockets to any port of its host. A policy cannot name an IPv6 address. */
+/**
+ * Returns the content security policy. The page may open WebSockets to any port of its host. A policy cannot name an
+ * IPv6 address.
+ */
 function policyOf(host: string): string {
   const name = /^([a-z\d.-]+)(:\d+)?$/i.exec(host)?.[1];
   return [

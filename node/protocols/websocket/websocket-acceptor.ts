@@ -94,7 +94,7 @@ export class WebSocketAcceptor {
     return { status: 503, reason: `${prefix}.max_connections (${connectionsMax}) is reached` };
   }
 
-  /** Also logs the reason, because browsers do not show it. */
+  /** Refuses a request. Also logs the reason, because browsers do not show it. */
   private refuse({ accepted: { socket, ends }, giveUp }: PendingSocket, { status, reason }: HttpRefusal): void {
     this.context.log.warning(`${ends.peerHost}:${ends.peerPort}: WebSocket refused: ${reason}`);
     const headers = `connection: close\r\ncontent-type: text/plain\r\ncontent-length: ${Buffer.byteLength(reason)}`;

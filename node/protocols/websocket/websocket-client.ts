@@ -18,7 +18,7 @@ import type { WebSocketEndpoint } from './endpoint.ts';
 const CloseCode = { normal: 1000, unsupportedData: 1003 } as const;
 /** Room for the frame headers around a login. */
 const FRAMING_BYTES_MAX = 4096;
-/** Input that is read while waiting for the client's close frame. */
+/** Maximum input that is read while waiting for the client's close frame. */
 const CLOSING_BYTES_MAX = 64 * 1024;
 
 export class WebSocketClient implements ClientSocket {
@@ -44,7 +44,7 @@ export class WebSocketClient implements ClientSocket {
   private isEnded = false;
   /** Bytes that may still be read. Unlimited from the first write until the WebSocket begins to close. */
   private allowedBytes: number;
-  /** The latest ping that has no written pong. */
+  /** The latest ping whose pong is not written yet. */
   private ping: Buffer | null = null;
 
   constructor(
@@ -105,7 +105,7 @@ export class WebSocketClient implements ClientSocket {
     if (this.allowedBytes !== Infinity && this.isOpen) this.allow(Infinity);
   }
 
-  /** The remaining messages of the current read are still passed on. */
+  /** Pauses reading. The remaining messages of the current read are still passed on. */
   pause(): void {
     this.isPaused = true;
     this.webSocket.pause();
@@ -180,7 +180,10 @@ export class WebSocketClient implements ClientSocket {
     this.close(CloseCode.unsupportedData, this.cause);
   }
 
-  /** At most one pong waits to be written, so a client that does not read cannot fill the memory (RFC 6455, 5.5.3). */
+  /**
+   * Answers a ping. At most one pong waits to be written, so a client that does not read cannot fill the memory (RFC
+   * 6455, 5.5.3).
+   */
   private onPing(data: Buffer): void {
     const isWriting = this.ping !== null;
     this.ping = data;

@@ -62,7 +62,7 @@ export class StompClient implements ClientConnection {
   }
 
   /**
-   * Executes a frame. Returns null if that is complete. Hot path.
+   * Executes a frame. Returns null if it is complete, and otherwise a promise. Hot path.
    * @throws StompError, Refusal; Undecided, after which the call can be repeated
    */
   execute(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
@@ -104,7 +104,7 @@ export class StompClient implements ClientConnection {
   onInputEnd(): void {
     const { input } = this.connection;
     if (!this.isInputEnded) {
-      // The client reads nothing more, although its last frames may still have to wait.
+      // Stop the deliveries now: the client no longer reads, even if its last frames still have to wait.
       this.isInputEnded = true;
       this.subscriptions.updateFlow();
       this.publishing.wake();
@@ -116,7 +116,10 @@ export class StompClient implements ClientConnection {
     void this.leave(null);
   }
 
-  /** The receipt of DISCONNECT means that all messages are confirmed, and that exclusive queues are deleted. */
+  /**
+   * Ends the connection in an orderly way. The receipt of DISCONNECT means that all messages are confirmed, and that
+   * exclusive queues are deleted.
+   */
   private async leave(receipt: string | null): Promise<void> {
     const { connection } = this;
     this.isLeaving = true;
@@ -130,7 +133,9 @@ export class StompClient implements ClientConnection {
     connection.end();
   }
 
-  /** Resolves when the queues have the unacknowledged messages back. Later calls have no further effect. */
+  /**
+   * Releases the client. Resolves when its unacknowledged messages are requeued. Later calls have no further effect.
+   */
   release(): Promise<void> {
     this.released ??= new Promise((resolve) => {
       const { broker, endings } = this.context.node;

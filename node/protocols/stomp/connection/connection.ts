@@ -24,7 +24,7 @@ import { type Login, LoginRefused, logIn, type Terms, termsOf } from './login.ts
 
 /** A client is considered dead after this many heart-beat intervals without input. RabbitMQ waits for two to three. */
 const SILENT_INTERVALS_MAX = 3;
-/** Errors of one connection that are logged although it stays open. */
+/** Maximum number of non-fatal errors that are logged for one connection. */
 const LOGGED_ERRORS_MAX = 10;
 const HEARTBEAT = Buffer.from('\n');
 
@@ -56,7 +56,10 @@ export class StompConnection extends StreamConnection implements FrameSink {
     }
   }
 
-  /** Returns null if the frame is complete. @throws StompError, Refusal */
+  /**
+   * Executes a frame. Returns null if it is complete, and otherwise a promise.
+   * @throws StompError, Refusal
+   */
   private execute(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
     let obstacle: Promise<void>;
     if (this.client !== null) {
@@ -76,7 +79,7 @@ export class StompConnection extends StreamConnection implements FrameSink {
     return this.executeAfter(obstacle, head, bytes, start, end);
   }
 
-  /** Executes a frame that could not begin, when the reason has gone. */
+  /** Executes a frame after `obstacle` has resolved. */
   async executeAfter(obstacle: Promise<void>, head: FrameHead, bytes: Buffer, start: number, end: number) {
     await obstacle;
     if (!this.isEnded) await this.execute(head, bytes, start, end);
@@ -134,12 +137,15 @@ export class StompConnection extends StreamConnection implements FrameSink {
     this.endFrame(true);
   }
 
-  /** Many clients expect one frame in each WebSocket message. Hot path. */
+  /**
+   * Ends the WebSocket message after a frame, because many clients expect one frame in each WebSocket message. Hot
+   * path.
+   */
   endFrame(isUtf8: boolean): void {
     this.socket.endMessage?.(this.outbox.writtenBytes, isUtf8 && this.context.settings.webSocketFrame === 'text');
   }
 
-  /** Checks twice per interval, so that no silence lasts longer than one interval. */
+  /** Sends heart-beats. Checks twice per interval, so that no silence lasts longer than one interval. */
   private sendHeartbeats(intervalMs: number): void {
     const { outbox } = this;
     const { writtenBytes } = outbox;
@@ -159,8 +165,8 @@ export class StompConnection extends StreamConnection implements FrameSink {
   // Errors and ending.
 
   /**
-   * Sends ERROR. The connection ends unless the error is a StompError that is not fatal. Anything but a StompError or a
-   * Refusal is a bug, and is thrown again.
+   * Sends ERROR. Only a non-fatal StompError leaves the connection open. Errors other than StompError and Refusal are
+   * bugs, and are rethrown.
    */
   sendError(cause: unknown, headers: readonly Header[] = []): void {
     const error = cause instanceof Refusal ? errorOf(cause) : cause;
@@ -218,7 +224,10 @@ export class StompConnection extends StreamConnection implements FrameSink {
   }
 }
 
-/** As in RabbitMQ, the summary is the name of the reply code in AMQP, such as `not_found`. */
+/**
+ * Converts a refusal to a StompError. As in RabbitMQ, the summary is the name of the reply code in AMQP, such as
+ * `not_found`.
+ */
 function errorOf({ kind, message }: Refusal): StompError {
   const summary = kind === 'limit-reached' ? 'precondition-failed' : kind === 'unavailable' ? 'resource-error' : kind;
   return new StompError(summary.replace('-', '_'), message, true);

@@ -1,5 +1,6 @@
 /**
- * Negotiates the terms of a CONNECT, and checks its credentials. The first source that exists counts:
+ * Negotiates the terms of a CONNECT, and checks its credentials. For user and vhost, the first source that exists is
+ * used:
  *
  *   user    HTTP authentication (web_stomp.use_http_auth); `login`; the certificate (stomp.ssl_cert_login);
  *           stomp.default_user

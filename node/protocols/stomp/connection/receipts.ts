@@ -21,7 +21,7 @@ const RECEIPT_OVERHEAD_BYTES = 200;
 
 interface Receipt {
   readonly id: string;
-  /** The last publish before it. */
+  /** The token of the last publish before the receipt. */
   readonly lastToken: number;
   readonly isConfirm: boolean;
   unansweredCount: number;
@@ -40,7 +40,7 @@ export class Receipts {
   private isLaterRejected = false;
   /** True if a message before the last sent receipt was rejected. */
   private isEarlierRejected = false;
-  /** The last publishes for which a confirm was requested, and sent. For the counters. */
+  /** The tokens of the last publishes whose confirm was requested and sent. Only the counters use them. */
   private requestedToken = 0;
   private confirmedToken = 0;
   private onSent: (() => void) | null = null;
@@ -99,7 +99,10 @@ export class Receipts {
     });
   }
 
-  /** A client that has gone must not keep its unacknowledged messages until an unavailable queue answers. */
+  /**
+   * Stops waiting for the queues. Otherwise, a client that has gone would keep its unacknowledged messages until an
+   * unavailable queue answers.
+   */
   onInputEnd(): void {
     this.connection.input.resume('receipts');
     this.onSent?.();
@@ -145,7 +148,7 @@ export class Receipts {
   }
 }
 
-/** It is fatal, because a later receipt would confirm the rejected message too. */
+/** Returns the error for a rejected message. It is fatal, because a later receipt would confirm that message too. */
 function rejection(): StompError {
   return new StompError('Message rejected', 'a queue did not accept a message: it is full or unavailable', true);
 }

@@ -39,7 +39,8 @@ export async function subscribe(client: StompClient, headers: Headers): Promise<
     throw new StompError('Duplicated subscription identifier', `subscription ${quoted(terms.key)} exists`, true);
   }
   subscriptions.checkRoom();
-  // Nobody else knows a queue with a random name, and auto-delete needs a first consumer.
+  // Auto-delete applies only after a first consumer. If subscribing fails, a queue with a random name would stay
+  // unused.
   const isPrivate = destination.exchange !== '' && !headers.has('x-queue-name') && durabilityOf(headers) !== true;
   for (let attempt = 1, gone: Queue | null = null; ; attempt++) {
     const queue: Queue = await session.declareQueue(request, gone);

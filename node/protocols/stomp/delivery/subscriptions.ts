@@ -33,9 +33,9 @@ export class Subscriptions implements Ending, AlarmListener {
   unsettledCount = 0;
   private readonly client: StompClient;
   private readonly writer: MessageWriter;
-  /** Those that deliver, by `SubscriptionTerms.key`. */
+  /** The subscriptions that get deliveries, by `SubscriptionTerms.key`. */
   private readonly active = new LazyMap<string, Subscription>();
-  /** Also those that have ended and wait for acknowledgements. */
+  /** All subscriptions, including those that have ended and wait for acknowledgements. */
   private readonly byIdPrefix = new LazyMap<string, Subscription>();
   private lastSerial = 0;
   /** True while subscriptions with acknowledgements are paused, because the client has too many deliveries. */
@@ -62,7 +62,10 @@ export class Subscriptions implements Ending, AlarmListener {
     this.client.session.checkRoom('consumer');
   }
 
-  /** Returns whether the subscription has begun. It does not if the connection ends first. @throws Refusal */
+  /**
+   * Starts a subscription. Returns false if the connection ends first.
+   * @throws Refusal
+   */
   async add(queue: Queue, terms: SubscriptionTerms): Promise<boolean> {
     if (this.isStopped) return false;
     const subscription = new Subscription(this.client, queue, terms, ++this.lastSerial);
@@ -102,7 +105,10 @@ export class Subscriptions implements Ending, AlarmListener {
     this.writer.write(subscription, tag, message, isRedelivered, count);
   }
 
-  /** Executes ACK or NACK. Returns null if that is complete. @throws StompError, Refusal */
+  /**
+   * Executes ACK or NACK. Returns null if it is complete, and otherwise a promise.
+   * @throws StompError, Refusal
+   */
   acknowledge(headers: Headers, isAck: boolean): Promise<void> | null {
     const { transactions, context, terms } = this.client;
     const [name, other] = terms.version === '1.2' ? ['id', 'message-id'] : ['message-id', 'id'];
@@ -126,7 +132,10 @@ export class Subscriptions implements Ending, AlarmListener {
     return null;
   }
 
-  /** With `ack:client`, also settles the earlier deliveries of the subscription. Many of them take several turns. */
+  /**
+   * Settles a delivery. With `ack:client`, also settles the earlier ones of the subscription, which may take several
+   * turns.
+   */
   settle(settle: Settle): Promise<void> | null {
     const { subscription, tag, outcome } = settle;
     const { tags, terms } = subscription;
@@ -172,7 +181,7 @@ export class Subscriptions implements Ending, AlarmListener {
 
   // Ending.
 
-  /** Pauses all subscriptions for good, so that their queues choose other consumers. */
+  /** Pauses all subscriptions permanently, so that their queues choose other consumers. */
   stop(): void {
     if (this.isStopped) return;
     this.isStopped = true;

@@ -77,11 +77,11 @@ export function headerLinesOf(bytes: Buffer, start: number, end: number, version
   return lines + linesOfTable(properties.headers ?? [], version);
 }
 
-/** Arrays and tables have no form as a header, and are left out. */
+/** Returns the header lines of a table. Arrays and nested tables cannot be written as headers, and are left out. */
 function linesOfTable(table: FieldTable, version: StompVersion): string {
   let lines = '';
   for (const [name, value] of table) {
-    // A client trusts `user-id`, because the broker checks that property.
+    // A header must not forge `user-id`. Clients trust it, because the broker checks that property.
     if (name === '' || name === 'user-id' || DELIVERY_HEADERS.includes(name)) continue;
     if (value.t === 'A' || value.t === 'F' || value.t === 'V' || value.t === 'x') continue;
     lines += headerLine(name, String(value.t === 'D' ? value.v / 10 ** value.scale : value.v), version);
@@ -89,7 +89,7 @@ function linesOfTable(table: FieldTable, version: StompVersion): string {
   return lines;
 }
 
-/** Some clients send nanoseconds, which exceed the safe integers. */
+/** Checks a timestamp and keeps it as text. Some clients send nanoseconds, which exceed the safe integers. */
 function timestampOf(value: string | undefined): string | null {
   if (value === undefined || /^\d{1,19}$/.test(value)) return value ?? null;
   throw invalidHeader('timestamp', value, 'a whole number of seconds since 1970');

@@ -24,7 +24,10 @@ export function hasQueueHeaders(headers: Headers): boolean {
   return QUEUE_HEADERS.some((name) => headers.has(name));
 }
 
-/** In a SEND, `persistent` describes only the message. @throws StompError */
+/**
+ * Returns the queue that a SEND declares. `persistent` applies only to the message.
+ * @throws StompError
+ */
 export function queueOfSend(destination: Destination, headers: Headers): DeclareQueue {
   return declaration(destination.key, destination, headers, booleanHeader(headers, 'durable'));
 }
@@ -36,7 +39,10 @@ export function queueOfSubscribe(destination: Destination, headers: Headers): De
   return declaration(name, destination, headers, isDurable);
 }
 
-/** Returns what a SUBSCRIBE or UNSUBSCRIBE says with `durable` or its alias. @throws StompError */
+/**
+ * Returns the value of `durable` or its alias in a SUBSCRIBE or UNSUBSCRIBE.
+ * @throws StompError
+ */
 export function durabilityOf(headers: Headers): boolean | null {
   return booleanHeader(headers, 'durable') ?? booleanHeader(headers, 'persistent');
 }

@@ -55,7 +55,10 @@ export class Publishing implements PublisherSink, AlarmListener {
     this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
   }
 
-  /** Returns null if the frame is complete. Hot path. @throws StompError, Refusal, Undecided */
+  /**
+   * Executes a SEND. Returns null if it is complete, and otherwise a promise. Hot path.
+   * @throws StompError, Refusal, Undecided
+   */
   send(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
     const obstacle = this.whenUnblocked() ?? this.prepare(head) ?? this.trySend(head.headers, bytes, start, end);
     return obstacle === null ? null : this.client.connection.executeAfter(obstacle, head, bytes, start, end);
@@ -71,9 +74,9 @@ export class Publishing implements PublisherSink, AlarmListener {
   }
 
   /**
-   * Returns null if messages may be published. Otherwise, the promise resolves when that may have changed. A client that
-   * has closed its side does not wait: its remaining input is already in memory.
-   * @throws Refusal if such a client meets critically low memory
+   * Returns null if messages may be published. Otherwise, the promise resolves when that may have changed. A client
+   * that has closed its side does not wait: its remaining input is already in memory.
+   * @throws Refusal for such a client if memory is critically low
    */
   whenUnblocked(): Promise<void> | null {
     const { alarms, clock } = this.client.context.node.broker;
@@ -169,7 +172,7 @@ export class Publishing implements PublisherSink, AlarmListener {
   private targetOf(text: string | undefined): Target {
     const known = text === undefined ? undefined : this.targets.get(text);
     if (known !== undefined) return known;
-    // The copy does not keep the text of the whole head in memory.
+    // Copy the text, because a substring would keep the whole head in memory.
     const key = text === undefined ? text : Buffer.from(text).toString();
     const destination = parseDestination(key, this.client.context.settings.topicExchange);
     const target = { destination, route: null, isJustDeclared: false, checkedRoute: null };

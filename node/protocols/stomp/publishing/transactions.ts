@@ -105,7 +105,10 @@ export class Transactions {
     this.open.clear();
   }
 
-  /** The permissions were checked when the message was sent. @throws Refusal if its exchange was deleted since */
+  /**
+   * Returns the route of a message. Permissions were already checked at its SEND.
+   * @throws Refusal if its exchange was deleted since
+   */
   private routeOf({ address }: Message, previous: Route | null): Route {
     const { publisher } = this.client.publishing;
     const isSame =
