@@ -22,7 +22,10 @@ export interface PeerListening {
 }
 
 export interface ClusterSettings {
-  /** Peers to dial, without this node. The members in the metadata later replace `known`, but not `configured`. */
+  /**
+   * Peers to dial, without this node. `configured` is always dialled. `known` is later replaced by the members in the
+   * metadata.
+   */
   readonly configured: readonly PeerAddress[];
   readonly known: readonly PeerAddress[];
   /** Names of the nodes that may found a cluster together. May include this node. */
@@ -73,8 +76,8 @@ export function peerAddressesOf(texts: readonly string[], port: number | null = 
 
 function configuredPeers(values: NodeConfig, name: string, known: KnownCluster): readonly PeerAddress[] {
   const { peerDiscovery, clusterSizeHint, clusterNodes, clusterPort } = values;
-  // A pod that has founded a cluster alone stays in contact with the next pod. If that one returns as a member of an
-  // older cluster, it ends this node: see `ClusterMember.onSuperseded`.
+  // A pod that has founded a cluster alone stays in contact with the next pod. If the next pod returns as a member of
+  // an older cluster, this node exits: see `ClusterMember.onSuperseded`.
   const isLoneFounder = clusterSizeHint === null && known.port !== 0 && known.others.length === 0 && isPod(name);
   const hasPods = peerDiscovery === 'k8s' && (known.clusterId === null || isLoneFounder);
   return hasPods ? peerAddressesOf(podsOf(name, clusterSizeHint ?? 2), clusterPort) : peerAddressesOf(clusterNodes);

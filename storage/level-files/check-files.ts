@@ -2,8 +2,8 @@
  * Checks the files of a LevelDB database before LevelDB opens it. LevelDB silently repairs or deletes what it
  * considers an incomplete write, and then the evidence is lost.
  *
- * Returns a sentence with file and place for each damage, or nothing if all confirmed data is there. It cannot detect
- * damage to the last write of a file, which looks like a write interrupted by a power failure.
+ * Returns one sentence for each problem, with the file and the place. The list is empty if all confirmed data is there.
+ * The check cannot detect damage to the last write of a file, which looks like a write interrupted by a power failure.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,8 +21,9 @@ export interface DamagedTable extends TableFile {
 }
 
 /**
- * @param checksEverything reads every block of every table. This also happens if LevelDB ended while it
- *   rewrote tables
+ * Checks the files of the database at `path`, and returns the problems.
+ * @param checksEverything if true, every block of every table is read. This is also done if LevelDB was interrupted
+ * while it rewrote tables
  * @param damagedTables receives the tables that exist but are damaged
  */
 export async function checkLevelFiles(

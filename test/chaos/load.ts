@@ -77,13 +77,13 @@ export class Load {
     }
   }
 
-  /** Empties the queues. `book.told` then lists the confirmed messages that are lost. */
+  /** Empties the queues, and records in `book` the confirmed messages that were never delivered. */
   async drain(): Promise<void> {
     if (this.consumers.length === 0) this.startConsumers(); // first, because full disks may block the publishers
     await Promise.all(this.publishers.map((publisher) => publisher.stop()));
     const startedMs = performance.now();
     let [before, after] = [-1, this.book.waiting];
-    // Continues while the number falls, or messages are still delivered.
+    // Continue while the number of undelivered messages changes, or deliveries still arrive.
     while (after > 0 && (after !== before || this.deliversStill(startedMs))) {
       if (performance.now() > startedMs + DRAIN_MS_MAX) break;
       await delay(CALM_MS);

@@ -46,7 +46,7 @@ test('a young collection frees new buffers, and a full collection frees old ones
     import { garbageCollector } from ${JSON.stringify(module)};
     const collector = garbageCollector();
     const mebibytes = () => Math.round(process.memoryUsage().arrayBuffers / ${MEBIBYTE});
-    /** Another thread frees them. */
+    /** Waits until the buffers are freed, which another thread does. Returns the remaining MiB. */
     const freed = async () => {
       for (let i = 0; i < 500 && mebibytes() > 1; i++) await setTimeout(10);
       return mebibytes();

@@ -15,7 +15,7 @@ const CHARS_PER_STEP = 64 * 1024;
 
 export function* contentHash(texts: readonly string[], algorithm: string, skipsUnsupported: boolean): Steps<string> {
   const hash = createHash(algorithm);
-  // A release that supports more types must import the skipped items.
+  // Include the supported types in the hash, so that a release with more types imports the skipped items.
   if (skipsUnsupported) hash.update([...exchangeTypes.keys(), ...Object.keys(queueTypes)].join());
   for (const text of texts) {
     for (let at = 0; at < text.length; at += CHARS_PER_STEP) {

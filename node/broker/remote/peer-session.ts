@@ -29,7 +29,7 @@ export class PeerSession implements QueueSession, FrameSink, Flushable {
   private isEnded = false;
 
   /**
-   * @param onOpen there is room again after `isOpen` was found false
+   * @param onOpen called when there is room again, if a caller has seen `isOpen` false
    * @param mayShare returns whether a message for several queues may be sent once
    */
   constructor(

@@ -7,7 +7,10 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 
-/** For how many sequence numbers a refusal is remembered: several times the limit of unanswered publishes. */
+/**
+ * A refusal is remembered for this many later sequence numbers. That is several times the limit of unanswered
+ * publishes.
+ */
 const REPEATED_BEHIND_MAX = 131_072;
 
 export class ServedPublisher implements PublishSink {
@@ -15,7 +18,10 @@ export class ServedPublisher implements PublishSink {
   lastSequence: number;
   /** Sequences that the queue has not answered yet. */
   readonly pending = new Set<number>();
-  /** False if the first publish was a repetition. This node may then have accepted publishes before a restart. */
+  /**
+   * False if the first publish that this object saw was a repetition. The history may then be incomplete, because this
+   * node may have accepted earlier publishes before a restart.
+   */
   readonly isKnownWhole: boolean;
   /** Refused publishes. If the answer is lost, the repetition must not be confirmed. */
   private readonly refused = new Map<number, PublishOutcome>();

@@ -48,7 +48,11 @@ export interface ExplainOperations {
   node(name: string): Promise<Explanation>;
   /** @throws AdminRefusal no-exchange, no-vhost */
   exchange(vhost: string, name: string, viewer: Viewer | null): Promise<Explanation>;
-  /** @param user explains also what this user may do with the queue; null: no user. @throws AdminRefusal no-queue, no-vhost, no-user */
+  /**
+   * Explains a queue.
+   * @param user if not null, the result also says what this user may do with the queue
+   * @throws AdminRefusal no-queue, no-vhost, no-user
+   */
   queue(vhost: string, name: string, user: string | null): Promise<Explanation>;
   /** @param connection its name or pid, as in the list of connections. @throws AdminRefusal no-connection */
   connection(connection: string): Promise<Explanation>;
@@ -71,7 +75,7 @@ export interface RouteQuestion {
 
 const ORDER: Readonly<Record<Severity, number>> = { problem: 0, warning: 1, note: 2 };
 
-/** Returns an explanation with the findings in order of severity. Missing ones are left out. */
+/** Returns an explanation with the findings in order of severity. Null entries are ignored. */
 export function explanationOf(subject: string, findings: readonly (Finding | null)[]): Explanation {
   const found = findings.filter((finding) => finding !== null);
   return { subject, findings: found.sort((a, b) => ORDER[a.severity] - ORDER[b.severity]) };

@@ -31,7 +31,7 @@ for (const node of ['a', 'b'] as const) {
     const former = two.a.session();
     const { id } = await former.declareQueue(MINE);
     await assert.rejects(settled(two, next(two).declareQueue(MINE)), LOCKED);
-    // The end of the connection is on its way to the log.
+    // Delay the command `end-connection`, as if it had not reached the metadata log yet.
     let apply: () => void = () => {};
     const reached = new Promise<void>((resolve) => {
       apply = resolve;

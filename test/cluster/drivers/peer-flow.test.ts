@@ -1,6 +1,6 @@
 /**
- * Data that waits for a peer that reads nothing. It is counted and limited, does not delay control frames,
- * and a callback reports when it was sent.
+ * Tests the data that waits for a peer that reads nothing. This data is counted and limited, and does not delay control
+ * frames. A callback reports when it was sent.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

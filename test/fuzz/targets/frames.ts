@@ -18,7 +18,10 @@ const FRAME_MAX = 256;
 const LARGE_FRAME_MAX = 131_072;
 /** The sink throws for a method whose arguments begin with this byte. */
 const THROWS_AT = 0x7f;
-/** Appended to every stream, to complete an unfinished publish without starting a new one. */
+/**
+ * Heartbeat frames that are appended to every stream. Their bytes complete an unfinished publish, and cannot start a
+ * new one.
+ */
 const TAIL = Buffer.concat(Array.from({ length: 40 }, () => rawFrame(8, 0, Buffer.alloc(0))));
 /** The tail for large frames. Read at a wrong offset, its bytes look like oversized frames. */
 const LARGE_TAIL = Buffer.concat([7, 8].map((channel) => rawFrame(3, channel, Buffer.alloc(LARGE_FRAME_MAX, 0xff))));

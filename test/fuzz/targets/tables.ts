@@ -1,5 +1,6 @@
 /**
- * Fuzzes field tables. A table is refused, or can be encoded again, printed, stored as JSON and compared.
+ * Fuzzes field tables. If the parser accepts a table, then encoding, printing, storing it as JSON and comparing it must
+ * all work.
  */
 import assert from 'node:assert/strict';
 import { fromJson, toJson } from '../../../cluster/metadata/json-text.ts';
@@ -91,7 +92,8 @@ export const tables: Target = {
   dictionary: AMQP_WORDS,
   bytesMax: 2000,
   generate: null,
-  // One byte can be printed as four, and each of the four texts names types and repeats names.
+  // The output is much larger than the input: one byte can be printed as four characters, and there are four texts,
+  // each with type names and repeated field names.
   growth: { factor: 60, constant: 300 },
   check,
 };

@@ -1,9 +1,9 @@
 /**
- * Rules of the cluster, each with a way to break it. The check that it names must detect this. `planted/main`
- * runs them.
+ * Lists the rules of the cluster. Each entry has a way to break the rule, and names the check that must detect this.
+ * `planted/main` runs them.
  *
- * Rules that can't be broken by a small change are not included: one batch for everything that belongs
- * together (1, 2), ids that are assigned once (21).
+ * Rules that a small change can't break are not included: rules 1 and 2 (related writes share one batch), and rule 21
+ * (ids are assigned once).
  */
 import { CLIENT_FAULTS } from './client-faults.ts';
 import type { PlantedFault } from './fault.ts';

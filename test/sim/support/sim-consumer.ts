@@ -95,9 +95,9 @@ abstract class Taker {
         this.world.tally('settled after a failover');
       const isDead = outcome === SettleOutcome.reject && this.plan.deadLetters !== null;
       const hold = holdOf(connection, holder, place);
-      if (!copy.holds.delete(hold)) return; // a client that has it twice settles it once
+      if (!copy.holds.delete(hold)) return; // a client that got the message twice settles it only once
       if (outcome !== SettleOutcome.requeue && !isDead) copy.wasAccepted = true;
-      // Unless another client or channel has received it meanwhile, or this one from another position.
+      // Stop if the message was delivered again meanwhile: to another client or channel, or from another position.
       if (copy.holder === null || copy.lastHold !== hold || copy.settled !== 'no') return;
       if (outcome === SettleOutcome.requeue) copy.holder = null;
       else {
@@ -163,7 +163,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     }
   }
 
-  /** Closes the channel, or cancels and keeps the deliveries. */
+  /** Replaces the consumer. Either closes its channel, or cancels it and keeps its deliveries. */
   private change(connection: SimConnection, consumer: Consumer): void {
     if (this.consumer !== consumer || consumer.state !== 'active') return;
     consumer.state = 'ended';
@@ -249,7 +249,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
 
 /** Gets one message after the other. */
 export class SimGetter extends Taker {
-  /** By queue id: the queue that was asked last. */
+  /** By queue id: the holder, and the Queue object that got its last request. */
   private readonly holders = new Map<number, { queue: Queue; readonly holder: number }>();
 
   protected begin(connection: SimConnection): void {
@@ -276,7 +276,7 @@ export class SimGetter extends Taker {
     const own = holding;
     const { holder } = holding;
     const how = (now: Queue, sink: QueueReplySink, token: number): void => {
-      own.queue = now; // the channel releases its messages there if it closes meanwhile
+      own.queue = now; // if the channel closes meanwhile, it releases its messages in this queue
       now.get(holder, false, sink, token);
     };
     connection.ask(queue, how, (reply) => {

@@ -1,6 +1,6 @@
 /**
- * Starts a RabbitMQ in a folder of its own, to check the expectations of tests (rabbitmq-server from the
- * packages of the distribution), and administers it with rabbitmqctl.
+ * Starts the distribution's rabbitmq-server in its own folder, and administers it with rabbitmqctl. Tests use it to
+ * check their expectations.
  *
  * The folder contains `node` (its Erlang name), `dist` (its distribution port) and `rabbitmq.conf`.
  * `RabbitControl` also works with the folder of a RabbitMQ that another process has started.
@@ -94,7 +94,7 @@ export class RabbitNode {
       throw new Error(`rabbitmq-server ended with ${code} instead of serving`);
     });
     await Promise.race([waitUntilServing(this.address, START_WITHIN_MS), ended]);
-    ended.catch(() => {}); // a later end is intended
+    ended.catch(() => {}); // after the start, an exit is not an error
     await this.control.call('await_startup');
   }
 
