@@ -1,4 +1,4 @@
-/** The parts of the LDAP backend that need no directory server. test/clients-apt/ldap.test.ts has the others. */
+/** The parts of the LDAP backend that need no directory server. test/clients-apt/ldap.test.ts tests the other parts. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
@@ -43,7 +43,7 @@ test('queries combine constants, texts and attributes', async () => {
   for (const [query, expected] of cases) assert.equal(await evaluate(query), expected, query);
 });
 
-test('a fault is not negated into a permission, and endless nesting of groups is a fault', async () => {
+test('negating a failed query grants no permission, and endlessly nested groups make a query fail', async () => {
   await assert.rejects(evaluate(`{'not', {in_group, "cn=banned"}}`), /down/);
   let count = 0;
   const endless = { ...broken, find: async () => [`cn=${count++}`] };

@@ -34,7 +34,7 @@ async function inParallel(count: number, login: (index: number) => Promise<strin
   return counts;
 }
 
-test('ten wrong passwords of a user are checked, also in parallel, then one every five seconds', async () => {
+test('after ten wrong passwords of a user, even parallel ones, only one is checked every five seconds', async () => {
   const { clock, login } = setUp();
   assert.deepEqual(await inParallel(100, (i) => login('anna', `guess ${i}`)), { refused: 10, 5000: 90 });
   assert.equal(await login(' ANNA', 'another spelling'), 5000);
@@ -47,7 +47,7 @@ test('ten wrong passwords of a user are checked, also in parallel, then one ever
   assert.deepEqual(await inParallel(11, (i) => login('anna', `later ${i}`)), { refused: 10, 5000: 1 });
 });
 
-test('guessing affects neither other addresses, other users, valid tokens, nor a login that was accepted before', async () => {
+test('guessing does not affect other addresses, other users, valid tokens or earlier successful logins', async () => {
   const { delays, login } = setUp();
   await login('anna', 'right');
   await inParallel(100, (i) => login('anna', `guess ${i}`));

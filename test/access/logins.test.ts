@@ -40,7 +40,7 @@ test('a user logs in with the right password and nothing else', async () => {
   }
 });
 
-test('a client that has proven its name needs no password, but must be a user who may connect from there', async () => {
+test('a client that has proven its name needs no password, but loopback_users still applies', async () => {
   const { view, access } = await world();
   view.addUser('anna', '', ['monitoring']);
   view.addUser('guest', hashPassword('guest'));

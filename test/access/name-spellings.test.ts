@@ -1,4 +1,7 @@
-/** A server that ignores case and extra spaces in user names, as LDAP does: another spelling is the same user. */
+/**
+ * Some authentication servers, such as LDAP, ignore case and extra spaces in user names. All spellings of a name must
+ * then count as the same user.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';

@@ -137,13 +137,13 @@ test('a scope allows what its patterns match, and the values of variables match 
   }
 });
 
-test('the name of the user is the first of the preferred claims, sub and client_id', async () => {
+test('the user name comes from the preferred claims, then from sub, then from client_id', async () => {
   const { accepted } = await open({ 'preferred_username_claims.10': 'name', 'preferred_username_claims.2': 'email' });
   assert.equal((await accepted(signer.sign({ name: 'n', email: 'e' }))).user, 'e');
   assert.equal((await accepted(signer.sign({ sub: undefined, client_id: 'c' }))).user, 'c');
 });
 
-test('a token expires and is renewed also if another backend has the permissions', async () => {
+test('a token expires and can be renewed even if another backend provides the permissions', async () => {
   const view = new TestView();
   view.addUser('anna', '');
   view.permit('anna', 'shop', '', '', '');

@@ -35,7 +35,10 @@ function run(program: string, ...words: readonly string[]): Promise<string> {
   });
 }
 
-/** All four backends are asked. The HTTP server repeats each question in its answer, and the LDAP server hangs up. */
+/**
+ * Starts a node that uses all four backends. The HTTP server repeats each question in its answer, and the LDAP server
+ * hangs up.
+ */
 async function startWithSecrets(t: TestContext, outputFile: string): Promise<WarrenProcess> {
   const http = await AuthServer.start();
   t.after(() => http.stop());
@@ -85,7 +88,7 @@ test('secrets appear in no log, error, environment, report or process title', as
   const { ports } = warren.ready;
   const tokens = [await signer.sign({ scope: 'mq.read:*/*' }), await signer.sign({ exp: 1 })];
   const secrets = [MARK, btoa(`guest:${PASSWORD}`), ...tokens.map((token) => token.split('.')[2]!)];
-  /** `expected` proves that the output is the one that was meant. */
+  /** The output must match `expected`, which proves that the test searches the right text. */
   const check = (output: string, expected: RegExp): void => {
     assert.match(output, expected);
     assert.deepEqual(

@@ -1,4 +1,4 @@
-/** A token proves the name, and another backend has the permissions. */
+/** Logins in which a token authenticates the user and another backend provides the permissions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { noRights, type Rights } from '../../node/access/access.ts';
@@ -10,7 +10,7 @@ function backendWith(rights: Rights): Backend {
   return { authenticate: accept, authorise: accept };
 }
 
-// A transfer of messages has no connection that would be closed.
+// Closing connections at the expiry is not enough, because a transfer of messages has no connection.
 test('the permissions of the other backend end when the token expires', async () => {
   const clock = { nowMs: 999, monotonicMs: () => 0, wallMs: () => clock.nowMs };
   const yes = (): boolean => true;

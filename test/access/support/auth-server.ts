@@ -2,7 +2,7 @@
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
-/** As an answer: closes the connection instead. */
+/** A special answer that makes the server close the connection. */
 export const HANG_UP = 'hang up';
 
 export class AuthServer {
