@@ -28,8 +28,8 @@ const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process
 const CONNECTIONS = 12;
 const FRAME_HEADER_BYTES = 9;
 /**
- * Maximum for all connections of one flood. Typical values are 20 MiB and 0.5 s; without limits in the
- * service, more than a GiB and 8 s.
+ * Memory and processor time that one flood may cost. Typical values are 20 MiB and 0.5 s. A service without limits
+ * would need more than 1 GiB and 8 s.
  */
 const bounds = { grownBytesMax: 40 * MIB, processorMsMax: 1500 };
 
@@ -82,7 +82,7 @@ const floods: readonly (readonly [what: string, bytes: Buffer])[] = [
 function sendToTheEnd(port: number, bytes: Buffer): Promise<void> {
   const socket = connect(port, '127.0.0.1');
   const lastWords = Buffer.from('all said');
-  socket.on('error', () => {}); // a reset is an answer, too
+  socket.on('error', () => {}); // the service may reset the connection
   socket.write(Buffer.concat([bytes, http2Frame(Http2.ping, 0, 0, lastWords)]));
   let tail = Buffer.alloc(0);
   socket.on('data', (answer: Buffer) => {

@@ -212,7 +212,7 @@ test('definitions are exported and imported in parts', async () => {
   link.close();
 });
 
-test('a configured port that is taken is an error; a default port is replaced', async () => {
+test('a configured port that is in use causes an error, but a default port is replaced by a free one', async () => {
   const auth = new AdminAuth(cookie, clock, randomBytes);
   const taken = { host: '127.0.0.1', port: server.port, ...plain };
   await assert.rejects(AdminServer.start({ ...taken, isStrict: true }, auth, operations, silentLog));
@@ -225,7 +225,7 @@ test('the default port is the AMQP port plus 20000, if that is a valid port', ()
   assert.deepEqual([5672, 45_535, 45_536, 0, null].map(usualAdminPort), [25_672, 65_535, 0, 0, 0]);
 });
 
-test('a proof is valid once, for its peer, for 30 seconds; a token for ten minutes', () => {
+test('a proof is valid once, for one peer and for 30 seconds, and a token is valid for ten minutes', () => {
   const auth = new AdminAuth(cookie, clock, randomBytes);
   const clientNonce = randomBytes(32);
   const proofFor = (serverNonce: Buffer): Buffer =>

@@ -31,7 +31,7 @@ async function serve(tls: { cert: Buffer; key: Buffer } | null): Promise<AdminSe
   return server;
 }
 
-/** Returns the entries since the last call. It checks their address and removes it. */
+/** Returns the entries since the last call. Their address field is checked and then left out. */
 function taken(): unknown[] {
   return entries.splice(0).map(({ address, ...others }) => {
     assert.match(String(address), /^127\.0\.0\.1:\d+$/);
@@ -39,7 +39,7 @@ function taken(): unknown[] {
   });
 }
 
-test('changes by warrenctl are recorded with their result and without passwords; questions are not', async () => {
+test('changes by warrenctl are recorded with their result and without passwords; reads are not', async () => {
   const server = await serve(null);
   const link = await GrpcLink.open({ address: `127.0.0.1:${server.port}`, cookie: 'cookie', timeoutMs: 20_000 });
   after(() => link.close());

@@ -15,7 +15,7 @@ import type { LocalTables } from '../../node/admin/table-operations.ts';
 const OWN = 'own';
 const OTHER = 'other';
 
-/** Delivers at once, unless `isMute`. */
+/** A network of two nodes that delivers every frame at once, unless `isMute` is set. */
 class PairedNetwork implements PeerNetwork {
   readonly port = 0;
   other: PairedNetwork | null = null;

@@ -154,7 +154,7 @@ test('objects that override built-in methods and deeply nested values are report
   }
 });
 
-test('a parameter that is a list of pairs is an object only in the export of an older RabbitMQ', () => {
+test('a list of pairs in a parameter becomes an object only if an older RabbitMQ exported it', () => {
   const value = [['team', 'a']];
   for (const [version, expected] of [
     ['3.10.8', { team: 'a' }],

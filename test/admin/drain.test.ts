@@ -61,7 +61,7 @@ test('if two nodes leave at once, the second waits until the first is removed', 
       hasSecond = true;
     });
   assert.equal(await first, null);
-  world.metadata.apply({ type: 'node-down', nodeId: 'C', incarnation: 1 }); // it has stopped, and comes back to leave
+  world.metadata.apply({ type: 'node-down', nodeId: 'C', incarnation: 1 }); // C stops, and will restart to leave
   assert.equal(
     await world.drainOf('C').drain({ ...leaving, patienceMs: 0 }),
     null,
@@ -105,7 +105,7 @@ const stopping = { isLeaving: false, patienceMs: 100_000, reason: '' };
 test('a stopping node waits for a replica to catch up, unless it makes no progress', async () => {
   const world = new World();
   world.metadata.declare('q', ['A', 'B', 'C'], 2);
-  alterInSync(world, 'q', ['A', 'B']); // C was restarted, and fetches
+  alterInSync(world, 'q', ['A', 'B']); // C was restarted and is catching up
   const drained = world.drainOf('B').drain(stopping);
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(world.handedOver, []);
@@ -113,7 +113,7 @@ test('a stopping node waits for a replica to catch up, unless it makes no progre
   assert.equal(await drained, null);
   assert.deepEqual(world.handedOver, ['B']);
 
-  alterInSync(world, 'q', ['A', 'B']); // C does not fetch anything
+  alterInSync(world, 'q', ['A', 'B']); // C makes no progress
   const late = world.drainOf('A').drain(stopping);
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(world.handedOver, ['B']);

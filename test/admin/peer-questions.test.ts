@@ -6,7 +6,7 @@ import { PeerQuestions } from '../../node/admin/peers/peer-questions.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeReport, encodeReport } from '../../proto/peer/report-frames.ts';
 
-test('an answer that rejects is sent as null and does not end the process', async () => {
+test('a rejected promise is answered with null and does not end the process', async () => {
   const handlers = new Map<number, FrameHandler>();
   const sent = new Promise<Uint8Array>((resolve) => {
     const network = {

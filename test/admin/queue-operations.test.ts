@@ -1,4 +1,4 @@
-/** An operator's purge waits for a failover, as that of an AMQP client does. */
+/** An operator's purge waits for a failover, like a purge by an AMQP client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';

@@ -96,7 +96,7 @@ test("policies of RabbitMQ's streams and plugins are imported, without effect", 
   assert.deepEqual(admin.node.status().warnings, []);
 });
 
-test('all errors of a file are reported at once, and one error causes no others', async (t) => {
+test('all errors of a file are reported at once, and an error causes no follow-up errors', async (t) => {
   const definitions = await startDefinitions(t);
   const file = {
     vhost: '/',

@@ -9,7 +9,10 @@ import type { QueueStatus } from '../../node/broker/queue/queue.ts';
 interface Described {
   readonly type?: 'classic' | 'quorum';
   readonly policy?: Readonly<Record<string, unknown>>;
-  /** For example `a b- c!`. The first one leads. `-` means down, `!` not synchronised, `?` half synchronised. */
+  /**
+   * The replicas, such as `a b- c!`. The first is the leader. `-` means down, `!` not synchronised, `?` half
+   * synchronised.
+   */
   readonly replicas: string;
   readonly isSyncStopped?: boolean;
 }
