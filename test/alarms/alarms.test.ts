@@ -73,7 +73,7 @@ test('the memory alarm is raised above the watermark and cleared only well below
   assert.deepEqual(alarms.events, ['memory true', 'memory false']);
 });
 
-test("V8's heap near its own limit raises the memory alarm however small the process is", async () => {
+test('a V8 heap near its limit raises the memory alarm, even in a small process', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();
   monitor.start();
   for (const heapUsedBytes of [800, 801, 641, 640]) {
@@ -95,7 +95,7 @@ test('free memory that the allocator retains raises no alarm below the ceiling',
   assert.deepEqual(alarms.events, ['memory true', 'memory false']);
 });
 
-test('garbage above the watermark is collected instead of an alarm', async () => {
+test('garbage above the watermark triggers a collection instead of an alarm', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();
   monitor.start();
   readings.garbageBytes = 15_000;

@@ -11,7 +11,7 @@ import { eventually } from '../support/wait-for.ts';
 
 const COOKIE = 'the cookie of this test';
 
-test('a warning names a queue that gets no replica until its large message is gone', async (t) => {
+test('while a large message keeps a queue from getting a replica, a warning names the queue', async (t) => {
   const folder = temporaryFolder('blocked-joins');
   const cookieFile = join(folder, 'cookie');
   writeFileSync(cookieFile, COOKIE, { mode: 0o600 });
