@@ -15,12 +15,12 @@ interface Sample {
 }
 
 interface Growth {
-  /** Megabytes above which the verdict is "growing". */
+  /** Growth in megabytes per minute above which the verdict is "growing". */
   readonly grownPerMinute: number;
   growthPerMinute(samples: readonly Sample[], cycleMinutes: number): number;
 }
 
-// A script without types.
+// The script has no type declarations, so it is imported dynamically.
 const growth: Growth = await import(pathToFileURL(join(repositoryRoot, 'bench/soak/growth.mjs')).href);
 
 const MINUTES = 30;
@@ -28,7 +28,7 @@ const CYCLE_MINUTES = MINUTES / 12;
 const SAMPLES_PER_MINUTE = 6;
 const SEEDS = 50;
 
-/** Megabytes at a minute, with a source of numbers from 0 to 1. */
+/** Returns the memory in megabytes at a given minute. `random` returns numbers from 0 to 1. */
 type Shape = (minute: number, random: () => number) => number;
 
 function series(shape: Shape, seed: number, minutes = MINUTES): Sample[] {
@@ -77,7 +77,7 @@ test('a soak finds no growth in shrinking memory', () => {
   );
 });
 
-test('a soak of a few cycles says nothing about growth', () => {
+test('a soak of only a few cycles gives no verdict on growth', () => {
   const short = series((minute) => 300 + 10 * minute, 1, 5);
   assert.ok(Number.isNaN(growth.growthPerMinute(short, CYCLE_MINUTES)));
   assert.ok(Number.isNaN(growth.growthPerMinute([], CYCLE_MINUTES)));
