@@ -319,7 +319,7 @@ test('every error in a definition of limits is reported', async (t) => {
   );
 });
 
-test('an empty vhost or user name is refused, and does not select the limits of all', async () => {
+test('an empty vhost or user name is refused, and does not select all vhosts or users', async () => {
   for (const line of [
     ['list_vhost_limits', '-p', ''],
     ['list_user_limits', '--user', ''],

@@ -71,7 +71,7 @@ test('a command that needs a running broker is refused while it is stopped or st
   assert.equal((await run(['ping'], { operations: createFakeOperations('stopped') })).code, 0);
 });
 
-test("wrong arguments are found without the node, and the node's refusals keep their texts", async () => {
+test("wrong arguments are detected without contacting the node, and the node's refusals keep their texts", async () => {
   const cases: readonly (readonly [line: string, code: number, err: RegExp])[] = [
     ['join_cluster', 64, /not enough arguments/],
     ['join_cluster --disc --ram rabbit@a', 65, /The node type must be either disc or ram/],

@@ -29,7 +29,7 @@ test('messages that a leader lacks are recovered or discarded by the node that h
   }
 });
 
-test('a queue that can not be synchronised is refused with one word', async () => {
+test('sync_queue prints a one-word reason if the queue cannot be synchronised', async () => {
   const refusals = [
     new AdminRefusal('no-queue', 'not_found'),
     new AdminRefusal('unavailable', 'not_mirrored'),

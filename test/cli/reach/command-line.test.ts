@@ -9,7 +9,7 @@ const record = { name: 'rabbit@fake', address: 'h:7', instanceId: 'i', dataDir: 
 const down = { './data/node-name': 'rabbit@fake\n' };
 const up = { ...down, './data/admin-address': 'h:1\n' };
 
-test('a command goes to the named node, and to no port if that node is known to be down', async () => {
+test('a command goes to the named node, and opens no connection if that node is known to be down', async () => {
   const cases: readonly (readonly [line: string, options: RunOptions, address: string | null, code: number])[] = [
     ['-n rabbit@fake', { files: up }, 'h:1', 0],
     ['-n rabbit --longnames', { files: up }, 'h:1', 0],

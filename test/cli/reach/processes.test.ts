@@ -66,7 +66,7 @@ test('a script waits for a node that has written nothing yet, and finds it and i
   assert.equal(existsSync(pidFile), false);
 });
 
-test('a command for a killed node does not reach another one with its port, name and cookie', async () => {
+test('a command for a killed node does not reach another node that has the same port, name and cookie', async () => {
   const same = { 'warren.node_name': 'twin', 'warren.cookie': 'old', 'distribution.port': String(await freePort()) };
   await (await start('killed', same)).kill();
   await start('other', same);

@@ -19,7 +19,7 @@ export function createFakeLink(operations: AdminOperations): AdminLink {
       translated(async () => {
         const entry = adminMethods[method];
         if (entry?.kind !== 'import') throw new Error(`${method} takes no stream`);
-        // the messages that the CLI creates
+        // The CLI sends the JSON document in parts, one per message.
         const messages = [...requests];
         const parts = messages.map((part) => Buffer.from(part['json'] as Uint8Array));
         return entry.handle(operations, Buffer.concat(parts).toString(), messages[0] ?? {});

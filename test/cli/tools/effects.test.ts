@@ -1,4 +1,4 @@
-/** What clients notice of the commands for alarms, listeners, connections, signing keys and events. */
+/** The effects on clients of the commands for alarms, listeners, connections, signing keys and events. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createConnection, createServer } from 'node:net';
