@@ -23,7 +23,7 @@ describe('tutorials with amqplib', { concurrency: true }, () => {
     assert.deepEqual(await received.take(1), [' [x] Received Hello World!']);
   });
 
-  test('2: two workers share the tasks, a busy one gets no second', async (t) => {
+  test('2: two workers share the tasks, and a busy worker gets no second task', async (t) => {
     const queue = uniqueName('task_queue');
     const [slow, fast, sent] = [new Output(), new Output(), new Output()];
     const slowWork = new Inbox<string>();
