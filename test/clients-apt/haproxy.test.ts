@@ -1,4 +1,6 @@
-/** AMQP and HTTP behind a real HAProxy. It inherits its listening socket from the test, so no port is guessed. */
+/**
+ * AMQP and HTTP behind a real HAProxy. HAProxy inherits its listening socket from the test, so it needs no fixed port.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

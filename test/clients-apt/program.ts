@@ -25,7 +25,7 @@ export class Program {
   private readonly lines = new Inbox<string>();
   private readonly errors: string[] = [];
 
-  /** Killed when the test ends, if it still runs. */
+  /** Starts the program. It is killed at the end of the test if it still runs. */
   constructor(scope: TestScope, command: string, args: readonly string[], options: ProgramOptions = {}) {
     const child = spawn(command, args, {
       cwd: SCRIPTS,

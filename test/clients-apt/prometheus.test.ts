@@ -86,7 +86,7 @@ test('promtool accepts the configuration, and each alert fires for a failing nod
   await new Program(context, 'promtool', ['test', 'rules', file]).finish();
 });
 
-test("promtool parses each endpoint, and its only complaint is one of RabbitMQ's metric names", async (context) => {
+test("promtool parses each endpoint, and objects only to one of RabbitMQ's metric names", async (context) => {
   const { node, channel } = await startMetricsNode(context, { dataDir: temporaryFolder('metrics') });
   await doWork(channel);
   await channel.assertQueue('a "quoted" \\ name');
