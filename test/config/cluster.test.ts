@@ -101,7 +101,7 @@ test('a member knows the other members and its own port from its disk', () => {
   assert.equal(clusterSettingsOf(configOf(), 'rabbit@a', alone), null);
 });
 
-test('a node that was told to join a cluster founds none and contacts nobody else', () => {
+test('a node that was told to join a cluster founds no cluster and contacts no other peers', () => {
   const config = configOf('cluster_formation.classic_config.nodes.1=rabbit@b');
   const note = { name: 'rabbit@a', kind: 'disc' as const, members: ['rabbit@c:7002'] };
   const settings = clusterSettingsOf(config, 'rabbit@a', clusterOfNote(note))!;

@@ -168,7 +168,7 @@ test("each of RabbitMQ's keys that has no effect here causes one warning with th
   ]);
 });
 
-test('a flag overrides --set, --set the environment, and the environment a file', () => {
+test('the order of precedence is flag, --set, environment, file', () => {
   const layers = [Layer.file, Layer.environment, Layer.set, Layer.flag] as const;
   for (const top of layers) {
     const entries = layers.filter((layer) => layer <= top).map((layer) => entry('heartbeat', String(layer + 1), layer));

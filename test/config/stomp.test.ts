@@ -5,7 +5,7 @@ import { stompPorts, stompSettingsOf, webStompPorts } from '../../node/config/se
 import { effectivePlugins, pluginsOfSettings } from '../../node/plugins/catalogue.ts';
 import { classic, configOf, portsOf } from './plugin-settings.ts';
 
-/** The key, a value that is not the default, and the same in a classic file. */
+/** Each row has a key, a value that is not the default, and the same setting in the classic format. */
 const STOMP = [
   ['listeners.tcp.1', '127.0.0.1:1', '{tcp_listeners, [{"127.0.0.1", 1}]}'],
   ['listeners.ssl.1', '2', '{ssl_listeners, [2]}'],

@@ -1,4 +1,7 @@
-/** Values that RabbitMQ accepts and Warren can't use: a warning, unless ignoring them would be insecure. */
+/**
+ * Values that RabbitMQ accepts and Warren can't use. They cause a warning, or an error if ignoring them would be
+ * insecure.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
