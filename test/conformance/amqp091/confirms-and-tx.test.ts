@@ -41,7 +41,8 @@ describe('confirms', { concurrency: true }, () => {
     for (let tag = 1; tag <= 20; tag += 1) {
       assert.deepEqual((await channel.expect('basic.ack')).fields, { deliveryTag: tag, multiple: false });
     }
-    // This also holds between other messages. A later ack with `multiple` may cover its tag again.
+    // An unroutable message is acked alone even between other messages. A later ack with `multiple` may cover its tag
+    // again.
     for (let count = 0; count < 20; count += 1) {
       channel.publish({ routingKey: count % 3 === 0 ? routingKey : queue, body: String(count) });
     }
@@ -175,7 +176,7 @@ describe('transactions', { concurrency: true }, () => {
     await channel.expect('tx.commit-ok');
   });
 
-  test('[112] one commit publishes to several queues and settles, all together', async (t) => {
+  test('[112] one commit publishes to several queues and settles deliveries', async (t) => {
     const channel = await broker.channel(t);
     const [from, one, two] = [await channel.declareQueue(), await channel.declareQueue(), await channel.declareQueue()];
     channel.publishTo(from, 'work');

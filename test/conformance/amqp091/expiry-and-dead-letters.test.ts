@@ -136,7 +136,7 @@ describe('priorities', { concurrency: true }, () => {
 });
 
 describe('dead letters', { concurrency: true }, () => {
-  test('[131] [132] a rejected message contains its death in x-death', async (t) => {
+  test('[131] [132] x-death records the rejection of a message', async (t) => {
     const channel = await broker.channel(t);
     const exchange = await channel.declareExchange('fanout');
     const letters = await channel.declareQueue();

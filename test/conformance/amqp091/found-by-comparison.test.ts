@@ -142,7 +142,7 @@ describe('consuming', { concurrency: true }, () => {
     );
   });
 
-  test('[120] [121] a consumer whose prefetch is full keeps its place in the order', async (t) => {
+  test('[120] [121] a consumer that has reached its prefetch limit keeps its place in the rotation', async (t) => {
     const channel = await broker.channel(t);
     const queue = await channel.declareQueue();
     await channel.qos(1);

@@ -1,7 +1,7 @@
 /**
  * Bodies of several megabytes arrive unchanged, also if other consumers get them or other messages are sent
  * at the same time. The broker reuses the memory of a body as soon as its only consumer has received it;
- * these tests would find a reuse that is too early.
+ * these tests detect memory that is reused too early.
  */
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';

@@ -211,7 +211,7 @@ describe('publishing', { concurrency: true }, () => {
     assert.equal((await channel.expect('basic.return')).number('replyCode'), 312);
   });
 
-  test('[106] alternate exchanges of alternate exchanges are followed, in a cycle once', async (t) => {
+  test('[106] a chain of alternate exchanges is followed, and a cycle only once', async (t) => {
     const channel = await broker.channel(t);
     const [first, second] = [uniqueName('first'), uniqueName('second')];
     await channel.declareExchange('direct', { exchange: first, arguments: { 'alternate-exchange': second } });

@@ -250,7 +250,7 @@ describe('queues', { concurrency: true }, () => {
     assert.equal((await channel.call('queue.delete', { queue })).number('messageCount'), 2);
   });
 
-  test('[74] if-empty prevents the deletion of a queue with messages, if-unused that of a queue with consumers', async (t) => {
+  test('[74] if-empty keeps a queue that has messages, and if-unused keeps a queue that has consumers', async (t) => {
     const channel = await broker.channel(t);
     const queue = await channel.declareQueue();
     channel.publishTo(queue, 'a');
@@ -284,7 +284,7 @@ describe('queues', { concurrency: true }, () => {
     });
   }
 
-  test('[75] an auto-delete queue is deleted before the end of its last consumer is answered', async (t) => {
+  test('[75] an auto-delete queue is deleted before the broker confirms the end of its last consumer', async (t) => {
     const connection = await broker.connect(t);
     const other = await connection.openChannel();
     const queue = uniqueName('again');

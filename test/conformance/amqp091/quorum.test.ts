@@ -11,7 +11,7 @@ const broker = await startBroker();
 after(() => broker.stop());
 
 describe('quorum queues', { concurrency: true }, () => {
-  test('[137] a message from basic.get contains the number of its returns, starting from 0', async (t) => {
+  test('[137] a message from basic.get contains its delivery count, starting from 0', async (t) => {
     const { channel, queue } = await quorumQueue(t);
     await channel.publishConfirmed(1, { routingKey: queue, body: 'a' });
     for (const count of [0, 1, 2, 3]) {
@@ -22,7 +22,7 @@ describe('quorum queues', { concurrency: true }, () => {
     }
   });
 
-  test('[137] a delivery contains this number, too; in RabbitMQ only after the first return', async (t) => {
+  test('[137] a delivery contains its delivery count; RabbitMQ adds it only after the first requeue', async (t) => {
     const { channel, queue } = await quorumQueue(t);
     await channel.publishConfirmed(1, { routingKey: queue, body: 'a' });
     await channel.consume(queue);
@@ -94,7 +94,7 @@ describe('quorum queues', { concurrency: true }, () => {
   test('[91] a full quorum queue with the overflow reject-publish rejects publishes', async (t) => {
     const { channel, queue } = await quorumQueue(t, { 'x-max-length': 1, 'x-overflow': 'reject-publish' });
     const verdicts = new Set<string>();
-    // RabbitMQ notices a moment late that the limit was exceeded.
+    // Keep publishing until a nack arrives, because RabbitMQ enforces the limit with a short delay.
     for (let sequence = 1; sequence < 50 && !verdicts.has('basic.nack'); sequence += 1) {
       channel.publishTo(queue, String(sequence));
       verdicts.add((await channel.connection.next(channel.number)).name);

@@ -102,7 +102,7 @@ describe('direct reply-to', { concurrency: true }, () => {
   });
 });
 
-/** Opens a requester and a server, which has received a request with a reply address. */
+/** Opens a channel for a requester and one for a server, and sends the server a request with a reply address. */
 async function conversation(scope: TestScope): Promise<{ asker: RawChannel; server: RawChannel; address: string }> {
   const asker = await broker.channel(scope);
   const server = await broker.channel(scope);

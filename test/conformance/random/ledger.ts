@@ -27,7 +27,8 @@ export class Copy {
   state: CopyState;
   wasSeen = false;
   /**
-   * True if its first observed delivery may be marked as redelivered, because it may have gone to a closed consumer.
+   * True if the message may have gone to a consumer that was closing. Its first observed delivery may then have the
+   * redelivered flag.
    */
   mayBeMarked = false;
 
@@ -123,7 +124,9 @@ export class QueueLedger {
     this.purgedCount = 0;
   }
 
-  /** Checks the messages, in order, that were taken from a queue without consumers or unsettled deliveries. */
+  /**
+   * Checks the result of draining a queue that has no consumers or unsettled deliveries. `taken` is in delivery order.
+   */
   checkDrained(taken: readonly Copy[]): void {
     const bodies = taken.map((copy) => copy.body);
     if (this.kind === 'durable' || this.kind === 'transient') this.checkOrder(taken); // requeues keep the order

@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import type { Settle } from './party.ts';
 
 export type Operation =
-  /** To one queue, or to all through a fanout exchange. */
+  /** Publishes to one queue, or to all queues through a fanout exchange. */
   | { type: 'publish'; by: number; to: number; count: number; isPersistent: boolean; fill: number }
   | { type: 'confirm'; by: number }
   | { type: 'consume'; on: number; queue: number; isAutoAck: boolean; prefetch: number }
@@ -18,7 +18,7 @@ export type Operation =
   | { type: 'recover'; on: number }
   | { type: 'pause'; turns: number }
   | { type: 'purge'; queue: number }
-  /** Deletes and declares again. */
+  /** Deletes a queue and declares it again. */
   | { type: 'redeclare'; queue: number }
   | { type: 'closeChannel'; on: number }
   | { type: 'closeConnection'; which: number }

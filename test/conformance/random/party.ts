@@ -29,11 +29,11 @@ export class Party {
   readonly name: string;
   readonly connection: RawConnection;
   readonly subscriptions = new Map<string, Subscription>();
-  /** By delivery tag, rising. */
+  /** Unsettled deliveries by delivery tag, in ascending order. */
   readonly held = new Map<number, Held>();
-  /** Copies of publish 1, 2, ... that were not confirmed. */
+  /** The copies of each unconfirmed publish, by its sequence number. */
   private readonly unconfirmed = new Map<number, readonly Copy[]>();
-  /** Acks and rejects that no later answer of the broker has confirmed yet. */
+  /** Messages that were acked or rejected since the last round trip. The broker may not have processed that yet. */
   private unsynced: Copy[] = [];
   private readonly channel: number;
   /** Separate checks, because RabbitMQ lets a get-ok overtake deliveries. */
@@ -63,7 +63,7 @@ export class Party {
     return party;
   }
 
-  // Out.
+  // Sending
 
   send(name: string, fields: FieldInputs = {}): void {
     this.connection.sendMethod(this.channel, name, fields);
@@ -210,7 +210,7 @@ export class Party {
     this.held.clear();
   }
 
-  // In.
+  // Receiving
 
   private async pump(): Promise<void> {
     for (;;) {

@@ -13,7 +13,10 @@ import { type Copy, type QueueKind, QueueLedger } from './ledger.ts';
 import type { Operation } from './operations.ts';
 import { Party } from './party.ts';
 
-/** A connection and its channels. `guard` is an exclusive queue, whose deletion shows that the broker saw it close. */
+/**
+ * A connection and its channels. `guard` is an exclusive queue, whose deletion shows that the broker has noticed the
+ * end of the connection.
+ */
 interface Link {
   readonly connection: RawConnection;
   readonly guard: string;

@@ -14,7 +14,9 @@ import { fileURLToPath } from 'node:url';
 
 const FILES_AT_A_TIME = 2;
 const SEED = 7;
-/** This file needs local queues: it checks the exact order of frames, and pipelined work overtakes remote answers. */
+/**
+ * The test file that needs local queues. It checks the exact order of frames, which changes if a queue answers late.
+ */
 const LOCAL_ONLY = 'found-by-comparison.test.js';
 
 export function runSuiteOn(standIn: 'late' | 'moved'): void {
@@ -39,7 +41,7 @@ export function runSuite(name: string, environmentOf: () => NodeJS.ProcessEnv): 
   });
 }
 
-/** TAP without the tests that passed. */
+/** Returns the TAP output without the tests that passed. */
 function failuresOf(output: string): string {
   const isNoise = /^\s*(ok \d|# Subtest|---|\.\.\.|duration_ms|type:|1\.\.)/;
   return output

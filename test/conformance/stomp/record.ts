@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ApiClient } from '../../management/support/api.ts';
 import { Conversation, readTranscripts, TRANSCRIPTS_FILE } from './transcript.ts';
 
-/** A step has all its answers when none has arrived for this time. */
+/** A step is complete when no further answer has arrived for this long. */
 const QUIET_MS = 400;
 
 const [port, amqpPort, managementPort] = process.argv.slice(2).map(Number);
