@@ -3,8 +3,8 @@
  * `--accept-damage` the node starts, reports every loss and serves the rest. If it can't start, it says so
  * and suggests something else.
  *
- * Method: a node with two queues is stopped normally. Its files are damaged in the way of a bad disk or a
- * careless operator. Then it is started without `--accept-damage`, with it, and without it again.
+ * Method: a node with two queues is stopped normally. The test damages its files as a bad disk or a careless operator
+ * would. Then it starts the node three times: without `--accept-damage`, with the flag, and without it again.
  */
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -72,7 +72,7 @@ const CASES: readonly {
   readonly refused: RegExp | null;
   /** The log lines with `--accept-damage`; null if the node does not start with it either. */
   readonly accepted: readonly RegExp[] | null;
-  /** Number of messages that are left; -1 for some of them. */
+  /** Expected number of remaining messages, or -1 if an unknown part of them remains. */
   readonly orders: number;
   readonly hasBills: boolean;
 }[] = [

@@ -142,7 +142,9 @@ class Writer {
   confirmed = 0;
   consumed = 0;
   private readonly channel: RawChannel;
-  /** The only wait for acks. A second one at the same time would miss acks that the first one has read. */
+  /**
+   * The pending read of a confirm. Only one may be pending, because a second reader would miss the acks of the first.
+   */
   private reading: Promise<void> | null = null;
 
   constructor(channel: RawChannel) {
@@ -156,8 +158,8 @@ class Writer {
     });
     while (!hasHappened) {
       while (this.published - this.confirmed < WINDOW) this.publish();
-      // While the disk is full, no confirms arrive. A client that does not publish is not notified of the
-      // reason, so it publishes one more message after a while.
+      // While the disk is full, no confirms arrive. The broker sends connection.blocked only to clients that publish,
+      // so this client publishes one more message after a period of silence.
       this.reading ??= this.readConfirm();
       const silence = new AbortController();
       const isSilent = await Promise.race([

@@ -15,7 +15,7 @@ export class Ledger {
   private readonly acked = new Set<number>();
   /** Acked messages whose ack is known to be on disk. */
   private readonly ackedForGood = new Set<number>();
-  /** Acks that were sent before each published message. */
+  /** For each published message, the acks that were sent between the previous publish and this one. */
   private readonly acksBefore = new Map<number, readonly number[]>();
   private acksSincePublish: number[] = [];
 
@@ -52,7 +52,7 @@ export class Ledger {
     return this.confirmed.size;
   }
 
-  /** Checks the queue without a consumer: it has every confirmed message once, in order. */
+  /** Checks the queue that has no consumer. It must contain every confirmed message once, in order. */
   assertKept(found: readonly number[]): void {
     assertRising(found);
     const present = new Set(found);
@@ -61,8 +61,8 @@ export class Ledger {
   }
 
   /**
-   * Checks the queue with a consumer: it has no message whose ack is on disk, and every confirmed message
-   * that was not acked.
+   * Checks the queue that has a consumer. It must contain every confirmed message that was not acked, and no message
+   * whose ack is on disk.
    */
   assertConsumed(found: readonly number[]): void {
     assertRising(found);

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import type { TableObject } from '../support/raw-client/table.ts';
 
-/** Whether a queue that is declared and deleted exists. */
+/** Whether a queue exists. It is `unknown` while a declaration or a deletion is unanswered. */
 export type Existence = 'there' | 'gone' | 'unknown';
 
 export class PlugBook {
@@ -16,7 +16,7 @@ export class PlugBook {
   /** Arguments of its declaration. */
   readonly queueArguments: TableObject;
   existence: Existence = 'unknown';
-  /** True if the broker has promised to route messages from amq.direct with the name of the queue. */
+  /** True if the broker has confirmed the binding to amq.direct. The routing key is the name of the queue. */
   isBound = false;
   /** Messages that must be there: promised, and neither acked nor purged. */
   private readonly kept = new Set<number>();

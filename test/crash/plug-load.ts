@@ -1,10 +1,10 @@
 /**
- * Clients whose data a power failure could destroy: publishers with confirms (small and large bodies), a
+ * Clients that load a broker until its power fails: publishers with confirms (small and large bodies), a
  * consumer with acks, transactions, a flood of transient messages, purges, queues that are deleted and
  * declared again, and many declarations, bindings and deletions.
  *
  * Each client has its own connection and works until the broker is gone. It records all promises of the
- * broker in its PlugBook. If it ends for another reason, the test fails.
+ * broker in its PlugBook. If a client ends for another reason, the test fails.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -25,14 +25,17 @@ import { checkBindings, checkExistence, checkMessages } from './plug-check.ts';
 import { declarations, emptier, publisher, transactions, transientFlood, untilGone, type Work } from './plug-load.ts';
 
 const ROUNDS = Number(process.env['WARREN_TEST_PLUG_ROUNDS'] ?? 15);
-/** A missing sync is noticed in the first rounds or not at all. */
+/** Rounds with a broker that only pretends to sync. If these do not reveal the missing sync, more rounds would not. */
 const LIAR_ROUNDS = 5;
 const PROMISES_PER_ROUND_MAX = 400;
 const QUIET_PROMISES_PER_ROUND_MAX = 30;
 /** Maximum delay of the power failure after the chosen promise, or after the start of a new write-ahead log. */
 const JITTER_MS_MAX = 25;
 const NEW_LOG_JITTER_MS_MAX = 60;
-/** Share of the rounds in which the power fails just after LevelDB has started a new write-ahead log, if it does. */
+/**
+ * Share of the rounds in which the power fails just after LevelDB has started a new write-ahead log. LevelDB may not
+ * start one in every round.
+ */
 const NEW_LOG_SHARE = 0.5;
 const NEW_LOG_WITHIN_MS = 1500;
 const PULLED_AT_START_SHARE = 0.4;
@@ -162,8 +165,8 @@ class World {
   }
 
   /**
-   * Returns many clients, so that most commits are large and synced, or few, so that no client waits for most
-   * commits.
+   * Returns the clients of a round. If `isBusy`, there are many, so most commits are large and synced. Otherwise there
+   * are few, so most commits have no waiting client.
    */
   private work(isBusy: boolean, onPromise: () => void): readonly Work[] {
     const [small, large, consumed, transacted, purged, reborn] = this.books;
