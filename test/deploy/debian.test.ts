@@ -122,7 +122,7 @@ test('the installed package starts a node with its unit; removing the package ke
   assert.match(said, /^of-warren\t.*\^of-the-folder$/m);
   assert.equal(run('cat /etc/rabbitmq/enabled_plugins'), '[rabbitmq_event_exchange].\n');
 
-  // Started by root, the node has the user and the variables of the service.
+  // A node that root starts runs with the user and the environment variables of the service.
   const detached = run(`printf 'RABBITMQ_NODENAME="other"\\nWARREN_JOIN_PORT=\\n' >/etc/default/warren
     rabbitmq-server -detached --port 127.0.0.1:0 --ready-file /tmp/ready >/dev/null
     until [ -e /tmp/ready ]; do sleep 0.1; done

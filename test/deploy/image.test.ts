@@ -123,7 +123,7 @@ test("RabbitMQ's volume is refused until the printed command has run, and its fi
   assert.deepEqual([statSync(volume).uid, statSync(join(volume, '.erlang.cookie')).uid], [999, 0]);
 });
 
-test('existing data and the mounts decide on the data directory and the cookie', { skip }, () => {
+test('existing data and the mounts determine the data directory and the cookie', { skip }, () => {
   const [empty, used, withCookie] = [volumeOf(1000), volumeOf(1000), volumeOf(1000)];
   mkdirSync(join(used, 'lock'));
   run('umask 077; echo shared >/tmp/volume/.erlang.cookie', { '/tmp/volume': withCookie });

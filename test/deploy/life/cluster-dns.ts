@@ -42,7 +42,7 @@ function answerTo(question: Buffer, addressOf: (name: string) => string | null):
     labels.push(question.toString('latin1', at + 1, at + 1 + length));
     at += 1 + length;
   }
-  const end = at + 5; // the last label's 0, type and class
+  const end = at + 5; // skips the zero byte that ends the name, the type and the class
   const address = addressOf(labels.join('.').toLowerCase());
   const isAnswered = address !== null && question.readUInt16BE(at + 1) === TYPE_A;
   const header = Buffer.alloc(HEADER_BYTES);

@@ -3,7 +3,7 @@
  * environment, mounts and privileges. It is restarted when it ends and checked by its probes. It is stopped
  * by its hook, then SIGTERM, and finally SIGKILL.
  *
- * Unlike a kubelet, it runs the probes as often as their result is useful. The time limits and failure
+ * Unlike a kubelet, it ignores the configured probe periods and probes more often. The time limits and failure
  * thresholds are those of the template.
  *
  * Source: Kubernetes, "Pod Lifecycle".

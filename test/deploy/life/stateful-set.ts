@@ -29,7 +29,7 @@ const API_HOST = 'kubernetes.default.svc';
 const ACCOUNT_DIR = '/run/secrets/kubernetes.io/serviceaccount';
 const READY_MS = 120_000;
 const LOOK_MS = 100;
-/** Number of places for pods, more than are ever needed. */
+/** Maximum number of pods. No test needs this many. */
 const PLACES = 8;
 const SECRET: Readonly<Record<string, string>> = { cookie: 'of the rehearsal', username: 'admin', password: 'secret' };
 

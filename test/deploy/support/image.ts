@@ -30,9 +30,9 @@ interface Stage {
   readonly settings: Map<string, string>;
 }
 
-/** Where a machine finds the build context and the files of the stage from which it copies. */
+/** Path of the build context inside a temporary machine. */
 const CONTEXT = '/tmp/context';
-/** Folder of this machine through which files get from one stage to the next. */
+/** Path, inside a temporary machine, of the shared folder that carries files from one stage to the next. */
 const BETWEEN = '/tmp/between';
 
 /** @param root the build context @param file path of the Dockerfile in it */

@@ -31,7 +31,7 @@ export interface RunOptions {
   readonly isReadOnly?: boolean;
 }
 
-/** Runs clean-up functions at its end: a test, or a program. */
+/** A test or a program that runs clean-up functions when it ends. */
 export interface Owner {
   after(cleanUp: () => void): void;
 }
@@ -46,7 +46,7 @@ export class Machine {
   private readonly folder: string;
   private readonly image: Machine | null;
 
-  /** @param image machine with whose files this one starts; it is not changed */
+  /** @param image the new machine starts with the files of this machine, which stays unchanged */
   constructor(context: Owner, image: Machine | null = null) {
     this.image = image;
     this.folder = mkdtempSync(join(tmpdir(), 'warren-machine-'));

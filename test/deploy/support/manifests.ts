@@ -16,7 +16,7 @@ export interface Resource {
   readonly metadata: { readonly name: string; readonly labels?: Readonly<Record<string, string>> };
 }
 
-/** Does not check the fields. The test of the types does that. */
+/** Reads a YAML file without checking its fields. manifest-types.test.ts checks them. */
 export function readYaml<T>(path: string): T {
   return parse(readFileSync(path, 'utf8'), { merge: true });
 }
@@ -35,7 +35,7 @@ export function readResources(): readonly Resource[] {
 export function resourceOf<T>(kind: string, name = 'warren'): T & Resource {
   const found = readResources().find((resource) => resource.kind === kind && resource.metadata.name === name);
   if (found === undefined) throw new Error(`no ${kind} ${name} in ${manifestFolder}`);
-  return found as T & Resource; // the test of the types has checked it
+  return found as T & Resource; // manifest-types.test.ts checks the type
 }
 
 export interface Pod {
