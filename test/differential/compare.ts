@@ -48,8 +48,8 @@ export class Comparison {
   }
 
   /**
-   * Removes steps that the difference does not need. fast-check can't do this, because the length of its
-   * scripts is part of a choice.
+   * Removes the steps that are not needed to reproduce the difference. fast-check can't shrink scripts in this way,
+   * because their length depends on a random choice.
    */
   async shorten(script: Script, untilMs: number): Promise<Script> {
     let shorter = script;
@@ -58,7 +58,7 @@ export class Comparison {
       const without = shorter.filter((_step, index) => index !== at);
       const [warren, rabbit] = await this.both(without);
       const difference = firstDifference(warren, rabbit);
-      // Steps after the difference are not needed. If the remaining messages differ, every step is.
+      // Drop the steps after the difference. If only the final contents of the queues differ, all steps stay.
       if (difference !== null) shorter = without.slice(0, difference.step + 1);
     }
     return shorter;

@@ -6,8 +6,7 @@ import type { Step } from './script.ts';
 import type { Fields } from './steps.ts';
 
 /**
- * Removes what RabbitMQ's quorum queues do not support: global prefetch, conditional deletion, and expiry in
- * time.
+ * Removes what RabbitMQ's quorum queues do not support: global prefetch, conditional deletion, and punctual expiry.
  */
 export function forQuorum(step: Step): Step {
   if (step.kind === 'publish') {
@@ -41,7 +40,7 @@ function tablesOf(script: readonly Step[]): readonly object[] {
 /**
  * Removes length limits and short times to live from scripts with priorities, because RabbitMQ's priority
  * queues expire messages late and drop the highest priority first. Also publishes only one message at a time,
- * because Warren orders all messages by priority that arrive at the same moment.
+ * because Warren sorts messages by priority if they arrive together.
  */
 export function withoutPriorityLimits(script: Step[]): Step[] {
   if (!tablesOf(script).some((table) => 'x-max-priority' in table)) return script;

@@ -73,8 +73,8 @@ const setting: Arbitrary<Setting> = fc.record({
 
 function setUp(given: Setting): Step[] {
   const { isDurable: durable, types, keys, bindingTable, mode, prefetch } = given;
-  // RabbitMQ deletes an auto-delete queue together with the messages that are requeued when its last consumer
-  // ends, even if they have expired.
+  // No auto-delete for queues with limits. When the last consumer ends, RabbitMQ deletes its requeued messages together
+  // with the queue, even if they have expired.
   const isLimited = Object.keys(given.first).some((name) => /ttl|max-length/.test(name));
   const autoDelete = given.isAutoDelete && !isLimited;
   const steps = [
@@ -121,8 +121,8 @@ const properties: Arbitrary<PropertyInputs> = fc
   .map(withoutRacingCopies);
 
 /**
- * Removes a short expiration from messages with CC or BCC. Otherwise, timing decides whether a queue gets the
- * copy or the dead letter of another copy first.
+ * Removes a short expiration from messages with CC or BCC. Otherwise, a queue could get both its own copy and the dead
+ * letter of another copy, in an order that depends on timing.
  */
 function withoutRacingCopies(made: PropertyInputs): PropertyInputs {
   const table = Object(made.headers ?? {});

@@ -42,7 +42,7 @@ function flavour(begin: Arbitrary<Step[]>, step: Arbitrary<Step>, stepsMax: numb
     .map(([first, rest]) => withoutPriorityLimits([...first, ...rest]));
 }
 
-/** Without the bias of fast-check for small values, because scripts with one step find nothing. */
+/** The script generators. They turn off fast-check's bias for small values, because one-step scripts find nothing. */
 export const FLAVOURS = {
   flow: fc.noBias(flow),
   messages: fc.noBias(flavour(setUpWith(goodQueue), messageStep, 16)),

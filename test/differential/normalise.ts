@@ -22,7 +22,7 @@ export class Names {
     return (
       text
         .replaceAll(this.prefix, '')
-        // RabbitMQ omits it if the message was read from disk.
+        // RabbitMQ omits original-expiration if the message was read from disk.
         .replace(/"original-expiration":"[^"]*",?/, '')
         // RabbitMQ splits long terms into lines.
         .replace(/\\n +/g, '')
@@ -48,12 +48,15 @@ export function textOf(method: Method): string {
   return parts.join(' ');
 }
 
-/** Without the delivery tag, because deliveries of several queues to one channel have no defined order. */
+/**
+ * Returns the text of a method without its delivery tag. Tags are not comparable, because deliveries from several
+ * queues to one channel have no defined order.
+ */
 export function withoutTag(method: Method): string {
   return textOf(method).replace(/"deliveryTag":\d+,/, '');
 }
 
-/** RabbitMQ sometimes omits the delivery count from a first delivery. */
+/** Returns the properties without a delivery count of 0, which RabbitMQ sometimes omits. */
 function propertiesOf(method: Method): Record<string, unknown> {
   const properties: Record<string, unknown> = method.properties.toObject();
   const headers = Object.entries(method.properties.typedHeaders);

@@ -1,7 +1,7 @@
 /**
- * Calls every method as a user whose permissions are part of the names: `cw-q` is a queue that the user may
- * configure and write to, but not read from. Compares on both brokers which calls are refused, with which
- * text, and in which order the permissions are checked.
+ * Calls every method as a user with limited permissions. The name of each resource shows the permissions: `cw-q` is a
+ * queue that the user may configure and write to, but not read from. Compares on both brokers which calls are refused,
+ * with which text, and in which order the permissions are checked.
  *
  * In: two brokers and their administration. Out: the cases in which their answers differ.
  */
@@ -70,7 +70,7 @@ function casesOf(rights: string): Case[] {
   ];
 }
 
-/** Methods that need permissions for two resources. */
+/** Returns the cases for methods that need permissions for two resources. */
 function pairsOf(rights: string, others: string): Case[] {
   const cases: Case[] = [];
   for (const [here, there] of [
@@ -191,7 +191,7 @@ class RestrictedUser {
     if (method === 'basic.publish') connection.sendContent(1, {}, Buffer.from('x'));
     const said: string[] = [];
     try {
-      // Twice, because a message of the queue may arrive after the first answer.
+      // Read twice, because a delivery from the queue may arrive after the first answer.
       if (await this.hear(connection, said)) await this.hear(connection, said);
       if (!said.some((line) => line.startsWith('channel.close'))) await channel.close();
       else channel.send('channel.close-ok');

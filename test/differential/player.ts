@@ -1,9 +1,9 @@
 /**
  * Plays a script on one broker and returns its answers in a form that can be compared.
  *
- * After each step it waits until nothing more arrives. To find out, it asks all channels and queues a
- * question in turn: everything that they have sent before arrives ahead of the answers. At the end, it
- * empties all remaining queues, so that their contents are compared, too, and deletes everything.
+ * After each step it waits until nothing more arrives. To detect this, it sends a request to every channel and queue.
+ * Their earlier output arrives before their answers. At the end, it empties all remaining queues, so that their
+ * contents are compared, too, and deletes everything.
  */
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import type { FieldInputs, Method } from '../support/raw-client/method-codec.ts';
@@ -37,7 +37,7 @@ export class Player {
   private readonly queues = new Map<string, number | null>();
   private readonly quorumQueues = new Set<string>();
   private readonly exchanges = new Set<string>();
-  /** Bindings between predeclared exchanges, which no other deletion removes. */
+  /** Bindings between predeclared exchanges. The clean-up must remove them explicitly, because these exchanges stay. */
   private readonly exchangeBindings: FieldInputs[] = [];
   private bodies = 0;
 

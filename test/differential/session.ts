@@ -13,7 +13,7 @@ import type { FieldInputs, Method } from '../support/raw-client/method-codec.ts'
 /** Channel of the player itself, on each connection. */
 export const CONTROL_CHANNEL = 500;
 const CONFIRMS_WITHIN_MS = 1500;
-/** A broker that sends nothing for this long will send nothing any more. */
+/** After this time without data, the broker is assumed to send nothing more. */
 const SILENCE_MS = 4000;
 
 interface ChannelState {
@@ -37,7 +37,7 @@ export interface Heard {
   readonly replies: Method[];
   readonly deliveries: Map<string, Method[]>;
   readonly cancelled: string[];
-  /** Sequence numbers. */
+  /** Sequence numbers of the publishes that were acked or nacked. */
   readonly acked: number[];
   readonly nacked: number[];
 }
@@ -58,7 +58,7 @@ export class Session {
     return this.connection !== null;
   }
 
-  /** Returns the connection, on which this channel is open. */
+  /** Opens the connection and the channel if necessary, and returns the connection. */
   async open(channel: number): Promise<RawConnection> {
     this.connection ??= await connect(this.address, { heartbeat: 0 });
     if (!this.channels.has(channel)) {

@@ -12,7 +12,7 @@ const PREDECLARED = ['amq.direct', 'amq.fanout', 'amq.topic', 'amq.headers', 'am
 export const CONSUMER_TAGS = ['c1', 'c2', 'c3'];
 const WORDS = ['a', 'b', '', '*', '#', 'a'];
 
-/** Each row has a weight and a value. */
+/** Returns a generator that picks a row at random. Each row has a weight and a generator. */
 export function weighted<T>(...rows: readonly (readonly [number, Arbitrary<T>])[]): Arbitrary<T> {
   return fc.oneof(...rows.map(([weight, arbitrary]) => ({ weight, arbitrary })));
 }
