@@ -19,7 +19,7 @@ function searchOf(api: KubernetesApi, ordinal: number): PodSearch {
   return new PodSearch(resolveConfig(entries).values, nameOf(ordinal), api.environment);
 }
 
-/** Returns the founders and the number of answers that this took, or the obstacle that remains. */
+/** Returns the founders and the number of API answers needed to find them, or the reason why there are none. */
 async function settle(search: PodSearch) {
   for (let answers = 1; ; answers++) {
     const { names, obstacle } = await search.ask();
