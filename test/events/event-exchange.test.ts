@@ -1,5 +1,6 @@
 /**
- * The event exchange has the routing keys and headers of RabbitMQ 3.13.7 with rabbitmq_event_exchange, as recorded there.
+ * The event exchange uses the routing keys and headers that were recorded from RabbitMQ 3.13.7 with the plugin
+ * rabbitmq_event_exchange.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';

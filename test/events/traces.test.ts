@@ -92,7 +92,7 @@ test('a large payload is cut in the file and delivered whole', async (context) =
   assert.ok(message !== false && message.content.toString() === body);
 });
 
-test('at the size limit and after a disk fault, records are dropped and messages are not', async (context) => {
+test('at the size limit and after a disk fault, trace records are dropped but no messages', async (context) => {
   const { api, folder, channel, publish, read } = await start(context, { 'warren.tracing.max_size': 2000 });
   await api.ok('PUT', '/api/traces/%2F/t', ALL);
   const status = () => api.ok('GET', '/api/traces?columns=state,dropped');
