@@ -1,6 +1,6 @@
 /**
- * No input makes a parser throw an unexpected error, disagree with its reference implementation, produce unbounded
- * output or hang. The inputs are random mutations of valid ones.
+ * Checks that no input makes a parser throw an unexpected error, disagree with its reference implementation, produce
+ * unbounded output or hang. The inputs are random mutations of valid ones.
  *
  * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES multiplies the number of cases.
  */

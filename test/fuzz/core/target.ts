@@ -55,7 +55,7 @@ export function isTaken(act: () => void, isExpected: (error: unknown) => boolean
   }
 }
 
-/** Texts as words of a dictionary. */
+/** Converts texts into entries of a mutation dictionary. */
 export function words(...texts: readonly string[]): readonly Buffer[] {
   return texts.map((text) => Buffer.from(text));
 }

@@ -56,7 +56,7 @@ function check(input: Buffer): number {
 
 export const adminRequests: Target = {
   name: 'admin-requests',
-  claim: 'a request of the admin service is decoded or refused, and its fields have the types that are asked for',
+  claim: 'a request of the admin service is decoded or refused, and its fields have the expected types',
   casesInTests: 40_000,
   corpus: METHODS.map((method, place) => Buffer.concat([Buffer.from([place]), method.requestSerialize(REQUEST)])),
   dictionary: [Buffer.from('0a', 'hex'), Buffer.from('0b0b0b0b', 'hex'), Buffer.from('ffffffffffffffffff01', 'hex')],

@@ -93,7 +93,7 @@ function checkHeaders(table: FieldTable): void {
 
 export const argumentTables: Target = {
   name: 'arguments',
-  claim: 'whatever table comes with a declare, consume or bind is taken or refused with a text',
+  claim: 'every argument table of a declare, consume or bind is accepted, or refused with an error text',
   casesInTests: 40_000,
   corpus: [],
   dictionary: [],

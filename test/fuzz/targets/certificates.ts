@@ -7,7 +7,7 @@ import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 
 export const certificates: Target = {
   name: 'certificates',
-  claim: 'the names of a certificate are read, or it is refused',
+  claim: 'a certificate yields its names or is refused',
   casesInTests: 20_000,
   corpus: [samples.node.cert, samples.elsewhere.cert, samples.kubernetes.cert].map(
     (pem) => new X509Certificate(pem).raw,

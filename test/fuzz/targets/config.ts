@@ -92,7 +92,7 @@ function checkConf(input: Buffer): number {
 
 export const conf: Target = {
   name: 'conf',
-  claim: 'rabbitmq.conf, a --set and the environment end in settings or in mistakes with their places',
+  claim: 'rabbitmq.conf, --set and the environment yield settings, or errors with their positions',
   casesInTests: 7000,
   corpus: [
     Buffer.from(CONF),
@@ -108,7 +108,7 @@ export const conf: Target = {
 export const settings: Target = {
   ...conf,
   name: 'settings',
-  claim: 'every key with every form of value is taken or refused',
+  claim: 'every combination of key and value is accepted or refused',
   casesInTests: 3000,
   generate: confOf,
 };
@@ -133,7 +133,7 @@ function checkClassic(input: Buffer): number {
 
 export const classic: Target = {
   name: 'classic-config',
-  claim: 'a file of Erlang terms ends in settings or in mistakes with line and column',
+  claim: 'a file of Erlang terms yields settings, or errors with line and column',
   casesInTests: 15_000,
   corpus: [
     Buffer.from(CLASSIC),
@@ -189,7 +189,7 @@ function checkLine(input: Buffer): number {
 
 export const commandLines: Target = {
   name: 'command-lines',
-  claim: 'a command line is understood or refused with a text for people',
+  claim: 'a command line is parsed, or refused with a readable message',
   casesInTests: 4000,
   corpus: LINES.map((line) => Buffer.from(line)),
   dictionary: words(

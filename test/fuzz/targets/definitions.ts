@@ -84,7 +84,7 @@ function check(input: Buffer): number {
 
 export const definitions: Target = {
   name: 'definitions',
-  claim: 'definitions are turned into commands that the metadata takes, every mistake is named, nothing is thrown',
+  claim: 'each definition becomes a valid metadata command or a reported mistake, without an exception',
   casesInTests: 10_000,
   ...MATERIAL,
   generate: (random) => mutatedJson(random, CORPUS, NAMES, MATERIAL, BEYOND_THE_STACK),

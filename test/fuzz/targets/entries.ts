@@ -101,7 +101,7 @@ const SAMPLES: readonly Entry[] = [
 
 export const entries: Target = {
   name: 'entries',
-  claim: 'a record is read or refused with an EntryError, and what was read can be written and says the same',
+  claim: 'a record survives a round trip or is refused with an EntryError',
   casesInTests: 80_000,
   corpus: [...SAMPLES.map((entry) => written([entry])), written(SAMPLES), written([])],
   dictionary: [Buffer.from('0000f0ff', 'hex'), Buffer.from('00', 'hex'), Buffer.from('ff'.repeat(100), 'hex')],

@@ -193,7 +193,7 @@ function textOf(events: readonly string[]): string {
   return lines.join('\n');
 }
 
-/** Empties `lines` and returns its contents, without the bodies at its end. */
+/** Empties `lines` and returns the removed lines, except for trailing body frames. */
 function withoutBodies(lines: string[]): string[] {
   const kept = lines.splice(0);
   while (kept.at(-1)?.startsWith('body ') === true) kept.pop();
@@ -216,7 +216,7 @@ const CORPUS: readonly Buffer[] = [
 
 export const frames: Target = {
   name: 'frames',
-  claim: 'a stream gives the same frames and errors wherever it is cut, with the quick way for publishes or without',
+  claim: 'a stream gives the same frames and errors for any split, with or without the fast path for publishes',
   casesInTests: 20_000,
   corpus: CORPUS,
   dictionary: AMQP_WORDS,
@@ -247,7 +247,7 @@ function generateLarge(random: Random): Buffer {
 export const largeFrames: Target = {
   ...LARGE,
   name: 'large-frames',
-  claim: 'bodies that come in pieces say together what they say in one, and nothing of a frame that is wrong is lost',
+  claim: 'large bodies that are reported in pieces give the same bytes and errors as whole frames',
   casesInTests: 500,
   generate: generateLarge,
   growth: { factor: 6, constant: 300_000 },

@@ -1,6 +1,6 @@
 /**
- * An in-process node with a data directory, for fuzzed sessions. It checks the log, fatal errors, and that another
- * client is still served. The vhost of the sessions is recreated regularly, so that memory use can be compared.
+ * An in-process node with a data directory, for fuzzed sessions. It checks that no error is logged or fatal, and that
+ * another client is still served. The vhost of the sessions is recreated regularly, so that memory use can be compared.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -25,7 +25,7 @@ export class FuzzedNode {
   private readonly dataDir: string;
   private readonly problems: string[];
   private sessions = 0;
-  /** Bytes in use after each vhost was deleted. */
+  /** Memory in use after each deletion of the vhost, in bytes. */
   readonly usedBytes: number[] = [];
 
   private constructor(node: StartedNode, operable: Operable, dataDir: string, problems: string[]) {

@@ -1,4 +1,4 @@
-/** The tokens with which HTTP consumers acknowledge messages. */
+/** Fuzzes the tokens with which HTTP consumers acknowledge messages. */
 import assert from 'node:assert/strict';
 import { nodeOfConsumer, parseToken, tokenText } from '../../../node/protocols/http-consume/tokens.ts';
 import { REFUSED, type Target, words } from '../core/target.ts';
@@ -7,7 +7,7 @@ const CONSUMER_ID = `${'0f'.repeat(16)}.${'Ab-_9'.repeat(4)}xy`;
 
 export const consumeTokens: Target = {
   name: 'consume-tokens',
-  claim: 'a token has exactly one spelling and contains the id of a consumer, or it is refused',
+  claim: 'an accepted token has exactly one spelling and contains the id of a consumer',
   casesInTests: 10_000,
   corpus: words(`${CONSUMER_ID}.0.1`, `${CONSUMER_ID}.999999999999999.4711`),
   dictionary: words('.', '0', '9', '-', '\n', 'e3'),

@@ -1,4 +1,4 @@
-/** The parsers of HTTP publishing: the URL, forms, and the fields of every body format. */
+/** Fuzzes the parsers of HTTP publishing: the URL, forms, and the fields of every body format. */
 import assert from 'node:assert/strict';
 import { isAscii } from 'node:buffer';
 import { HttpRefusal } from '../../../node/protocols/http-publish/http-refusal.ts';
@@ -15,7 +15,7 @@ const ESCAPES = words('%', '%2f', '%C3%BC', '%ff', '+', '&', '=', '/', '?', '-')
 
 export const httpUrls: Target = {
   name: 'http-urls',
-  claim: 'a URL gives names that fit into AMQP and survive being encoded again, or it is refused',
+  claim: 'an accepted URL gives names that are valid in AMQP and survive a round trip',
   casesInTests: 10_000,
   corpus: words('/%2f/amq.topic/a.b', `/v/amq.default/%C3%BC?${FORM}`, 'http://host/v/x/'),
   dictionary: ESCAPES,
@@ -35,7 +35,7 @@ export const httpUrls: Target = {
 
 export const httpForms: Target = {
   name: 'http-forms',
-  claim: 'the body of a form is the one that URLSearchParams finds, or the form is refused',
+  claim: 'an accepted form gives the same message body as URLSearchParams does',
   casesInTests: 10_000,
   corpus: words(FORM, 'a&body&=&body=%4', 'b%6fdy=%zz+%41'),
   dictionary: ESCAPES,

@@ -85,7 +85,7 @@ const BLOCKS: Material = {
 export const levelBlocks: Target = {
   ...BLOCKS,
   name: 'level-blocks',
-  claim: 'a log of several blocks is scanned to its end, whatever stands at their edges',
+  claim: 'a log of several blocks is scanned to its end, whatever bytes are at the block boundaries',
   casesInTests: 250,
   generate: null,
   growth: { factor: 1, constant: 0 },
@@ -94,7 +94,7 @@ export const levelBlocks: Target = {
 
 export const levelFiles: Target = {
   name: 'level-files',
-  claim: 'a log is scanned to its end whatever is in it, and a manifest is read or refused with a RangeError',
+  claim: 'every log is scanned to its end, and a manifest is read or refused with a RangeError',
   casesInTests: 50_000,
   corpus: [
     EDIT,

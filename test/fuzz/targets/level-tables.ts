@@ -40,8 +40,7 @@ function table(...blocks: readonly Buffer[]): Buffer {
 
 export const levelTables: Target = {
   name: 'level-tables',
-  claim:
-    'whatever is damaged in a table, it is mended at once, is never shorter than before, and needs no more mending',
+  claim: 'one repair fixes any damage in a table, and never makes the table shorter',
   casesInTests: 30_000,
   corpus: [
     table(),
@@ -52,7 +51,7 @@ export const levelTables: Target = {
   dictionary: [block(3, 2), Buffer.from('57fb808b247547db', 'hex'), Buffer.alloc(8)],
   bytesMax: 2000,
   generate: null,
-  // A new index may need more room than the damaged one; it is never longer than the blocks that it names.
+  // A new index may be larger than the damaged one, but never larger than the blocks that it lists.
   growth: { factor: 2, constant: TABLE_BYTES_MIN },
   check(file) {
     if (file.length < TABLE_BYTES_MIN) return REFUSED;

@@ -191,8 +191,7 @@ function requireRight(queue: (typeof QUEUES)[number], items: readonly QueuedMess
 
 export const messageRows: Target = {
   name: 'message-rows',
-  claim:
-    'a start on damaged rows serves exactly what was confirmed or says what is damaged; after that only what is right',
+  claim: 'a store serves exactly the confirmed messages or reports damage, and accepted damage yields no wrong message',
   casesInTests: 300,
   corpus: [pack(PAIRS)],
   dictionary: [],

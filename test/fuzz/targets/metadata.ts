@@ -120,7 +120,10 @@ function sorted(snapshot: string): string {
   return snapshot.split('\n').sort().join('\n');
 }
 
-/** Checks that a broker that follows the commands has the same objects as one that starts from their result. */
+/**
+ * Compares two brokers: one applies the commands one by one, and the other starts from the resulting state. Both must
+ * have the same objects.
+ */
 function checkBroker(input: Buffer): void {
   const following = new World({ hasRealQueues: true, putRows: () => {} });
   for (const line of input.toString().split('\n')) {
@@ -165,8 +168,7 @@ function checkPolicies(state: MetadataState): void {
 
 export const commands: Target = {
   name: 'commands',
-  claim:
-    'a command from the log is applied or answered, never thrown out; the state survives its own snapshot, and a broker starts with it',
+  claim: 'no command causes an exception, and the resulting state survives a snapshot and can start a broker',
   casesInTests: 7000,
   corpus: RAW.corpus,
   dictionary: RAW.dictionary,
@@ -200,7 +202,7 @@ function checkSnapshot(input: Buffer): number {
 
 export const snapshots: Target = {
   name: 'snapshots',
-  claim: 'a snapshot is read or refused with an Error that says why, and what was read says the same',
+  claim: 'a snapshot survives a round trip or is refused with a reason',
   casesInTests: 15_000,
   ...SNAPSHOT_MATERIAL,
   generate: (random) => changed(random, random.pick(SNAPSHOT_MATERIAL.corpus), SNAPSHOT_MATERIAL),

@@ -35,7 +35,7 @@ function check(payload: Buffer): number {
 
 export const methods: Target = {
   name: 'methods',
-  claim: 'arguments are decoded or refused with 501, and what was decoded can be encoded and says the same',
+  claim: 'arguments survive a round trip or are refused with 501',
   casesInTests: 100_000,
   corpus: METHODS.map(encodeMethod),
   dictionary: AMQP_WORDS,

@@ -1,6 +1,6 @@
 /**
- * Whole MQTT sessions against a node, with packets that are mutated, truncated, repeated or out of order. A few
- * client identifiers and topics are reused, so sessions meet the state that earlier ones have left.
+ * Runs whole MQTT sessions against a node, with packets that are mutated, truncated, repeated or out of order. A few
+ * client identifiers and topics are reused, so a session finds state from earlier sessions.
  *
  * Half of the sessions are sent in one write. The others wait for a ping after each packet, so that deliveries
  * arrive in between. The client's parser checks every packet of the node.

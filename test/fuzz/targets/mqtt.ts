@@ -1,4 +1,4 @@
-/** The MQTT parser, and the conversion of AMQP properties for MQTT subscribers. */
+/** Fuzzes the MQTT parser, and the conversion of AMQP properties for MQTT subscribers. */
 import assert from 'node:assert/strict';
 import { MessageValidator } from '../../../node/broker/message-validator.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
@@ -63,7 +63,7 @@ const mappedProperties = QOS_LEVELS.map((qos) => {
 
 export const mqttMapping: Target = {
   name: 'mqtt-mapping',
-  claim: 'every message that AMQP accepts gives valid MQTT properties and a topic of its routing key',
+  claim: 'every message that AMQP accepts gives valid MQTT properties and a topic that matches its routing key',
   casesInTests: 20_000,
   corpus: [...PROPERTIES, ...mappedProperties],
   dictionary: [...AMQP_WORDS, ...MQTT_WORDS],

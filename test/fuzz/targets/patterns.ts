@@ -58,7 +58,7 @@ function regExpAnswer(text: string, subject: string): boolean | null {
 
 export const patterns: Target = {
   name: 'patterns',
-  claim: 'a pattern is refused with a place or matched in counted steps, with the answer that RegExp gives too',
+  claim: 'a pattern is refused with a position, or gives the same result as RegExp within the step limit',
   casesInTests: 30_000,
   corpus: [],
   dictionary: [],
@@ -111,7 +111,7 @@ function generateTopics(random: Random): Buffer {
 
 export const topics: Target = {
   name: 'topics',
-  claim: 'a key goes where a matcher that tries every way says, whatever was bound and unbound before',
+  claim: 'a key is routed as by a backtracking matcher, after any sequence of binds and unbinds',
   casesInTests: 25_000,
   corpus: [],
   dictionary: words('.', '#', '*'),

@@ -111,7 +111,7 @@ export const relayFrames: Target = {
 
 export const linkMessages: Target = {
   name: 'link-messages',
-  claim: 'what is said in a handshake is understood or refused, and never goes into a log as it came',
+  claim: 'a handshake message survives a round trip or is refused with a RangeError',
   casesInTests: 10_000,
   generate: null,
   corpus: messages.map((message) => codec.encode(message)),

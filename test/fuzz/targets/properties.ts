@@ -55,7 +55,7 @@ function textAt(bytes: Buffer, start: number, end: number): string | null {
   return start < 0 ? null : bytes.toString('utf8', start, end);
 }
 
-/** The reference implementation: Erlang's string:to_integer and a limit. */
+/** Compares the scanned expiration with a reference implementation: Erlang's string:to_integer and an upper limit. */
 function checkExpiration(text: string | null): void {
   assert.deepEqual([scan.expirationMs, kindOf(scan.expirationProblem)], expirationOf(text));
 }
@@ -95,7 +95,7 @@ function checkRewriting(bytes: Buffer, properties: Properties): void {
 export const properties: Target = {
   name: 'properties',
   claim:
-    'scan, decoder and message validator take the same properties, and what is rewritten differs only where it should',
+    'scan, decoder and message validator accept the same properties, and a rewrite changes only the intended property',
   casesInTests: 50_000,
   corpus: PROPERTIES,
   dictionary: AMQP_WORDS,

@@ -1,4 +1,4 @@
-/** The header of the PROXY protocol, which is read before any login. */
+/** Fuzzes the header of the PROXY protocol, which is read before any login. */
 import assert from 'node:assert/strict';
 import { isIP } from 'node:net';
 import { MalformedProxyHeader, parseProxyHeader } from '../../../proto/proxy/proxy-header.ts';
@@ -7,7 +7,7 @@ import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';
 
 export const proxyHeaders: Target = {
   name: 'proxy-headers',
-  claim: 'a header has valid addresses and does not depend on the bytes after it, or it is refused',
+  claim: 'an accepted header has valid addresses and does not depend on the bytes after it',
   casesInTests: 10_000,
   corpus: validHeaders.map(([header]) => header),
   dictionary: words('\r\n', '::', ':0', '.', ' ', 'TCP6', 'ffff', '255'),

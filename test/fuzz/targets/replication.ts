@@ -77,7 +77,7 @@ function check(input: Buffer): number {
 
 export const replicationFrames: Target = {
   name: 'replication-frames',
-  claim: 'read or refused with a RangeError; written again they say the same',
+  claim: 'a frame survives a round trip or is refused with a RangeError',
   casesInTests: 20_000,
   growth: { factor: 2, constant: 64 },
   corpus: frames.map(encodeFrame),
@@ -105,7 +105,7 @@ function checkAgain<T>(input: Buffer, read: (frame: Buffer) => T, write: (value:
 
 export const replicaReports: Target = {
   name: 'replica-reports',
-  claim: 'read or refused with a RangeError; written again they say the same',
+  claim: 'a frame survives a round trip or is refused with a RangeError',
   casesInTests: 10_000,
   growth: { factor: 2, constant: 64 },
   corpus: [

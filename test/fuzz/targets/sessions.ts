@@ -25,7 +25,7 @@ const PROTOCOL_HEADER = Buffer.from('AMQP\x00\x00\x09\x01', 'latin1');
 /** The first octet selects the kind of input: frames after a valid handshake, or length-prefixed handshakes. */
 const FRAMES = 0;
 const HANDSHAKES = 1;
-/** Handshakes per input. They run concurrently, because a failed login is closed only after some seconds. */
+/** Handshakes per input. They run concurrently, because the node waits some seconds before it closes a failed one. */
 const HANDSHAKES_EACH = 24;
 
 const HANDSHAKE: readonly Buffer[] = [
@@ -205,7 +205,7 @@ function play(port: number, first: Buffer, rest: Buffer | null): Promise<Answers
       if (answers.isClosedInOrder) socket.destroy();
       else if (answers.connectionClose !== null) socket.end(CLOSE_OK);
     });
-    socket.on('error', () => {}); // a reset is an answer too: 'close' follows
+    socket.on('error', () => {}); // a reset is allowed, and 'close' follows
     socket.on('close', () => {
       clearTimeout(deadline);
       if (problem === null) resolve(answers);
@@ -219,8 +219,7 @@ export function sessionsOf(node: FuzzedNode): Target {
   return {
     ...MATERIAL,
     name: 'sessions',
-    claim:
-      'a session of wrong frames ends with a code for a mistake of the client or a closed socket, and others are served',
+    claim: 'a malformed session ends with a client error code or a closed socket, and other clients are still served',
     casesInTests: 1200,
     generate,
     growth: { factor: 1, constant: 1 },

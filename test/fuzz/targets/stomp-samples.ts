@@ -1,4 +1,7 @@
-/** Random STOMP frames with correct syntax. Names are few, so frames often refer to the results of earlier ones. */
+/**
+ * Random STOMP frames with correct syntax. They use only a few names, so frames often refer to the results of earlier
+ * ones.
+ */
 import { frameBytes } from '../../stomp/support/client.ts';
 import type { Random } from '../core/random.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Whole STOMP sessions against a node, with commands in any order, and frames that are mutated, truncated or repeated.
- * A few destinations are reused, so sessions meet the queues that earlier ones have left.
+ * Runs whole STOMP sessions against a node, with commands in any order, and frames that are mutated, truncated or
+ * repeated. A few destinations are reused, so a session finds queues from earlier sessions.
  *
  * A session is sent in one write, or in one write that is followed by a reset, or frame by frame. In the last case,
  * deliveries arrive in between and can be acknowledged. The client's parser checks every frame of the node.

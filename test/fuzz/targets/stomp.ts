@@ -1,4 +1,4 @@
-/** The STOMP parser, and the conversion between headers and AMQP properties. */
+/** Fuzzes the STOMP parser, and the conversion between headers and AMQP properties. */
 import assert from 'node:assert/strict';
 import { MessageValidator } from '../../../node/broker/message-validator.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
@@ -75,7 +75,7 @@ export const stompFrames: Target = {
 
 export const stompMapping: Target = {
   name: 'stomp-mapping',
-  claim: 'every message that AMQP accepts gives valid header lines, and none of those that the broker sets',
+  claim: 'every message that AMQP accepts gives valid header lines, none of which is reserved for the broker',
   casesInTests: 20_000,
   corpus: PROPERTIES,
   dictionary: [...AMQP_WORDS, ...STOMP_WORDS, ...words('\x03ackS\0\0\0\0', '\nack:')],

@@ -92,8 +92,7 @@ const QUEUE_STATES = [
 
 export const queueStates: Target = {
   name: 'queue-states',
-  claim:
-    'the record of a queue is read or refused with a RangeError, and what was read can be written and says the same',
+  claim: 'the record of a queue survives a round trip or is refused with a RangeError',
   casesInTests: 100_000,
   corpus: QUEUE_STATES.map(stateValue),
   dictionary: [Buffer.from('ffffffffffffff7f', 'hex'), Buffer.from('808080808001', 'hex')],
@@ -111,7 +110,7 @@ function pageValue(set: SettledSet): Buffer {
   return bytesOf(writer);
 }
 
-/** A page, then a trace of commits: both are small lists of numbers. */
+/** Checks the same bytes as a trace of commits and as a page of settled positions. Both are short lists of numbers. */
 function checkPage(value: Buffer): number {
   checkCommits(value);
   const set = new SettledSet(9);
@@ -147,7 +146,7 @@ function checkCommits(bytes: Buffer): void {
 
 export const pages: Target = {
   name: 'pages',
-  claim: 'pages of settled positions and traces of commits are read or refused, and gaps are where nothing is',
+  claim: 'pages of settled positions and traces of commits are read or refused, and reported gaps contain no commit',
   casesInTests: 100_000,
   corpus: [
     pageValue(settled([8200, 8200], [8300, 8310], [9000, 12_000])),
@@ -256,7 +255,7 @@ function raftPairs(first: number, last: number): KeyValue[] {
 
 export const raftRows: Target = {
   name: 'raft-rows',
-  claim: 'a damaged metadata log is refused with a DamageError, or what is left of it is whole',
+  claim: 'a damaged metadata log is refused with a DamageError, or its remaining entries are intact',
   casesInTests: 25_000,
   corpus: [pack(raftPairs(1, 5)), pack(raftPairs(7, 9)), pack([])],
   dictionary: [pack([pair(EXTENT_KEY, Buffer.alloc(5))]), pack([pair(HARD_STATE_KEY, Buffer.alloc(0))])],
@@ -286,7 +285,7 @@ function checkNumbers(bytes: Buffer): number {
 
 export const numbers: Target = {
   name: 'numbers',
-  claim: 'a number in few bytes is read exactly or refused',
+  claim: 'a varint is read exactly or refused',
   casesInTests: 200_000,
   corpus: [Buffer.from('00017f8001ff7f808001ffffffffffffff0f', 'hex')],
   dictionary: [Buffer.from('ffffffffffffff1f', 'hex'), Buffer.from('80808080808000', 'hex')],

@@ -79,8 +79,7 @@ const LOGIN: FieldTable = [
 
 export const tables: Target = {
   name: 'tables',
-  claim:
-    'a table is decoded or refused by decoder and walk alike, and all that is done with a table can be done with it',
+  claim: 'the decoder and the table walk accept the same tables, and every operation works on an accepted table',
   casesInTests: 60_000,
   corpus: [
     ...[[], LOGIN, COPIES, QUEUE_ARGUMENTS, EVERY_FIELD].map(encodeTable),
