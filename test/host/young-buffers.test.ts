@@ -17,7 +17,7 @@ test('a collection is triggered when buffers have grown by 6 MiB from their mini
   assert.deepEqual(collectedAt(new BufferRule(), [10, 15, 16, 21, 3, 8, 9, 4, 10]), [16, 9, 10]);
 });
 
-test('the threshold doubles while collections free nothing, and is reset when they do', () => {
+test('the threshold doubles while collections free nothing, and is reset when one frees memory', () => {
   const rule = new BufferRule();
   const growing = Array.from({ length: 100 }, (_, i) => i);
   assert.deepEqual(collectedAt(rule, growing), [6, 12, 24, 48, 80]);
