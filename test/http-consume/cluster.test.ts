@@ -87,7 +87,7 @@ test('a node in maintenance mode requeues its deliveries and takes no consumers,
   assert.deepEqual(await c.poll({ wait: 0 }), []);
 });
 
-test('when the leader is killed, other consumers continue, and they get the messages of its consumers', async (t) => {
+test('when the leader is killed, consumers on other nodes continue and get the requeued messages', async (t) => {
   const texts = bodies(30);
   const { clients, count } = await quorumQueue(t, 'failover', texts);
   const [a, b, c] = clients;

@@ -60,7 +60,7 @@ test('a poll waits for the first message, takes at most its count, and holds the
   assert.deepEqual(seen(await queue.client.poll()), ['d']);
 });
 
-test('a message has the fields of the route get, whatever its body is', async () => {
+test('a message has the same fields as in the get route of the API, for any body', async () => {
   const queue = await queueWith();
   const bodies = ['', 'a\n\ndata: b\r\u2028"', '\ufeffü', 'ü€'.repeat(100_000)].map((text) => Buffer.from(text));
   bodies.push(Buffer.from([0xff, 0]), randomBytes(300_000));
@@ -116,7 +116,7 @@ test('a message that times out is requeued, and its former token cannot settle t
   assert.equal((await queue.client.ack(...polled)).status, 410);
 });
 
-test('a batch settles its valid tokens and names the others', async () => {
+test('a batch settles its valid tokens and reports the invalid ones', async () => {
   const queue = await queueWith(['a', 'b']);
   const [a, b] = await queue.client.poll({ count: 2 });
   assert.equal((await queue.client.ack(a!, a!)).status, 204);
@@ -165,7 +165,7 @@ test('aborted requests hold no message: waiting, half sent, or pipelined behind 
   await empty.has(3, 0, 0);
 });
 
-test('a stream that reconnects ends its predecessor and gets the messages of it', async () => {
+test('a stream that reconnects ends the previous stream and gets its unacknowledged messages', async () => {
   const queue = await queueWith(['a']);
   const former = await queue.client.stream();
   await former.next();

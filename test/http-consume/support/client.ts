@@ -67,7 +67,10 @@ export class ConsumeClient {
     return this.api.request('POST', `${this.path}/nack`, { requeue, tokens: messages.map(({ token }) => token) });
   }
 
-  /** Acknowledges, and repeats that while a node does not answer. Returns 204, or 410 if a token is no longer valid. */
+  /**
+   * Acknowledges the messages, and retries while a node does not answer. Returns 204, or 410 if a token is no longer
+   * valid.
+   */
   async ackPatiently(...messages: readonly Pick<HttpMessage, 'token'>[]): Promise<number> {
     let status = 0;
     await eventually(true, async () => {
@@ -142,7 +145,7 @@ export function bodyOf({ payload, payload_encoding }: HttpMessage): Buffer {
   return Buffer.from(payload, payload_encoding === 'string' ? 'utf8' : 'base64');
 }
 
-/** Returns the payloads. That of a redelivered message ends with `!`. */
+/** Returns the payloads. A `!` is appended to the payload of a redelivered message. */
 export function seen(messages: readonly HttpMessage[]): string[] {
   return messages.map(({ payload, redelivered }) => `${payload}${redelivered ? '!' : ''}`);
 }

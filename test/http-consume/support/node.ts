@@ -30,7 +30,7 @@ export async function startConsumeNode(context: Parameters<typeof startApiNode>[
       client: new ConsumeClient(api.port, name),
       as: (login: Login) => new ConsumeClient(api.port, name, login),
       publish: (...more: readonly string[]) => publish(channel, name, more),
-      /** Waits for these numbers. */
+      /** Waits until the queue has these counts. */
       has: (ready: number, unacknowledged: number, consumers: number) =>
         eventually([ready, unacknowledged, consumers], counts),
     };
