@@ -40,7 +40,7 @@ test('a single node knows the keys of stored and of consumed messages after kill
   await first.channel.assertQueue('q');
   await publishOnce([first.http], path, 'consumed', 'consumed');
   assert.deepEqual(await takeAll(first.channel, 'q'), ['consumed']);
-  await publishOnce([first.http], path, KEYS[0]!, KEYS[0]!); // its commit includes the settle
+  await publishOnce([first.http], path, KEYS[0]!, KEYS[0]!); // the commit of this publish also stores the settle
   const interrupted = KEYS.map((key) => first.http.post(path, key, { 'idempotency-key': key }));
   await Promise.any(interrupted);
   await Promise.all([first.warren.kill(), Promise.allSettled(interrupted)]);
@@ -61,7 +61,7 @@ test('requests that race on three nodes are stored once in each queue while a le
     await channel.assertQueue(queue, { arguments: { 'x-queue-type': 'quorum' } });
     await channel.bindQueue(queue, 'amq.fanout', '');
   }
-  // A declaration returns when its node has applied all earlier ones.
+  // A declaration returns only after its node has applied all earlier declarations.
   for (const node of nodes) await (await clientOf(context, node)).channel.assertExchange(node.nodeName, 'direct');
   const path = pathOf('amq.fanout', 'k');
   const publishers = nodes.map(({ ports }) => new HttpPublisher(ports.httpPublish));
@@ -76,7 +76,7 @@ test('requests that race on three nodes are stored once in each queue while a le
   assert.match(await control(second, 'list_connections', 'protocol'), /HTTP publish/);
 
   await context.test('the keys survive kill -9 of all nodes', async () => {
-    await publishOnce(publishers, path, 'last', 'last'); // its commit includes the settles
+    await publishOnce(publishers, path, 'last', 'last'); // the commit of this publish also stores the settles
     for (const { pid } of [second, third]) process.kill(pid, 'SIGKILL');
     await cluster.stop();
     const again = await cluster.start();
