@@ -14,7 +14,7 @@ import { Taker } from './support/taker.ts';
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 const BATCH = 200;
 const TRANSACTION = 50;
-/** Rounds after the end of the alarm. */
+/** Number of rounds that clients still run after the alarm has ended. */
 const ROUNDS_MORE = 20;
 
 test('a memory alarm loses no confirmed message and no transaction, and both continue after it', {

@@ -1,5 +1,5 @@
 /**
- * Goal: in a container, the limit of the container counts, not the memory of the machine. Publishers are
+ * Goal: in a container, the node uses the container's memory limit instead of the memory of the machine. Publishers are
  * blocked long before the kernel would kill the process. The test needs a control group with a memory limit,
  * which systemd or root can create. test/alarms tests how the limits of control groups are read.
  */

@@ -14,7 +14,7 @@ const skip = process.platform === 'linux' ? false : 'the limit is read from /pro
 const DESCRIPTORS = 200;
 const launcher = ['sh', '-c', `ulimit -n ${DESCRIPTORS}; exec "$@"`, 'sh'];
 
-test('at the limit of file descriptors clients are served, logins go on, and closed connections make room', {
+test('at the limit of file descriptors clients are served, logins still work, and closed connections make room', {
   skip,
 }, async (t) => {
   const warren = await LimitedWarren.start(t, { launcher });
@@ -56,7 +56,7 @@ test('connection_max closes further connections at once', { skip }, async (t) =>
   await untilConnected(warren);
 });
 
-/** The node notices a closed connection a moment after its client. */
+/** Retries until a connection is accepted. The node needs a moment to notice that earlier connections were closed. */
 async function untilConnected(warren: LimitedWarren): Promise<void> {
   let connection = await connectOrNull(warren);
   for (const giveUpAt = performance.now() + DEFAULT_WAIT_MS; connection === null; ) {

@@ -1,5 +1,5 @@
 /**
- * Goal: the memory alarm limits the memory of a real process. When real messages fill it, publishers are
+ * Goal: the memory alarm limits the memory of a real process. When messages fill the memory, publishers are
  * blocked and all other clients continue. When the messages are consumed, the alarm ends, every time, even if
  * the allocator keeps the freed memory.
  *
@@ -19,7 +19,10 @@ const WATERMARK_BYTES = 128 * MIB;
 /** Allows for data that arrives between two checks, and for memory that the alarm does not count. */
 const OVERSHOOT_BYTES_MAX = 200 * MIB;
 const HELD_MESSAGES = 20_000;
-/** About two seconds on an idle machine. Time in which the broker waits for a processor is not counted. */
+/**
+ * Time limit for the end of the alarm, which takes about two seconds on an idle machine. Time in which the broker waits
+ * for a processor is not counted.
+ */
 const UNBLOCKED_WITHIN_MS = 10_000;
 
 for (const [bodyBytes, rounds] of [

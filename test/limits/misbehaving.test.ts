@@ -1,7 +1,7 @@
 /**
  * Goal: clients that cause much work with few bytes, and clients that begin messages without completing them,
  * use a bounded amount of memory and do not stop the service for others. The broker answers them with an
- * error where one is due.
+ * error where the protocol requires one.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -16,7 +16,10 @@ import { Taker } from './support/taker.ts';
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 /** All keys are different, because the broker caches routing results. */
 const KEYS = 60_000;
-/** This limit also holds on a busy machine. If the trie did not merge equivalent wildcards, it would need minutes. */
+/**
+ * Time limit for a request of the other client, long enough for a busy machine. Routing would take minutes if the trie
+ * did not merge equivalent wildcards.
+ */
 const WILD_BEAT_MS_MAX = 5000;
 
 test('routing keys of 127 words for 2,000 topic bindings of # and * do not block other clients', {

@@ -16,7 +16,9 @@ import { Taker } from './support/taker.ts';
 
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 const HELD_BACK_MS = 1500;
-/** A third of the published data. V8, the database and the sockets together stay below it. */
+/**
+ * Limit for the growth of memory: far less than the published data, but enough for V8, the database and the sockets.
+ */
 const GROWTH_BYTES_MAX = 180 * MIB;
 
 for (const noAck of [true, false]) {

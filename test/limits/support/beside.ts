@@ -1,6 +1,6 @@
 /**
- * The frame of most tests in this folder: an expensive client works while another client makes requests. Checks that
- * memory stays bounded and that the other client is served.
+ * The common structure of most tests in test/limits: an expensive client works while another client makes requests.
+ * Checks that memory stays bounded and that the other client is served.
  */
 import assert from 'node:assert/strict';
 import type { LimitedWarren, Scope } from './limited-warren.ts';
@@ -14,7 +14,7 @@ import { Pulse } from './pulse.ts';
 const BEAT_MS_MAX = 2000;
 /**
  * The minimum number of requests of the other client that must be answered. If the expensive client finishes early, one
- * per `BEAT_MEAN_MS_MAX` is enough.
+ * answer per `BEAT_MEAN_MS_MAX` is enough.
  */
 const BEATS_MEANWHILE = 10;
 const BEAT_MEAN_MS_MAX = 250;

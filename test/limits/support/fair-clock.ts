@@ -1,6 +1,6 @@
 /**
- * Measures the duration of an operation on a busy machine. Time in which this process or the other one waited
- * for a processor is subtracted; if both waited, only the longer time. Both often wait at the same time, so
+ * Measures the duration of an operation on a busy machine. The clock subtracts the time that this process or the other
+ * one waited for a processor. If both waited, it subtracts only the longer wait. Both often wait at the same time, so
  * subtracting the sum would hide a slow broker.
  *
  * Source: Linux, scheduler/sched-stats (/proc/PID/schedstat).

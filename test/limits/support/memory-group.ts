@@ -1,6 +1,6 @@
 /**
- * Creates a control group with a memory limit in which a broker can be started. systemd creates it, or root
- * does by hand, below the group of this process (version 2 or 1).
+ * Creates a control group with a memory limit in which a broker can be started. The group is created by systemd or,
+ * with root privileges, directly below the group of this process. Both cgroup v2 and v1 work.
  *
  * Source: Linux, admin-guide/cgroup-v2 and cgroup-v1/memory; systemd-run(1).
  */
