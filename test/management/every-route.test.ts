@@ -14,7 +14,7 @@ import { SAMPLE_DEFINITIONS, samplePath } from './administration/sample-definiti
 import { ALL_PERMISSIONS, userWithTag } from './administration/steps.ts';
 import { startApiNode } from './support/api.ts';
 
-/** For the tag of a user: the tags of the routes that it may call. */
+/** Maps the tag of a user to the tags of the routes that the user may call. */
 const GRANTS: Readonly<Record<string, readonly UserTag[]>> = {
   impersonator: [],
   management: ['management'],
@@ -70,7 +70,10 @@ async function startSample(t: TestContext) {
   const agent = new Agent({ keepAlive: true });
   t.after(() => agent.destroy());
 
-  /** Unlike `fetch`, does not normalise the path. It is also several times faster. Long polls do not wait. */
+  /**
+   * Sends a request. Unlike `fetch`, it does not normalise the path, and it is several times faster. Long polls do not
+   * wait.
+   */
   const send = (user: string | null, method: string, target: string, body: unknown) =>
     new Promise<{ status: number; type: string; text: string }>((resolve, reject) => {
       const path = /^\/api\/consume\/[^?]*$/.test(target) ? `${target}?wait=0` : target;
@@ -87,7 +90,7 @@ async function startSample(t: TestContext) {
   return { api, channel, send, names: { node, channel: name, connection: details.name } };
 }
 
-test('a route refuses every user without its tag, and only reading needs no login', async (t) => {
+test('a route refuses users who lack its tag, and only GET routes may be public', async (t) => {
   const { send, names } = await startSample(t);
   const failures: string[] = [];
   for (const route of apiRoutes) {
@@ -143,7 +146,7 @@ test('odd names and wrong types never cause a server error, markup in a response
   const permissions = [{ user: 'administrator', vhost: 'team', ...ALL_PERMISSIONS }];
   const parameters = SAMPLE_DEFINITIONS.parameters.filter(({ component }) => component !== 'vhost-limits');
   const failures: string[] = [];
-  // In this order, the routes that read and delete find the objects with odd names.
+  // PUT and POST come first, so that GET and DELETE find objects with odd names.
   for (const method of ['PUT', 'POST', 'GET', 'DELETE']) {
     for (const route of apiRoutes.filter((each) => each.method === method)) {
       if (method !== 'GET')

@@ -21,7 +21,7 @@ test('the worst three findings of a kind are shown, and only to users of their v
   assert.deepEqual([summary, nodes, findings], ['Healthy: 0 queues.', null, []]);
 });
 
-test('dead letters and delayed messages may wait in a healthy cluster, but not the messages after a delay', async (context) => {
+test('waiting messages are a finding in a work queue, but not in a dead-letter or delay queue', async (context) => {
   const { api, channel } = await startWithChannel(context);
   await channel.assertQueue('source', { deadLetterExchange: 'amq.fanout' });
   await channel.assertQueue('dead');

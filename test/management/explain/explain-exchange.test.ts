@@ -40,7 +40,7 @@ test('an exchange keeps the eight latest unroutable keys for five minutes', () =
   assert.equal(countsAt(UNROUTABLE_RECENT_MS + 9), 'a1,i1');
 });
 
-test('both fixes of a wrong binding end its finding, and only readers see the routing key', async (context) => {
+test('either fix of a wrong binding clears the finding, and only readers see the routing key', async (context) => {
   const { api, channel } = await startWithChannel(context);
   const stranger = await addUser(api, 'stranger', '', '');
   const restricted = await addUser(api, 'restricted', '.*', '');

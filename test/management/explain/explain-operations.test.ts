@@ -1,5 +1,5 @@
 /**
- * `explain` on a node with clients: the state that it collects is the state of the broker.
+ * Checks that `explain` collects the real state of a node that has clients.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';

@@ -1,4 +1,4 @@
-/** Security headers, CORS, and changes that pages of other sites request. */
+/** Security headers, CORS, and cross-site requests that try to change something. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkOrigin, DEFAULT_POLICY } from '../../../node/management/http/browser-policy.ts';

@@ -42,7 +42,7 @@ test('at the limit, a new connection replaces an idle one, but never one with a 
   }
 });
 
-test('HTTP may use descriptors that AMQP clients may not, but leaves some for links and files', () => {
+test('HTTP has a higher descriptor limit than AMQP, but leaves descriptors for links and files', () => {
   const limits = descriptorLimits(1024);
   for (const [descriptor, hasIdle, isAccepted] of [
     [limits.clients, false, true],

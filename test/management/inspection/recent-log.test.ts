@@ -24,7 +24,7 @@ test('lines are read in order, by level, text and count', () => {
   }
 });
 
-test('many lines evict the oldest ones, but no warning', () => {
+test('new lines evict the oldest ones, but do not evict warnings', () => {
   const log = newLog();
   log.warn('early warning');
   log.info('early note');

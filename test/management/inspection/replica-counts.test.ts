@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { entriesBehind } from '../../../node/admin/inspection/replica-counts.ts';
 
-test('the lag of a node is the sum over the led queues, and unknown if one position is unknown', async () => {
+test("the lag of a node is summed over the leader's queues, and is unknown if any position is unknown", async () => {
   const ends = [
     { a: 100, b: 70, c: null },
     { a: 100, b: 95, c: 10 },

@@ -153,7 +153,7 @@ test('a get ends at its limit of messages', async (context) => {
   assert.deepEqual([got.length, got.at(-1).message_count], [GET_COUNT_MAX, 1]);
 });
 
-test('publishes and gets are refused while others use all their memory', async (context) => {
+test('publishes and gets are refused while other requests use up the memory budget', async (context) => {
   const { admin, channel } = await startWithChannel(context);
   await channel.assertQueue('q');
   const messages = await admin.messages();

@@ -28,7 +28,7 @@ async function start(context: TestContext, count: number, options: StartNodeOpti
   return started;
 }
 
-test('a move from the middle of a queue on disk keeps both orders and survives a restart', async (context) => {
+test('a move from the middle of a queue on disk keeps both queues in order and survives a restart', async (context) => {
   const options = { config: { 'warren.queue_window_bytes': 65_536 }, dataDir: temporaryFolder('move') };
   const { api, node } = await start(context, 3000, options);
   const status = await transfer(api, 'move', 'from', { target, filter: { headers: { rest: 1 } } });

@@ -1,4 +1,4 @@
-/** Queues, exchanges and bindings that the HTTP API creates are those that AMQP clients use. */
+/** AMQP clients can use the queues, exchanges and bindings that the HTTP API creates. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { amqpClient, PASSWORD, startWithUsers, valuesOf } from './support.ts';

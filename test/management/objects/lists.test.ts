@@ -105,7 +105,7 @@ test('lists of queues', async (context) => {
   });
 });
 
-test('a list above 16 MiB is streamed, and a smaller one is kept as a whole', async (context) => {
+test('a list above 16 MiB is streamed, and a smaller one is buffered', async (context) => {
   const table = { note: 'a'.repeat(128_000) };
   const queues = Array.from({ length: 135 }, (_, i) => ({
     vhost: i < 5 ? 'other' : 'v',

@@ -29,7 +29,7 @@ function twoNodes(featureLevel = FEATURE_LEVEL) {
     new Sessions({ store, cookie, login, oauth, clock, idleMs: IDLE_MS, catchUp: () => null });
   const store = new SessionStore(metadata, clock);
   const [first, second] = [node(store), node(new SessionStore(metadata, clock))];
-  /** Logs in on the first node. `passwords` returns what each node authenticates the session with. */
+  /** Logs in on the first node. `passwords` returns the password that each node has for the session, or null. */
   const open = async (secrets = PASSWORD) => {
     const { key } = await first.open({ headers: {}, address: '' }, secrets);
     const request = { headers: { cookie: cookie.write(key, false) }, address: '' };
@@ -44,7 +44,7 @@ function twoNodes(featureLevel = FEATURE_LEVEL) {
   return { clock, metadata, oauth, store, first, second, open, token };
 }
 
-test('activity on any node restarts the idle time-out, and other requests do not', async () => {
+test('user activity on any node restarts the idle time-out, but background requests do not', async () => {
   const { clock, metadata, second, open } = twoNodes();
   const { request, passwords } = await open();
   clock.wallNowMs += IDLE_MS - 1;
@@ -69,7 +69,7 @@ test('the metadata contains neither the password nor the cookie', async () => {
   assert.doesNotMatch(JSON.stringify(row) + atob(row.sealed), new RegExp(`secret|${key.expose()}`));
 });
 
-test('during an upgrade, a session works on its node and ends with a revocation or another password', async () => {
+test('during an upgrade, a session works only on its node, and ends at a revocation or password change', async () => {
   const { metadata, store, open } = twoNodes(2);
   const changePassword = () => metadata.apply({ type: 'change-user', name: 'anna', changes: { passwordHash: 'new' } });
   for (const end of [() => store.endLocal('anna'), changePassword]) {

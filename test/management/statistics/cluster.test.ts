@@ -35,7 +35,7 @@ function clusterOf(own: Answer, peers: Readonly<Record<string, Answer>>): Cluste
       isLinked: (nodeId) => nodeId in peers,
       ask: async (nodeId, question) => {
         assert.equal(question['about'], 'statistics');
-        // It travels as JSON.
+        // Real questions are sent as JSON, so convert this one, too.
         return peers[nodeId]!(JSON.parse(JSON.stringify(question)) as StatisticsQuestion);
       },
     },

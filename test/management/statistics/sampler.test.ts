@@ -94,7 +94,7 @@ test('a history has the samples of the last minute, newest first, with their ave
     avgRate: 2,
   });
   assert.equal(world.queue('q', 600).messageStats!['publish']!.samples!.length, 13, 'the rest is not known');
-  // The request has extended its history.
+  // The request above has made the sampler keep a longer history for this queue.
   for (let i = 0; i < 10; i++) {
     queue.counters.publish += 5;
     world.pass();
