@@ -18,7 +18,7 @@ const absent: readonly RegExp[] = [
   /_raft_(entry_commit_latency|log_snapshot)_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
 ];
 
-/** Warren does not count pairs of objects. */
+/** Metrics with other labels than in RabbitMQ. Warren has no counters for pairs such as a channel and a queue. */
 const otherLabels: readonly (readonly [name: RegExp, recorded: string, ours: string])[] = [
   [/_channel_/, 'channel,vhost,queue', 'vhost,queue'],
   [/_published_/, 'channel,vhost,exchange', 'vhost,exchange'],

@@ -15,7 +15,7 @@ test('buckets are cumulative and include their bound, in any order of values', (
   assert.deepEqual(samples, ['0.01 2', '0.1 4', '1.0 5', '+Inf 6', '_sum 2.122', '_count 6']);
 });
 
-test('percentiles cover two windows, while sum and count never fall', () => {
+test('percentiles cover the last two windows, but sum and count never decrease', () => {
   const waits = new QueueWaits();
   const counters = new QueueCounters();
   const values = () => waits.samplesOf(counters, {}).map(({ value }) => value);

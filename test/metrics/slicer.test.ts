@@ -19,7 +19,7 @@ test('twenty scrapes together work for one slice per turn of the event loop', as
   await Promise.all(scrapes.flat());
 });
 
-test('a reader that stops holds one piece, and does not delay other readers', async () => {
+test('a stalled reader buffers only one piece, and does not delay other readers', async () => {
   const slicer = new Slicer(() => 0);
   let produced = 0;
   function* endless(): Generator<string> {

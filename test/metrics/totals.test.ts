@@ -1,4 +1,7 @@
-/** A pass over the objects of a node runs in slices. Here, a connection closes between each pair of its steps. */
+/**
+ * A pass over the objects of a node runs in slices. The test closes a connection at each point between two steps of the
+ * pass.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Churn } from '../../node/broker/churn.ts';
@@ -8,7 +11,7 @@ import { BrokerMeters } from '../../node/broker/meters/broker-meters.ts';
 import type { MetricSources } from '../../node/metrics/sources.ts';
 import { TotalsReader } from '../../node/metrics/totals.ts';
 
-/** Has received 100 bytes, and 10 messages on its only channel. */
+/** Returns a connection that has received 100 bytes, and 10 messages on its only channel. */
 function fakeConnection(): ClientConnection {
   const counters = { ...new ConnectionCounters(), receivedBytes: 100 };
   const channel = { counters: { ...new ChannelCounters(), publish: 10 } };

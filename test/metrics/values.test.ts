@@ -114,7 +114,7 @@ test('an alarm and the publisher that it blocks are shown until the alarm ends',
   await scrapeUntil(node, { warren_throttled_publishers: 0, rabbitmq_alarms_free_disk_space_watermark: 0 });
 });
 
-test('the time in queue is the time from publish to delivery, per queue from the first request on', async (context) => {
+test('the time from publish to delivery is measured, per queue only after the first scrape', async (context) => {
   const { node, channel } = await startMetricsNode(context);
   const path = '/metrics/detailed?family=queue_wait_metrics';
   await channel.assertQueue('slow');
