@@ -124,7 +124,7 @@ test('behind a proxy, clients have the address in its header', async (context) =
     socket.write(version1(`TCP4 192.0.2.1 192.0.2.2 ${from} ${to}`));
     return socket;
   };
-  // The first client of a port waits for the code to load, the second one does not.
+  // Test two clients: the first one waits for the protocol code to load, and the second one does not.
   for (const from of [1, 2]) {
     await RawMqttClient.connect(proxied(port, from));
     await RawMqttClient.connect(

@@ -40,7 +40,7 @@ test('PUBACK packets have the order of the publishes, although only some wait fo
 });
 
 for (const qos of [1, 2] as const) {
-  test(`a rejected message with QoS ${qos} gets a reason code, or ends a connection that has none`, async () => {
+  test(`a rejected message with QoS ${qos} gets a reason code, or ends the connection before MQTT 5`, async () => {
     await declareQueue('full', { 'x-max-length': 0, 'x-overflow': 'reject-publish' });
     assert.equal(await (await connect()).publish('full', '', { qos }), ReasonCode.quotaExceeded);
     const old = await connect({ protocolVersion: 4 });

@@ -66,7 +66,7 @@ test('the limits count the newest record of each topic before it is committed', 
   assert.deepEqual([quota.count, quota.bytes], [1, 60]);
 });
 
-test('a record is removed after its replacement is stored, and a deletion after that removal is stored', async () => {
+test('a replaced record is removed once its successor is stored, and a deletion record only after that', async () => {
   const calls: string[] = [];
   let commit = (): void => {};
   const queue: Pick<Queue, 'barrier' | 'settle'> = {

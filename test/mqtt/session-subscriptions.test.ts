@@ -1,4 +1,4 @@
-/** SUBSCRIBE and UNSUBSCRIBE on one node. A later message proves that an earlier one is absent. */
+/** SUBSCRIBE and UNSUBSCRIBE on one node. To show that a message does not arrive, a test receives a later one first. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { SHARED_SUBSCRIPTIONS_MAX, SUBSCRIPTIONS_MAX } from '../../node/protocols/mqtt/session/subscriber.ts';

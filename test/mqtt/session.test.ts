@@ -1,4 +1,7 @@
-/** Sessions on one node: resumption, expiry, takeover and wills. A later message proves that an earlier one is absent. */
+/**
+ * Sessions on one node: resumption, expiry, takeover and wills. To show that a message does not arrive, a test receives
+ * a later one first.
+ */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { createQueue } from '../../node/broker/queue/registry.ts';
@@ -30,7 +33,7 @@ for (const protocolVersion of [3, 4, 5] as const) {
     const second = await RawMqttClient.connect(port, fields);
     assert.deepEqual(await receiveTexts(second, 2), ['a', 'b']);
     const third = await RawMqttClient.connect(port, { ...fields, clean: true });
-    // MQTT 3.1 has no such flag.
+    // MQTT 3.1 has no Session Present flag.
     assert.deepEqual(
       [first, second, third].map(({ connack }) => connack.sessionPresent),
       [false, protocolVersion > 3, false],

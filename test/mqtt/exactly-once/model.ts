@@ -1,6 +1,6 @@
 /**
- * The surroundings of the QoS 2 state machines, for random walks. Everything that takes time is a step in a channel.
- * Each channel keeps its order, and the seed decides which channel runs next and where a crash cuts it off.
+ * A simulated environment for random walks of the QoS 2 state machines. Everything that takes time is a step in a
+ * channel. Each channel keeps its order, and the seed decides which channel runs next and where a crash cuts it off.
  */
 import assert from 'node:assert/strict';
 import type { Journal, JournalRow } from '../../../node/protocols/mqtt/exactly-once/journal.ts';
@@ -46,7 +46,7 @@ export class Model implements Journal {
     while (this.step());
   }
 
-  /** Runs a random part of the channel, and loses the rest. */
+  /** Runs a random number of the first steps in the channel, and drops the rest. */
   cut(channel: Channel): void {
     const count = this.random.below(channel.length + 1);
     for (const step of channel.splice(0).slice(0, count)) step();

@@ -44,7 +44,9 @@ export class ResumingClient {
     for (let packetId = 1; packetId <= WINDOW; packetId++) this.publishNext(packetId);
   }
 
-  /** Ignores a whole window of PUBREC packets. The next connection then repeats messages that the queues have. */
+  /**
+   * Ignores a whole window of PUBREC packets. The next connection then repeats messages that the queues already have.
+   */
   async losePubrecs(): Promise<void> {
     this.pubrecsToLose = WINDOW;
     await waitFor(() => this.pubrecsToLose === 0);

@@ -1,4 +1,6 @@
-/** A client subscribes again only if CONNACK reports no session, so it must learn of deleted subscriptions that way. */
+/**
+ * If subscriptions were deleted, CONNACK must report no session. Otherwise, the client would not subscribe again.
+ */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { temporaryFolder } from '../../support/temporary-folder.ts';

@@ -5,7 +5,7 @@ import type { Operable } from '../../../node/node-options.ts';
 import { type ApiNode, startApiNode } from '../../management/support/api.ts';
 
 export interface MqttNode extends ApiNode, Operable {
-  /** Of MQTT without TLS. */
+  /** The port of MQTT without TLS. */
   readonly port: number;
   readonly mqttUrl: string;
   readonly webSocketUrl: string;
