@@ -31,7 +31,7 @@ class Place {
     this.folder = folder;
   }
 
-  /** @param definitions null: none are configured */
+  /** @param definitions null if no definitions are configured */
   async boot(
     definitions: object | string | null,
     settings: Readonly<Record<string, string | boolean>> = {},

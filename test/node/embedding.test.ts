@@ -109,7 +109,7 @@ test('a broker with an admin service has a port for warrenctl and ends with its 
   assert.deepEqual(found, { hasPort: true, hasCookie: true, grpc: true });
 });
 
-test('wrong settings are refused with every one of them named', () => {
+test('the error for wrong settings names all of them', () => {
   const found = run(`
     const config = { heartbeat: 'often', frame_max: 'large' };
     const error = await startNode({ config }).then(() => null, (error) => error);

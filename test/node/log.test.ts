@@ -28,7 +28,7 @@ test('the log says how many lines were lost on a full disk, once there is space 
   assert.deepEqual(disk.lines, ['a', 'd', 'lines of this log were lost2', 'e']);
 });
 
-test('a reader that does not keep up loses lines, and the node keeps at most a mebibyte of them', async () => {
+test('a reader that does not keep up loses lines, and the node buffers at most 1 MiB', async () => {
   const disk = new Disk();
   const log = await createLog({ level: 'info', format: 'json', stream: disk });
   disk.writableLength = 1024 * 1024;
