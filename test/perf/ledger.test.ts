@@ -12,7 +12,10 @@ import { SEGMENT_NUMBERS, SequenceSet } from '../../node/perf/sequence-set.ts';
 
 const fine: Verdict = { lost: 0, unreceivedUnconfirmed: 0, duplicated: 0, duplicatedRedelivered: 0, reordered: 0 };
 
-/** One publisher and one queue with `published` messages. All of them are confirmed unless `confirmed` is lower. */
+/**
+ * Returns a scenario with one publisher, one queue and `published` messages. All of them are confirmed unless
+ * `confirmed` is lower.
+ */
 function story(published: number, confirmed = published) {
   const ledger = new Ledger(1, 1);
   const stream = ledger.addStream(0, [0]);
@@ -25,7 +28,7 @@ function story(published: number, confirmed = published) {
   return { ledger, stream, watch, receive, receiveAgain };
 }
 
-test('a missing message is lost if it was confirmed, else only unreceived', () => {
+test('a missing message counts as lost if it was confirmed, and otherwise as unreceived', () => {
   const { ledger, receive } = story(5, 4);
   receive(0, 2);
   assert.equal(ledger.isComplete, false);
@@ -39,7 +42,7 @@ test('a message that arrives twice is a duplicate; the redelivered flag makes it
   assert.deepEqual(ledger.verdict(), { ...fine, duplicated: 2, duplicatedRedelivered: 1 });
 });
 
-test('a message below the last one of its consumer is out of order, unless it was redelivered', () => {
+test('a message with a lower number than its predecessor is out of order, unless it was redelivered', () => {
   const { ledger, receive, receiveAgain } = story(5);
   receive(2, 0);
   receiveAgain(1);

@@ -147,7 +147,7 @@ test('a confirmed message that a queue dropped is lost, with exit code 3', async
   assert.equal(Number(figures['lost']) + Number(figures['consumed']), 2000);
 });
 
-test('an unconfirmed message that is missing is not lost', async (context) => {
+test('a missing message does not count as lost if it was not confirmed', async (context) => {
   const node = await serve(context);
   const line = '--size 16 --count 2000 --prefetch 1 --ack-every 1 --drain-timeout 0.3 --queue-args x-max-length=1';
   const dropped = await figuresOf(node, line);
