@@ -27,7 +27,7 @@ function stoppedNode(content: string | null) {
   };
 }
 
-/** File permissions don't stop root, so a folder takes the place of the temporary file. */
+/** File permissions don't stop root, so this creates a folder at the path of the temporary file. */
 function makeUnwritable(path: string): void {
   mkdirSync(`${path}.new`, { recursive: true });
 }
