@@ -49,13 +49,13 @@ const types: readonly (readonly [hex: string, value: FieldValue, name: string])[
   ['56', { t: 'V' }, 'void'],
 ];
 
-test("every type of RabbitMQ's is read, written back and named correctly", () => {
+test("each of RabbitMQ's field types is read, written back and named correctly", () => {
   for (const [hex, value, name] of types) {
     const bytes = tableOf(`0161${hex}`);
     const table = decode(bytes);
     assert.deepEqual(table, [['a', value]], hex);
     assert.equal(fieldTypeName(value), name);
-    // another tag for the same type, or another value for true
+    // These inputs are written back differently: an alternative tag for a type, and an alternative value for true.
     const isRewritten = hex.startsWith('4c') || hex === '7402';
     if (!isRewritten) assert.equal(encodeTable(table).toString('hex'), bytes.toString('hex'));
     new HeaderWalk().walk(bytes, 0, bytes.length);

@@ -117,7 +117,7 @@ test('the parser finds the same frames wherever the stream is split', () => {
   assert.deepEqual(callsOf(bytes), whole, 'byte by byte');
 });
 
-test('a complete publish is one call, also if it was split anywhere', () => {
+test('a complete publish is reported in one call, wherever it was split', () => {
   const stream = pooled(Buffer.concat([publish(7, Buffer.from('body')), publish(7, Buffer.alloc(0))]));
   for (let cut = 0; cut <= stream.length; cut++) {
     const recorder = new Recorder();
@@ -278,7 +278,7 @@ test('if the sink stops or throws during a shared buffer, the parser keeps a cop
   assert.deepEqual([recorder.calls, parser.bufferedBytes], [[`body 258 ${LARGE.toString('latin1').repeat(2)}`], 0]);
 });
 
-test('a large body frame without its end octet is refused like a small one, and never complete', () => {
+test('a large body frame without its end octet is refused like a small one, and is never reported as complete', () => {
   const recorder = new JoiningRecorder();
   const parser = new FrameParser(recorder, 131_072);
   const stream = frame(3, 1, LARGE, 7);

@@ -162,7 +162,7 @@ test('the body arrives complete, whatever the parts of the message and the frame
   );
 });
 
-test('a message that arrived in frames is sent in the same frames with another channel, unless they are too large for the peer', () => {
+test('received frames are sent on with a new channel number, unless they are too large for the peer', () => {
   const message = framedMessage(Buffer.alloc(100, 7));
   const copied = Buffer.alloc(contentFramesBytes(message, 108));
   assert.equal(writeContent(copied, 0, 513, message, 108), copied.length);

@@ -62,7 +62,7 @@ test('every method can be read back from its bytes', () => {
   }
 });
 
-test('amqplib and our codec read each other', () => {
+test("amqplib and our codec decode each other's output", () => {
   let compared = 0;
   for (const row of METHOD_TABLE) {
     const id = row.classId * 65_536 + row.methodId;
@@ -73,7 +73,7 @@ test('amqplib and our codec read each other', () => {
     for (const { word, kind } of row.fields) {
       if (word === null || kind === 'table') continue;
       const ours = (method as unknown as Record<string, unknown>)[camel(word)];
-      // the names in its table are not always capitalised, for example `nowait`
+      // Not all field names of amqplib are in camel case, for example `nowait`.
       const theirs = decoded[camel(word)] ?? decoded[camel(word).toLowerCase()];
       const shown = Buffer.isBuffer(theirs) && typeof ours === 'string' ? theirs.toString() : theirs;
       assert.deepEqual(shown, ours, `${row.name} ${word}`);
@@ -140,7 +140,7 @@ test('a short string that is not UTF-8 is refused, without naming a method', () 
   });
 });
 
-test('an unknown method is null, so that the connection is closed without an answer', () => {
+test('an unknown method decodes to null, so that the connection is closed without an answer', () => {
   for (const [classId, methodId] of [
     [60, 999],
     [61, 10],

@@ -1,5 +1,5 @@
 /**
- * Goal: patterns of users have the same meaning as in RabbitMQ (PCRE), and no pattern exceeds its number of
+ * Goal: user-supplied patterns have the same meaning as in RabbitMQ (PCRE), and no pattern exceeds its number of
  * steps. Method: tables with results of Erlang's re module, and random patterns compared with JavaScript's
  * RegExp, where both have the same meaning.
  */

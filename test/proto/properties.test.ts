@@ -177,7 +177,7 @@ test('malformed properties are refused by the scan and by the decoder', () => {
   }
 });
 
-test('the flag without a meaning is ignored', () => {
+test('the unused property flag is ignored', () => {
   assert.equal(scanOf(Buffer.from('1002' + '02', 'hex')).deliveryMode, 2);
 });
 

@@ -388,7 +388,7 @@ test('queues share a message until its redelivered flag or its idempotent identi
   const onPublish: QueueRequestHandler['onPublish'] = (_queueId, _sequence, _isRepeated, got) => {
     read.push([got.isRepeated, got.publisherId, got.sequence]);
     objects.add(got);
-    got.isRepeated = true; // as by rule 22
+    got.isRepeated = true; // as replication rule 22 does
   };
   new QueueRequestReader({ onPublish } as QueueRequestHandler).read(frames.all[0]!);
   assert.deepEqual([read, objects.size], [publishes, 5]);
