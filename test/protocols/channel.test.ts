@@ -127,7 +127,7 @@ test('a refused declaration closes the channel, which ignores frames until close
   assert.deepEqual(await client.names(), ['1 channel.open-ok', '1 queue.declare-ok']);
 });
 
-test('a channel that waits keeps its frames in order while others go on', async () => {
+test('a waiting channel keeps its frames in order while other channels continue', async () => {
   const client = await openClient();
   await client.openChannel(2);
   let open: () => void = () => {};
@@ -167,7 +167,7 @@ test('too much input for a waiting channel pauses the socket, and nothing is los
   assert.equal(client.session.publishers[0]!.published.length, count);
 });
 
-test('no-wait methods are silent when they succeed and close the channel when they do not', async () => {
+test('no-wait methods get no answer if they succeed, and close the channel if they fail', async () => {
   const client = await openClient();
   client.send(1, declare('q', true), { name: 'queue.purge', queue: 'q', noWait: true });
   client.send(1, { name: 'queue.delete', queue: 'q', ifUnused: false, ifEmpty: false, noWait: true });
@@ -196,7 +196,7 @@ test('an empty queue name means the last declared queue, also as a routing key',
   assert.deepEqual(client.session.binds, ['amq.gen-1 amq.gen-1']);
 });
 
-test('a queue that moved is asked again; one that is gone counts as not found', async () => {
+test('a request is repeated if its queue has moved, and fails with NOT_FOUND if the queue is gone', async () => {
   const client = await openClient();
   const old = client.session.queue('q');
   old.replies.purge = { type: 'moved' };
@@ -232,7 +232,7 @@ test('channel.close releases its consumers before close-ok', async () => {
   assert.equal(client.session.openChannels, 0);
 });
 
-test('a channel that ends before a get or consume is answered releases that holder', async () => {
+test('if a channel ends during a get or consume, it releases the holder of that request', async () => {
   for (const method of [consume, get]) {
     const client = await openClient();
     const queue = client.session.queue('q');

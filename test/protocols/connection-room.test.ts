@@ -12,7 +12,7 @@ import { ConnectionRoom, type Shortage } from '../../node/protocols/connection-r
 class Sockets {
   readonly room: ConnectionRoom;
   readonly shortages: Shortage[] = [];
-  /** By number. */
+  /** Numbers of the open descriptors. */
   readonly open = new Set<number>();
   private readonly silent: number[] = [];
 

@@ -1,5 +1,5 @@
 /**
- * Goal: deliveries reach the client whole and in order, settles reach the queue, limits hold.
+ * Goal: deliveries reach the client whole and in order, settles reach the queue, and limits are enforced.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -167,7 +167,7 @@ test('an unknown delivery tag closes the channel and names the failing method', 
   assert.equal((await client.methods()).at(-1)?.name, 'channel.close', 'a no-ack delivery cannot be acked');
 });
 
-test('the global prefetch holds early deliveries in order, for all consumers together', async () => {
+test('deliveries above the global prefetch of a channel wait, and are sent in order after acks', async () => {
   const { client, queue } = await consuming();
   client.send(1, { name: 'basic.qos', prefetchSize: 0, prefetchCount: 2, global: true });
   await client.one('basic.qos-ok');
@@ -288,7 +288,7 @@ test('consume refuses a tag in use, a non-numeric priority, a missing queue and 
   }
 });
 
-test('basic.get: tag, count and content, empty, and its tag can be settled', async () => {
+test('basic.get returns the count, the content and a tag that can be settled, or get-empty', async () => {
   const client = await openClient();
   const queue = client.session.queue('q');
   client.send(1, { name: 'basic.get', queue: 'q', noAck: false });

@@ -1,12 +1,12 @@
 /**
- * Goal: x-delivery-count is added to any properties, and nothing else of them changes.
+ * Goal: x-delivery-count can be added to any set of properties, and all other properties stay unchanged.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withDeliveryCount } from '../../node/protocols/amqp091/delivery-count.ts';
 import { decodeProperties, encodeProperties } from '../../proto/amqp091/properties.ts';
 
-test('the header is appended whatever other properties there are', () => {
+test('x-delivery-count is appended to the headers, with or without other properties', () => {
   const others = { contentType: 'text/plain', contentEncoding: 'gzip', priority: 3, messageId: 'm' } as const;
   const cases = [{}, others, { headers: [] }, { ...others, headers: [['a', { t: 'I', v: 1 }]] }] as const;
   for (const properties of cases) {

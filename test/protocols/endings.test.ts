@@ -50,7 +50,7 @@ class FakeEnding implements Ending {
   }
 }
 
-test('a small cleanup runs at once, a large one over several turns, and all stops precede the releases', () => {
+test('only a large cleanup is spread over turns, and all channels stop before any is released', () => {
   const turns = new FakeTurns();
   const endings = new Endings(turns.turn);
   const log: string[] = [];
@@ -133,7 +133,7 @@ test('the channels of a lost connection are stopped and then released, a limited
   assert.equal(client.session.openChannels, 0);
 });
 
-test('connection.close of very many channels is answered when all is released and the session is closed', async () => {
+test('connection.close of very many channels is answered when all are released and the session is closed', async () => {
   const channels = 200;
   const client = await withConsumers(channels);
   const queues = queuesOf(client, channels);

@@ -90,7 +90,7 @@ test('a silent or slow client is dropped after the handshake time-out', async ()
   assert.equal(slow.context.handshakes.count, 0);
 });
 
-test('a refused login is explained to clients that asked for it, at once', async () => {
+test('a client that asked for the reason of a refused login gets it at once', async () => {
   const client = new TestClient();
   client.raw(PROTOCOL_HEADER);
   await client.one('connection.start');

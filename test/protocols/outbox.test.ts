@@ -126,7 +126,7 @@ test('deliveries pause once above the high-water mark, and resume at half of it'
   );
 });
 
-test('large content causes no overflow, but too many answers do, and it is reported once', () => {
+test('too many answers cause an overflow that is reported once, but large content causes none', () => {
   const { turns, socket, outbox, said } = outboxWith();
   socket.isRead = false;
   const content = Buffer.alloc(CONTROL_BYTES_MAX * 2);

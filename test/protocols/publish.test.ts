@@ -20,7 +20,7 @@ function short(methods: readonly Method[]): string[] {
   });
 }
 
-test('a publish is the same message however its bytes are cut', async () => {
+test('a publish gives the same message for any split of its bytes', async () => {
   const frames = publishFrames(1, 'hello', { routingKey: 'key', properties: { contentType: 'text/plain' } });
   for (let cut = 1; cut < frames.length; cut++) {
     const client = await openClient();
@@ -267,7 +267,7 @@ async function uncommitted(count: number) {
   return { client, publisher: client.session.publishers[0]! };
 }
 
-test('tx: a refused publish makes the commit partial; modes exclude each other', async () => {
+test('tx: a refused publish makes the commit partial, and tx and confirm mode exclude each other', async () => {
   const partial = await openClient();
   partial.send(1, { name: 'tx.select' });
   partial.publish(1, 'a');

@@ -144,7 +144,7 @@ test('a large message is read only after the first answer, and not during a paus
   await waitFor(() => chunks[0]?.length === 1_000_000);
 });
 
-test('a client that does not read delays writes, and its pings do not add up', async (context) => {
+test('a client that does not read delays writes, and the answers to its pings do not accumulate', async (context) => {
   const { open, chunks } = await startPort(context);
   const { client, socket } = await open();
   const pongs: string[] = [];
@@ -162,7 +162,7 @@ test('a client that does not read delays writes, and its pings do not add up', a
   assert.deepEqual(pongs, ['1', '100']);
 });
 
-test('a protocol chooses the ends and types of its messages, also right before the end', async (context) => {
+test('a protocol chooses the boundaries and types of its messages, even just before it closes', async (context) => {
   const { client, socket } = await (await startPort(context, { acceptsText: true })).open();
   const messages: unknown[] = [];
   client.on('message', (data, isBinary) => messages.push([String(data), isBinary]));

@@ -154,7 +154,7 @@ export class FakeQueue implements Queue {
   readonly calls: string[] = [];
   readonly settled: { readonly holder: HolderId; readonly position: number; readonly outcome: SettleOutcome }[] = [];
   readonly waiting: Waiting[] = [];
-  /** False: `answer` must be called. */
+  /** If false, requests stay unanswered until the test calls `answer`. */
   answersAtOnce = true;
   consumer: ConsumerSink | null = null;
   request: SubscribeRequest | null = null;
@@ -298,7 +298,7 @@ export class FakePublisher implements Publisher {
     return this.results.shift() ?? PublishResult.accepted;
   }
 
-  /** What `mayStore` answers. */
+  /** The result of `mayStore`. */
   isStoring = true;
 
   mayStore(): boolean {
