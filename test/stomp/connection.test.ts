@@ -14,7 +14,7 @@ async function refusal(headers: Headers): Promise<string> {
   return client.error();
 }
 
-test('host selects a vhost, and the default one if it names none', async () => {
+test('the header host selects a vhost, or the default vhost if there is none with that name', async () => {
   await api.ok('PUT', '/api/vhosts/shop');
   await api.ok('PUT', '/api/permissions/shop/guest', { configure: '.*', write: '.*', read: '.*' });
   for (const [host, vhost] of [

@@ -51,7 +51,8 @@ test('both TLS ports accept client certificates as logins, and carry large messa
     for (const client of clients) assert.ok(body.equals((await client.next('MESSAGE')).body));
   }
 
-  // A certificate of an unknown user does not fall back to the default user, but `login` replaces it.
+  // A certificate of an unknown user is refused, without a fallback to the default user. A `login` header takes
+  // precedence over the certificate.
   for (const stream of await streamsOf(stranger)) {
     const client = await RawStompClient.open(stream);
     client.send('CONNECT');

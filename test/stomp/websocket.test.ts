@@ -27,7 +27,7 @@ async function echo({ webSocketUrl }: StompNode, destination: string, bodies: re
   return messages.slice(skipped);
 }
 
-test('the newest offered sub-protocol is chosen, none is needed, and other pages must be allowed', async () => {
+test('the sub-protocol is optional, the newest one is chosen, and a foreign origin must be allowed', async () => {
   for (const [offered, origin, expected] of [
     [['v10.stomp', 'v11.stomp', 'v12.stomp'], null, /^v12.stomp$/],
     [['v10.stomp', 'v11.stomp'], null, /^v11.stomp$/],

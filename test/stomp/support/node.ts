@@ -5,7 +5,7 @@ import type { Operable } from '../../../node/node-options.ts';
 import { type ApiNode, startApiNode } from '../../management/support/api.ts';
 
 export interface StompNode extends ApiNode, Operable {
-  /** Of STOMP without TLS. */
+  /** The port of STOMP without TLS. */
   readonly port: number;
   readonly webSocketUrl: string;
 }
