@@ -49,7 +49,7 @@ export class TestAuthority implements TestCertificate {
     return new TestAuthority(folder, issue(folder, 'authority', { subject: `/CN=${name}`, isAuthority: true }, null));
   }
 
-  /** @param name of the files */
+  /** @param name base name of the files that are written */
   issue(name: string, request: CertificateRequest): TestCertificate {
     return issue(this.folder, name, request, this);
   }
@@ -68,7 +68,7 @@ export class TestAuthority implements TestCertificate {
     return { ...valid, cert: readFileSync(valid.certFile) };
   }
 
-  /** Returns an authority whose certificate this one has signed. */
+  /** Returns an intermediate authority whose certificate is signed by this authority. */
   intermediate(name: string): TestAuthority {
     return new TestAuthority(this.folder, this.issue(name, { subject: `/CN=${name}`, isAuthority: true }));
   }

@@ -1,6 +1,6 @@
 /**
  * The part of the Kubernetes API that a pod uses: a StatefulSet and its endpoints, over HTTPS, for clients with the right
- * token. The test chooses the answer, or that there is none.
+ * token. The test chooses the answer, and can also make the server stay silent.
  */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
@@ -31,14 +31,14 @@ export interface ApiAnswer {
 }
 
 export interface KubernetesApi {
-  /** Null accepts requests but never answers. */
+  /** The answer for the StatefulSet. If null, the server accepts requests but never answers. */
   answer: ApiAnswer | null;
   /** The answer for the endpoints of the service `mq-nodes`. */
   endpoints: ApiAnswer;
   readonly environment: Readonly<Record<string, string>>;
   /** The files in the directory of a pod's service account. */
   readonly account: Readonly<Record<'token' | 'ca.crt' | 'namespace', string>>;
-  /** Path of such a directory, for a real process. */
+  /** Path of a directory that contains the files of `account`, for a real process. */
   readonly accountDir: string;
 }
 

@@ -6,7 +6,7 @@
  *   is in `WARREN_TEST_RABBIT_DIR` (see rabbit.ts). For administrative operations, a Warren also needs
  *   `WARREN_TEST_ADMIN=host:port` and `WARREN_TEST_COOKIE_FILE`.
  * - `WARREN_ORACLE=1` starts a RabbitMQ for this file.
- * - Otherwise, a Warren is started. Tests that stop their broker or change its settings need one of their own
+ * - Otherwise, a Warren is started. Tests that stop the broker or change its settings need a separate one
  *   (`isOwn`).
  */
 import type { RawChannel } from '../raw-client/channel.ts';
@@ -54,7 +54,7 @@ export class TestBroker {
     this.running = running;
   }
 
-  /** Returns the expected value of this broker, for intended differences between Warren and RabbitMQ. */
+  /** Returns the value that is expected from this broker. Use it where Warren intentionally differs from RabbitMQ. */
   expected<T>(values: Readonly<Record<BrokerKind, T>>): T {
     return values[this.kind];
   }

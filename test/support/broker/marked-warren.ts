@@ -1,7 +1,7 @@
 /**
  * Runs `warren` and marks every commit of its message store: the first byte of a file is `1` while a commit
- * is in progress. So a test that kills this process knows whether it interrupted one. Usage: marked-warren.js
- * MARKERFILE WARREN-ARGUMENTS...
+ * is in progress. A test that kills this process can then see whether it interrupted a commit.
+ * Usage: marked-warren.js MARKERFILE WARREN-ARGUMENTS...
  */
 import { openSync, writeSync } from 'node:fs';
 import { main } from '../../../node/main.ts';

@@ -12,8 +12,8 @@ const RETRY_MS = 50;
 let nextPort = 26_000 + (process.pid % 300) * 20;
 
 /**
- * Returns a free port, each time another one. It is below 32768, so the system does not give it to a listener on port 0
- * or to an outgoing connection before the process opens it, or while the process restarts.
+ * Returns a different free port on each call. The port is below 32768, a range that the system uses neither for
+ * listeners on port 0 nor for outgoing connections. It therefore stays free while the process starts or restarts.
  */
 export async function freePort(): Promise<number> {
   for (;;) {

@@ -44,7 +44,7 @@ export class RabbitNode {
 
   /**
    * @param settings as in rabbitmq.conf
-   * @param environment more variables for the server. With RABBITMQ_CONFIG_FILE, that file replaces the settings
+   * @param environment additional variables. A file named by RABBITMQ_CONFIG_FILE replaces `settings`
    */
   static async start(
     settings: Readonly<Record<string, string>> = {},

@@ -8,7 +8,7 @@ import { ALL_PERMISSIONS, type BrokerAdmin, type PermissionPatterns } from './ad
 export class WarrenAdmin implements BrokerAdmin {
   private readonly node: () => Operable;
 
-  /** @param node returns the current node, which is another one after a restart */
+  /** @param node returns the current node, which is a new object after a restart */
   constructor(node: () => Operable) {
     this.node = node;
   }

@@ -23,7 +23,7 @@ export interface WarrenProcessOptions {
   readonly dataDir: string;
   /** Keys and values as in rabbitmq.conf. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** A file that contains `1` during a commit and `0` after it. Null for no such file. */
+  /** If set, the node writes `1` to this file before each commit and `0` after it. */
   readonly commitMarkerFile?: string;
   /** Runs the code that was built together with the test, instead of `bin/warren`. */
   readonly isOwnBuild?: boolean;
@@ -76,7 +76,7 @@ export class WarrenProcess {
     return { host: '127.0.0.1', port: this.found.ports.amqp };
   }
 
-  /** The path of its ready file, with which warrenctl can reach it. */
+  /** The contents of the node's ready file. */
   get ready(): Ready {
     return this.found;
   }
@@ -86,7 +86,7 @@ export class WarrenProcess {
     return this.found.pid;
   }
 
-  /** The end of its standard output and standard error. */
+  /** The most recent standard output and standard error of the process. */
   get output(): string {
     return this.said;
   }
@@ -95,7 +95,7 @@ export class WarrenProcess {
     return this.child.exitCode === null && this.child.signalCode === null;
   }
 
-  /** Resolves when the ready file says that it serves. */
+  /** Starts the process. Resolves when the ready file shows that the node serves clients. */
   static async start(options: WarrenProcessOptions): Promise<WarrenProcess> {
     const readyFile = join(options.dataDir, '..', `ready-${process.pid}-${Math.random().toString(36).slice(2)}.json`);
     const [program = process.execPath, ...words] = [
@@ -174,7 +174,7 @@ export interface Ready {
   };
 }
 
-/** `bin/warren`, or the same `main` as it was built with the tests. */
+/** Returns the program to run: `bin/warren`, or a program in the test build that calls the same `main`. */
 function programOf({ commitMarkerFile = '', isOwnBuild = false, program }: WarrenProcessOptions): readonly string[] {
   if (program !== undefined) return [program];
   if (commitMarkerFile !== '') return [builtFile('./marked-warren.js'), commitMarkerFile];

@@ -3,19 +3,19 @@
  * renamed or removed after the last sync of any file.
  *
  * A sync is assumed to make all earlier changes of file names durable, too, as the journals of ext4 and XFS
- * do. Of the later changes, a power failure keeps the first ones, in order.
+ * do. A power failure may lose later changes. If it loses one, it also loses all that follow.
  */
 import { existsSync, readFileSync } from 'node:fs';
 
 export type NameChange =
   | { readonly type: 'made'; readonly path: string }
-  /** `link` still refers to the file. */
+  /** `link` is a hard link to the removed file. */
   | { readonly type: 'removed'; readonly path: string; readonly link: string | null }
-  /** `link` refers to the file that was at `to` before. */
+  /** `link` is a hard link to the file that the rename replaced. */
   | { readonly type: 'renamed'; readonly from: string; readonly to: string; readonly link: string | null };
 
 export interface SyncJournal {
-  /** By inode. */
+  /** Synced size of each file, by inode. */
   readonly syncedBytes: ReadonlyMap<number, number>;
   /** Changes since the last sync, the oldest first. */
   readonly looseChanges: readonly NameChange[];

@@ -3,8 +3,8 @@
  * each synced write of LevelDB, it appends the synced size of the write-ahead log to the journal that
  * WARREN_SYNC_JOURNAL names, in the format of sync-journal.c.
  *
- * The size is exact because a database has only one write in progress: when it ends, everything in the newest
- * log was written before its sync.
+ * The size is exact because a database has only one write in progress: when that write ends, its sync has covered the
+ * whole newest log.
  */
 import { closeSync, fstatSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,7 +2,8 @@
  * A broker with simulated power failures. The process is killed, and its files keep the synced data and some
  * of the rest. The next start uses these files.
  *
- * It also reports when LevelDB starts a new write-ahead log, because two logs are in use for a moment then.
+ * Tests can also wait until LevelDB starts a new write-ahead log. That moment is critical, because two logs are briefly
+ * in use.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +30,7 @@ export interface Pulled extends Cut {
 
 export class PluggedNode {
   readonly layer: SyncLayer;
-  /** Database whose syncs are only pretended, from the next start on. Null for real syncs. */
+  /** The database that only pretends to sync, beginning with the next start. If null, all syncs are real. */
   unsynced: 'messages' | 'raft' | null = null;
   private readonly options: PluggedNodeOptions;
   private readonly folder = mkdtempSync(join(tmpdir(), 'warren-plug-'));

@@ -88,9 +88,9 @@ function hasNewerLog(log: string): boolean {
 }
 
 /**
- * Cuts one file. A MANIFEST keeps only a first part of its unsynced bytes, because LevelDB does not open one
- * with any other end. This is realistic: it grows by less than a page at a time, and file systems that write
- * data before sizes (ext4, XFS) keep a first part.
+ * Cuts one file. A MANIFEST is only truncated, because LevelDB does not open one that ends in zeros or garbage. This is
+ * realistic: a MANIFEST grows by less than a page at a time, and file systems such as ext4 and XFS write the data
+ * before they update the file size.
  */
 function cutFile(path: string, { journal, bytesBefore, tear }: PowerCut): number {
   const { ino, size } = statSync(path);
@@ -130,7 +130,7 @@ function tearPages(file: number, synced: number, size: number): void {
   ftruncateSync(file, between(synced, size));
 }
 
-/** Returns a random integer between the two, inclusive. */
+/** Returns a random integer from `least` to `most`, inclusive. */
 function between(least: number, most: number): number {
   return least + Math.floor(Math.random() * (most - least + 1));
 }

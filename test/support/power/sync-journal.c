@@ -14,7 +14,7 @@
  * not recorded: everything beyond the size of the last sync is unsynced.
  *
  * WARREN_TABLE_SYNC_MS delays the sync of each LevelDB table, as on a slow disk.
- * Two write-ahead logs are in use until it ends.
+ * Two write-ahead logs are in use until that sync ends.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -47,7 +47,7 @@ __attribute__((constructor)) static void open_journal(void) {
   }
 }
 
-/* One write per line: the process may be killed between any two. */
+/* Writes each line with one system call, because the process may be killed between two calls. */
 static void note(const char *line, int bytes) {
   if (journal < 0) return;
   if (bytes < 0 || bytes >= LINE_BYTES || write(journal, line, (size_t)bytes) != bytes) {

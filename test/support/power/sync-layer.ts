@@ -37,8 +37,8 @@ function preloaded(library: string): SyncLayer {
 }
 
 /**
- * Only the write-ahead logs have to be recorded. LevelDB syncs all other files before it uses them: tables
- * before the MANIFEST refers to them, and the MANIFEST.
+ * Only the write-ahead logs have to be recorded. LevelDB syncs the other files, tables and the MANIFEST, before it
+ * relies on them.
  */
 function insideProcess(): SyncLayer {
   const hook = new URL('./noted-writes.js', import.meta.url).href;

@@ -24,7 +24,7 @@ interface Read {
 class Disk {
   readonly records = new Map<number, QueuedMessage>();
   nextPosition = 1;
-  /** By lane: the position below which messages were delivered, stored at a normal stop. */
+  /** For each lane, the position below which messages were delivered. It is stored at a normal stop. */
   readonly handedOut = new Map<number, number>();
 }
 
@@ -139,7 +139,7 @@ export class FakeLog implements QueueLog {
     this.disk.records.clear();
   }
 
-  /** Starts a commit with all pending messages. Messages that are settled from now on are written anyway. */
+  /** Starts a commit with all pending messages. The commit writes them even if they are settled before it ends. */
   begin(): void {
     if (this.writing.length > 0) return;
     this.writing = this.pending;

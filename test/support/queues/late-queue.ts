@@ -1,6 +1,6 @@
 /**
  * Simulates a queue that another node leads. Every request is delayed by some turns, in order, and so is
- * every answer, delivery and flow-control signal on the way back. Seeded.
+ * every answer, delivery and flow-control signal on the way back. A seed determines the delays.
  */
 
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';

@@ -1,8 +1,8 @@
 /**
  * A queue that sometimes answers `moved`, which asks the caller to repeat the call, and accepts the
- * repetition. For publishes, this answer comes at once or later. Until a publisher has repeated such a
- * publish, its later publishes and all questions are answered in the same way. So repeating them in order
- * keeps the order. Seeded.
+ * repetition. For publishes, this answer comes at once or later. Until a publisher has repeated such a publish, the
+ * queue also answers `moved` to its later publishes and to all questions. A caller that repeats its calls in order
+ * therefore keeps their order. A seed determines the random choices.
  */
 
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
@@ -25,8 +25,8 @@ import { type Emit, WrappedQueue } from './wrapped-queue.ts';
 /** One in this many publishes and questions is answered with `moved`. */
 const ONE_IN = 8;
 /**
- * Number of refused questions after which the queue stops waiting for repetitions, because a closed publisher never
- * repeats.
+ * Number of refused questions after which the queue stops waiting for repeated publishes. The limit is needed because a
+ * closed publisher never repeats its publishes.
  */
 const PATIENCE = 50;
 

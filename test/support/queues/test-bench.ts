@@ -83,7 +83,7 @@ export interface Death {
   readonly token: number;
 }
 
-/** Accepts dead letters at once. If `isLate` is true, the test decides when. */
+/** Accepts dead letters at once or, if `isLate` is true, when the test says so. */
 export class FakeDeadLetters implements DeadLetters {
   readonly deaths: Death[] = [];
   isLate = false;

@@ -199,8 +199,8 @@ export class RawChannel {
   }
 
   /**
-   * Checks that nothing has arrived and that nothing is on its way from this channel or the queue. It sends a request
-   * to both, because their answers arrive after everything that they sent earlier.
+   * Checks that nothing has arrived and that nothing is on its way from this channel or the queue. The check sends a
+   * request to the channel and to the queue. Each answer arrives after everything that its sender sent earlier.
    */
   async expectSilence(queue: string | null = null): Promise<void> {
     if (queue !== null) await this.inspect(queue);
@@ -210,8 +210,8 @@ export class RawChannel {
   }
 
   /**
-   * Expects the broker to close this channel with these values, and answers close-ok. `cause` is the method
-   * that caused it; null for ids 0/0.
+   * Expects the broker to close this channel with these values, and answers close-ok. `cause` is the method that caused
+   * the close, or null if the class id and the method id must be 0.
    */
   async expectClose(replyCode: number, replyText: string, cause: string | null): Promise<void> {
     const close = await this.expect('channel.close');

@@ -42,7 +42,7 @@ export class RawConnection {
   readonly protocolHeaders = new Inbox<string>();
   /** Arrival times of heartbeats, in milliseconds of performance.now(). */
   readonly heartbeats = new Inbox<number>();
-  /** The value of tune-ok. Bodies are split accordingly. */
+  /** The frame_max that was sent in tune-ok. Bodies are split into frames of this size. */
   frameMax = 131_072;
   private readonly socket: Socket;
   private readonly inboxes = new Map<number, Inbox<Method>>();
@@ -122,7 +122,7 @@ export class RawConnection {
 
   /**
    * Expects the broker to close the connection with these values, then answers close-ok and closes the
-   * socket. `cause` is the method that caused it; null for ids 0/0.
+   * socket. `cause` is the method that caused the close, or null if the class id and the method id must be 0.
    */
   async expectClose(replyCode: number, replyText: string, cause: string | null): Promise<void> {
     const close = await this.expect(0, 'connection.close');

@@ -1,7 +1,6 @@
 /**
- * Received items that were not taken yet, in order, and the callers that wait for items, each with a
- * deadline. When the source ends, all items can still be taken. After that, callers get the reason of the
- * end.
+ * A queue of received items. Callers take the items in order, or wait for the next one until a deadline. After the
+ * source has ended, callers can still take the remaining items. Further calls fail with the reason for the end.
  */
 export class Inbox<T> {
   private readonly items: T[] = [];

@@ -46,8 +46,8 @@ export class SimDatabase implements KeyValueDatabase {
   }
 
   /**
-   * Returns the database after a power failure: everything synced, and the first `unsyncedKept` batches of those that were
-   * not. This object does not answer any more.
+   * Returns the database after a power failure. It contains all synced batches and the first `unsyncedKept` unsynced
+   * ones. This object does not answer any more.
    */
   crash(unsyncedKept = 0): SimDatabase {
     this.isOpen = false;
@@ -56,7 +56,7 @@ export class SimDatabase implements KeyValueDatabase {
     return new SimDatabase(this.schedule, pairs);
   }
 
-  /** Makes every write fail with `error`, without a change, until it is called with null. */
+  /** Makes every write fail with `error` and leave the data unchanged. Null makes writes succeed again. */
   failWrites(error: Error | null): void {
     this.writeError = error;
   }

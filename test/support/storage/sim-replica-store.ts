@@ -2,10 +2,9 @@
  * The log of one replica on a simulated disk. Written data survives the end of the process, and synced data
  * also survives a power failure.
  *
- * A commit has two steps: `startCommit` takes all earlier calls, and `endCommit` has them on disk and calls
- * the listener. After a crash in between, the commit may be written or not. Each change is applied to the
- * state that the queue sees, and later to the synced state. The log does exactly what `replica-store.ts` says
- * and nothing more.
+ * A commit has two steps: `startCommit` collects all earlier changes, and `endCommit` writes them to disk and calls the
+ * listener. After a crash in between, the commit may be written or not. Each change is applied to the state that the
+ * queue sees, and later to the synced state. The log does exactly what `replica-store.ts` says and nothing more.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
@@ -163,7 +162,7 @@ export class SimReplicaLog implements ReplicaLog {
   private readonly changes: Change[] = [];
   /** Number of these changes that are written. */
   private written = 0;
-  /** Number that will be written when the running commit ends. -1: no commit is running. */
+  /** Value of `written` after the running commit, or -1 if no commit is running. */
   private running = -1;
   private isSyncNeeded = false;
   private isRunningSynced = false;
@@ -178,7 +177,7 @@ export class SimReplicaLog implements ReplicaLog {
     this.state = disk.withoutTransient();
     this.synced = this.state.copy();
     this.recovered = recoveredOf(this.state);
-    this.isChanged = true; // reports what is stored
+    this.isChanged = true; // the next commit reports the stored state
   }
 
   /** Whether `startCommit` has something to do. */
@@ -294,7 +293,7 @@ export class SimReplicaLog implements ReplicaLog {
     const { history, publishers, live, wanted, counts } = sync;
     const lists = { history: [...history], publishers: [...publishers], counts: [...counts] };
     const kept = { ...sync, ...lists, live: live.copy(), wanted: wanted.copy() };
-    this.isAnswering = false; // the running commit was taken before
+    this.isAnswering = false; // the running commit started before this sync
     this.change((state) => state.startSync(kept), true);
   }
 
