@@ -9,7 +9,7 @@ import { BATCH_SPANS_MAX, SpanExporter } from '../../node/telemetry/span-exporte
 
 const SPANS_MAX = 600;
 
-/** @param answers of the collector to its first requests; it accepts the later ones */
+/** @param answers the collector's answers to the first requests. It accepts all later requests. */
 function setUp(answers: (number | 'unreachable' | 'silent')[]) {
   const timers = new Map<() => void, number>();
   const batches: number[] = [];

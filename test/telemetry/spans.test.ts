@@ -51,7 +51,7 @@ async function startWithCollector(context: TestContext, config: StartNodeOptions
   return { ...started, requests, received, finish };
 }
 
-test("the path of a message becomes children of the publisher's span, and the message is unchanged", async (context) => {
+test("a message's steps become children of the publisher's span, and the message is unchanged", async (context) => {
   const config = { 'warren.otel.headers': 'x-api-key=a=b, x-team=shop', 'warren.otel.service_name': 'broker' };
   const { node, channel, requests, received, finish } = await startWithCollector(context, config);
   await channel.assertQueue('failed');
@@ -102,7 +102,7 @@ test("the path of a message becomes children of the publisher's span, and the me
   );
 });
 
-test('only a valid and sampled traceparent creates a span, and no header costs a message', async (context) => {
+test('only a valid and sampled traceparent creates a span, and no header prevents a delivery', async (context) => {
   const { channel, finish } = await startWithCollector(context);
   const sampled = {
     text: traceparent,
@@ -142,7 +142,7 @@ test('the sample ratio selects traces by the end of their id', async (context) =
   );
 });
 
-test('a broken collector costs spans but no messages, and the warning contains no secret', async (context) => {
+test('a broken collector loses spans but no messages, and the warning contains no secret', async (context) => {
   const config = { 'warren.otel.max_buffered_spans': 4, 'warren.otel.headers': 'x-api-key=planted' };
   const { node, channel, admin } = await startWithCollector(context, config, true);
   const warningCount = admin.node.status().warnings.length;
