@@ -16,7 +16,7 @@ const titlesMin = 300;
 
 /** Matches a call of `test` or `it` and captures its title. */
 const titlePattern = /\b(?:test|it)\(\s*(?:'((?:[^'\\\n]|\\.)*)'|"((?:[^"\\\n]|\\.)*)"|`((?:[^`\\]|\\.)*)`)/g;
-// biome-ignore lint/suspicious/noTemplateCurlyInString: it is looked for in sources
+// biome-ignore lint/suspicious/noTemplateCurlyInString: the test searches source files for this text
 const rowMark = '${behaviour}';
 const rowPattern = /\bbehaviour: '([^']*)'/g;
 const numbersPattern = /\[(\d{1,3}(?:, ?\d{1,3})*)\]|\bbehaviours? (\d{1,3}(?:(?:, ?| and )\d{1,3})*)/g;

@@ -8,10 +8,10 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 interface SourceFile {
-  /** `storage/database/database.ts` */
+  /** Relative to the repository, for example `storage/database/database.ts`. */
   readonly path: string;
   readonly text: string;
-  /** Without comments and the contents of strings. */
+  /** The source text without comments and the contents of strings. */
   readonly code: string;
   readonly imports: readonly string[];
 }
@@ -151,7 +151,7 @@ test('pure folders use no I/O, clock, randomness, timer, promise or console', ()
     [/\bMath\.random\b/, /^$/],
     [/\b(setTimeout|setInterval|setImmediate|queueMicrotask|process\.nextTick)\b/, /^$/],
     [/\bconsole\./, /^$/],
-    // The control plane of the broker answers with promises; it makes none on the data plane.
+    // The control plane of the broker answers with promises; the data plane creates none.
     [/\bnew Promise\b|\bPromise\.(all|race|any)\b/, /^node\/broker\//],
     [/\basync\b|\bawait\b/, /^node\/broker\/(?!queue\/|exchange\/)/],
     [/\bprocess\./, /^$/],
