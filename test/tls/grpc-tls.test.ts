@@ -164,7 +164,7 @@ test(
   },
 );
 
-test('a node starts with a damaged certificate after its authority', withinMs, async (context) => {
+test('a node starts if a damaged certificate follows the valid one in its CA file', withinMs, async (context) => {
   const { tlsPorts } = await startWith(context, filesWith({ ...first, ca: Buffer.concat([first.ca, damaged]) }));
   assert.equal(await nameAt(tlsPorts[0]!, first), 'first');
 });

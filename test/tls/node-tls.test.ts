@@ -70,7 +70,7 @@ const mistakes: readonly (readonly [what: string, values: Readonly<Record<string
   ],
 ];
 for (const [what, values, text] of mistakes) {
-  test(`the start ends with the reason: ${what}`, async () => {
+  test(`the start fails and gives the reason: ${what}`, async () => {
     await assert.rejects(nodeTls().tls.open('ssl_options', settingsOf(values)), (error: unknown) => {
       assert.ok(error instanceof StartError);
       assert.match(error.message, text);

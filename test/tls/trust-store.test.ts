@@ -1,4 +1,4 @@
-/** Client certificates that are trusted one by one. */
+/** The trust store, which lists individually trusted client certificates. */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
