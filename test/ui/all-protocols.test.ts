@@ -44,7 +44,7 @@ test('every protocol receives every message of all protocols while one of three 
   );
   await progress();
   process.kill(victim.pid, 'SIGKILL');
-  // The first step can consist of messages that were already on their way.
+  // Wait twice, because the first progress may come from messages that were already in transit.
   await progress();
   await progress();
   isStopped = true;

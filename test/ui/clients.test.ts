@@ -53,7 +53,7 @@ test('connections and channels', async (context) => {
     assert.equal(await link('client of guest').getAttribute('href'), address);
   });
 
-  await context.test('a chart without data has round labels', async () => {
+  await context.test('a chart without data has round numbers on its axis', async () => {
     const own = await newPage(GUEST);
     await own.route('**/api/channels/*', async (route) => {
       await route.fulfill({ json: { ...(await (await route.fetch()).json()), message_stats: {} } });
@@ -88,7 +88,7 @@ test('connections and channels', async (context) => {
     await page.getByText(/closes 1 connection. Exclusive queues.* will be lost/).waitFor();
   });
 
-  await context.test('closing states the loss first, and the client gets the reason', async () => {
+  await context.test('the close dialog says what will be lost, and the client gets the reason', async () => {
     await open(address);
     await page.getByRole('button', { name: 'Close…' }).click();
     await page.getByText('3 unacknowledged messages will be requeued, except in queues that are deleted').waitFor();

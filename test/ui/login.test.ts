@@ -83,7 +83,7 @@ test('the login page', async (t) => {
     }
   });
 
-  await t.test('returns only when the provider refuses to refresh the token', async () => {
+  await t.test('reappears only when the provider refuses to refresh the token', async () => {
     provider.lifetimeSeconds = 1;
     await click('Continue with Company', 'Allow');
     await shown('Log out');

@@ -1,4 +1,6 @@
-/** The message browser, its transfers and "Get messages". The queues are declared on another node than that of the UI. */
+/**
+ * The message browser, its transfers and "Get messages". The queues are declared on a node that does not serve the UI.
+ */
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, test } from 'node:test';

@@ -35,7 +35,7 @@ async function logPage(context: TestContext, { page, open, nodes: [, b] }: Ui): 
     await page.getByText('No matching lines').waitFor();
   });
 
-  await context.test('without Follow, the log stands still', async () => {
+  await context.test('without Follow, the log is not updated', async () => {
     const twoRefreshes = async (): Promise<void> => {
       for (let i = 0; i < 2; i++) await page.waitForResponse(/api\/nodes\?/);
     };
@@ -63,7 +63,7 @@ async function nodePage(context: TestContext, { page, api, open, newPage, nodes:
     await page.getByRole('row', { name: 'heartbeat 60 default' }).waitFor();
   });
 
-  await context.test('a chart tells its values to the pointer and the keyboard, and has five ranges', async () => {
+  await context.test('a chart shows its values on hover and by keyboard, and has five time ranges', async () => {
     const chart = page.getByRole('figure', { name: 'Memory' });
     const slider = chart.getByRole('slider');
     const selected = async () => /^(.+): Used \d+ MiB$/.exec((await slider.getAttribute('aria-valuetext')) ?? '')?.[1];

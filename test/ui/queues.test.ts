@@ -95,7 +95,7 @@ test('the page shows the flow of messages and the sources of the settings', asyn
   await page.getByRole('heading', { name: 'failed' }).waitFor();
 });
 
-test('the page publishes, purges and deletes, and asks with the number of messages', async () => {
+test('the page publishes, purges and deletes, and shows the message count when it asks', async () => {
   await declare('work', 2);
   await open('#/queues/%2F/work');
   await button('Publish…').click();
@@ -117,7 +117,7 @@ test('the page publishes, purges and deletes, and asks with the number of messag
 
 test('the synchronisation of mirrors can be cancelled and started', async () => {
   await declare('mirrored', 0);
-  // More than the leader keeps in memory for new replicas.
+  // Publish more than the leader keeps in memory for new replicas.
   await publish(
     channel,
     'mirrored',

@@ -38,7 +38,7 @@ function debianFolder(): string {
   return join(lib, server, 'plugins', server.replace('server', 'management'), 'priv/www');
 }
 
-/** Renders a page anew, and notes errors of its template and values that are missing. */
+/** Renders a page again, and records template errors and missing values. */
 async function open(path: string): Promise<void> {
   await eventually(0, () => page.evaluate('outstanding_reqs.length'));
   const hash = JSON.stringify(`#/${path}`);

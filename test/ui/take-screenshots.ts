@@ -9,7 +9,7 @@ import { type Lifetime, startUi, type Ui } from './support/ui.ts';
 const cleanUps: (() => Promise<void>)[] = [];
 const lifetime: Lifetime = { after: (cleanUp) => cleanUps.push(cleanUp) };
 
-/** Each state adds to the previous ones. */
+/** The states of the cluster, in order. Each one builds on the previous one. */
 const states: Readonly<Record<string, (ui: Ui) => Promise<Addresses>>> = {
   empty: async () =>
     new Map(routePatterns().flatMap((pattern) => (pattern.includes(':') ? [] : [[pattern, `#${pattern}`]]))),

@@ -32,7 +32,7 @@ export class OauthProvider {
     return provider;
   }
 
-  /** For a browser, this is another site than 127.0.0.1. */
+  /** The URL of the provider. A browser treats it as a different site from 127.0.0.1. */
   get url(): string {
     return `http://localhost:${(this.server.address() as AddressInfo).port}`;
   }

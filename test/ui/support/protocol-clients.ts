@@ -106,7 +106,7 @@ export async function httpApplication(context: TestContext, nodes: readonly Loca
   };
 }
 
-/** Exists in the page. */
+/** A global variable of the browser page. */
 declare const StompJs: typeof import('@stomp/stompjs');
 
 /** Runs @stomp/stompjs in a page of the last node. */

@@ -17,15 +17,15 @@ export interface Credentials {
 }
 
 export interface UiBrowser {
-  /** With a final slash. */
+  /** The URL of the web UI, with a trailing slash. */
   readonly url: string;
-  /** Logged in as guest. */
+  /** A page that is logged in as guest. */
   readonly page: Page;
   /** The origins to which pages may send requests. A test may add some. */
   readonly origins: Set<string>;
   /** Loads an address such as `#/queues` anew, and waits until its data is shown. */
   open(address: string, page?: Page): Promise<void>;
-  /** Returns a blank page with its own cookies and storage. @param login null: without a session */
+  /** Returns a blank page with its own cookies and storage. @param login null for a page without a session */
   newPage(login: Credentials | null): Promise<Page>;
 }
 
@@ -100,7 +100,10 @@ async function logIn(page: Page, url: string, { user, password }: Credentials): 
   assert.ok(response.ok(), await response.text());
 }
 
-/** Violations of the content security policy are errors on the console. So are refused requests, which tests cause. */
+/**
+ * Records the problems of a page. Console errors reveal violations of the content security policy. Refused requests
+ * also appear there, but are ignored, because tests cause them on purpose.
+ */
 function watch(page: Page, origins: ReadonlySet<string>, problems: Set<string>): void {
   page.on('pageerror', (error) => problems.add(`${page.url()}: ${error.stack}`));
   page.on('console', (message) => {
