@@ -54,7 +54,7 @@ export class UpgradedNode {
     return this.running.ready;
   }
 
-  /** @param program its `bin/warren`; null: that of this checkout */
+  /** @param program the `bin/warren` to run, or null for the one of this checkout */
   async start(program: string | null): Promise<void> {
     this.running = await WarrenProcess.start({
       ...(program === null ? {} : { program }),

@@ -26,7 +26,10 @@ const PER_SECOND = 50;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 
-/** The build takes long and would disturb the measured pauses, so all tests that need it are in this file. */
+/**
+ * The program of the first release. Building it in another test file at the same time would distort the measured
+ * pauses, so all tests that need it are in this file.
+ */
 const oldProgram = oldRelease('first');
 
 async function startOldCluster(
