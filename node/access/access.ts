@@ -1,12 +1,12 @@
 /**
- * The interfaces of access control. `Access` checks logins. An accepted login has `Rights`, which sessions ask for
- * each object that the client uses. The configuration selects the backends that answer.
+ * The interfaces of access control. `Access` checks logins. An accepted login has `Rights`. Sessions check these rights
+ * for each object that the client uses. The configuration selects the backends that answer.
  */
 
 export type AuthResult =
   | {
       readonly type: 'accepted';
-      /** The name that the backend knows, which may differ from the given one. */
+      /** The user name as the backend spells it. It may differ from the name that the client gave. */
       readonly user: string;
       readonly tags: readonly string[];
       readonly rights: Rights;
@@ -17,7 +17,10 @@ export interface RefusedLogin {
   readonly type: 'refused';
   /** For the log. Clients learn only that the login was refused. */
   readonly reason: string;
-  /** Set if the password was not checked because of too many wrong ones. Clients may then be told the reason. */
+  /**
+   * Set if the password was not checked because there were too many failed attempts. Clients may then be told the
+   * reason.
+   */
   readonly retryAfterMs?: number;
   /** True for a correctly signed token that has expired. Clients may be told that. */
   readonly isExpired?: boolean;
@@ -52,7 +55,7 @@ export interface Rights {
   /** The time at which all permissions expire, in Unix ms; Infinity for never. */
   readonly expiresAtMs: number;
   /**
-   * Takes a new password or token for the same user.
+   * Accepts a new password or token for the same user.
    * @returns null on success, otherwise the reason for the log
    */
   renew(secret: string): Promise<string | null>;
@@ -72,7 +75,7 @@ export class Undecided extends Error {
   }
 }
 
-/** Calls `ask` until everything that it needs is decided, and returns its result. */
+/** Calls `ask`, and calls it again after each `Undecided` has been decided. Returns the result of `ask`. */
 export async function whenDecided<T>(ask: () => T | Promise<T>): Promise<T> {
   for (;;) {
     try {

@@ -2,9 +2,9 @@
  * Caches the permission decisions of external servers for a limited time.
  *
  *   ask -> known: the answer
- *       -> not known: Undecided, and one request for all who ask the same
+ *       -> not known: Undecided, and one request for all callers with the same question
  *
- * Publishers keep routes that were allowed. `onExpired` is called when answers are dropped, so that those routes are
+ * Publishers cache routes that were allowed. `onExpired` is called when answers are dropped, so that those routes are
  * checked again.
  */
 import type { Clock } from '../../proto/base/clock.ts';
@@ -12,7 +12,10 @@ import { Undecided } from './access.ts';
 
 /** The cache needs a limit because clients choose the routing keys. The oldest answers are dropped first. */
 const ANSWERS_MAX = 20_000;
-/** Shortest lifetime of an answer. With less, a method that needs several answers might never have all of them. */
+/**
+ * Shortest lifetime of an answer. With a shorter one, a method that needs several answers might never have all of them
+ * at the same time.
+ */
 const TTL_MS_MIN = 1000;
 
 interface Answer {
@@ -41,19 +44,23 @@ export class AnswerCache {
     return this.answers.size;
   }
 
-  /** Answers to questions that were asked before the last `clear` must not be kept. */
+  /**
+   * Returns the number of calls of `clear`. An answer must not be cached if this number changed while it was being
+   * fetched.
+   */
   get clears(): number {
     return this.clearCount;
   }
 
-  /** For other caches of the same servers. */
+  /** Registers a listener for `clear`, so that other caches of the same servers are cleared too. */
   onCleared(listener: () => void): void {
     this.clearedListeners.push(listener);
   }
 
   /**
-   * @param key names the user and the question
-   * @param ask never rejects
+   * Returns the cached answer, or starts to fetch it.
+   * @param key identifies the user and the question
+   * @param ask fetches the answer; it must never reject
    * @throws Undecided if the answer has to be fetched
    */
   get(key: string, ask: () => Promise<boolean>): boolean {

@@ -14,7 +14,7 @@ export interface TopicQuestion {
   readonly clientId: string | null;
 }
 
-/** Asks the other server. None of these rejects: without an answer, nothing is allowed. */
+/** Asks the other server. These methods never reject: if the server does not answer, they deny the permission. */
 export interface PermissionServer {
   mayEnterVhost(vhost: string): Promise<boolean>;
   isAllowed(vhost: string, kind: PermissionKind, resource: 'exchange' | 'queue', name: string): Promise<boolean>;
@@ -27,7 +27,7 @@ export class AskedRights implements Rights {
   private readonly who: string;
   private readonly server: PermissionServer;
 
-  /** @param who names everything that the answers depend on, such as backend, user and tags */
+  /** @param who the part of the cache key that identifies the login, such as backend, user and tags */
   constructor(answers: AnswerCache, who: readonly string[], server: PermissionServer) {
     this.answers = answers;
     this.who = rowKey(...who);
@@ -66,7 +66,7 @@ export class AskedRights implements Rights {
     return this.answers.get(key, () => this.server.isTopicAllowed(question));
   }
 
-  /** Passwords are checked at the login only. */
+  /** Does nothing, because passwords are checked only at the login. */
   renew(): Promise<null> {
     return Promise.resolve(null);
   }

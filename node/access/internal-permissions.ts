@@ -20,7 +20,7 @@ import { expandVariables } from './topic-variables.ts';
 const VERDICTS_MAX = 20_000;
 const PATTERNS_MAX = 2_000;
 
-/** The rights of an internal user, by name: they change with the metadata. */
+/** The rights of an internal user. They are looked up by the user's name, so they follow changes of the metadata. */
 export class UserRights implements Rights {
   readonly expiresAtMs = Number.POSITIVE_INFINITY;
   private readonly permissions: InternalPermissions;
@@ -49,7 +49,7 @@ export class UserRights implements Rights {
     return this.permissions.isTopicAllowed(this.user, vhost, exchange, kind, routingKey, clientId);
   }
 
-  /** Passwords are checked at the login only. */
+  /** Does nothing, because passwords are checked only at the login. */
   renew(): Promise<null> {
     return Promise.resolve(null);
   }
@@ -133,7 +133,10 @@ export class InternalPermissions implements MetadataListener {
     return outcome === 'match';
   }
 
-  /** The empty pattern means ^$: it allows the empty name only. Null when it does not compile. */
+  /**
+   * Returns the compiled pattern, or null if it is invalid. The empty pattern means ^$, which allows only the empty
+   * name.
+   */
   private patternOf(text: string, place: string): Pattern | null {
     const known = this.patterns.get(text);
     if (known !== undefined) return known;

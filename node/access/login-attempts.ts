@@ -7,7 +7,7 @@
 import { hideCredentials } from '../config/secret.ts';
 import { dropOldest } from './drop-oldest.ts';
 
-/** Clients choose the user names, so the oldest source is dropped at this limit. */
+/** Maximum number of sources; the oldest is dropped. The limit is needed because clients choose the user names. */
 export const SOURCES_MAX = 2000;
 const USER_BYTES_MAX = 255;
 

@@ -17,24 +17,33 @@ import { normalisedName } from './user-names.ts';
 const GUESSES_AT_ONCE = 10;
 const GUESS_INTERVAL_MS = 5000;
 const REFUSALS_AT_ONCE = 20;
-/** Longer than the delay, so that a client that keeps failing stays delayed. */
+/**
+ * An address is forgiven one refusal per interval. The interval is longer than the delay, so that a client that keeps
+ * failing stays delayed.
+ */
 const REFUSAL_INTERVAL_MS = 2000;
 const REFUSAL_DELAY_MS = 1000;
-/** Each delayed refusal holds a request in memory. Further ones are answered at once. */
+/**
+ * Maximum number of delayed refusals, because each one keeps a request in memory. Further refusals are sent
+ * immediately.
+ */
 export const DELAYED_MAX = 1000;
 /** Size of each of the three tables. The oldest entries are dropped. */
 export const ENTRIES_MAX = 10_000;
 
-/** A signed token can't be guessed, and its user name means nothing: expired tokens must not block valid ones. */
+/**
+ * Matches a signed token. Tokens are exempt from the limit per user: they can't be guessed, and the user name is
+ * ignored. Otherwise, expired tokens could block valid ones.
+ */
 const JSON_WEB_TOKEN = /^ey[\w-]+\.[\w-]+\.[\w-]{40,}$/;
 
-/** The guesses of one address at the password of one user. */
+/** The attempts from one address to guess the password of one user. */
 interface Guesses {
   /** Each wrong password moves this time forward by one interval. */
   chargedUntilMs: number;
   /** Hashes of recent passwords. Repeating one is not a new guess. */
   readonly tried: Set<string>;
-  /** Passwords that a backend is still checking. Each may turn out to be wrong. */
+  /** The number of passwords that a backend is still checking. Each may turn out to be wrong. */
   pendingCount: number;
   /** Logins that wait for the result of a pending one. */
   readonly waiting: (() => void)[];
@@ -125,7 +134,10 @@ export class LoginLimit {
     this.delayedCount--;
   }
 
-  /** Directories ignore case and extra spaces, so all spellings of a name share one limit. */
+  /**
+   * Returns the key for the limit of one user and network. All spellings of a name share it, because LDAP directories
+   * ignore case and extra spaces.
+   */
   private accountOf(network: string, user: string): string {
     return this.hashOf(`${network} ${normalisedName(user).replaceAll(' ', '')}`);
   }
@@ -135,7 +147,10 @@ export class LoginLimit {
   }
 }
 
-/** A bug in a backend must not leave a guess pending, because later logins would wait for it forever. */
+/**
+ * Converts an error of a backend to a refusal. The guess must not stay pending, because later logins would wait for it
+ * forever.
+ */
 function unchecked(error: unknown): AuthResult {
   return { type: 'refused', reason: `the login could not be checked: ${messageOf(error)}` };
 }

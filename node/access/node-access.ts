@@ -16,7 +16,7 @@ import { isLoginOf } from './user-names.ts';
 interface Entry {
   readonly name: string;
   readonly authentication: Backend;
-  /** Null if the first one also authorises. */
+  /** The backend that authorises. Null if the authenticating backend also authorises. */
   readonly authorisation: Backend | null;
 }
 
@@ -58,7 +58,7 @@ export class NodeAccess implements Access {
   }
 }
 
-/** Creates each backend once, also if several entries name it. */
+/** Creates each backend once, even if several entries name it. */
 export async function createBackends(
   wanted: readonly AuthBackend[],
   context: BackendContext,

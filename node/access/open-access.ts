@@ -1,6 +1,6 @@
 /**
- * Opens the access control of a node: the backends of its configuration, with the cache for what they answer. While it is
- * open, connections are closed when their login expires.
+ * Opens the access control of a node: the backends of its configuration, and the cache for their answers. While access
+ * control is open, connections are closed when their login expires.
  */
 import { type KeyObject, randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
@@ -15,7 +15,7 @@ import { NodeAccess } from './node-access.ts';
 
 const EXPIRY_CHECK_MS = 1000;
 
-/** What access control tells the broker. */
+/** The calls that access control makes to the broker. */
 export interface GuardedBroker {
   readonly topology: { expireRoutes(): void };
   readonly connections: { closeExpired(wallMs: number): void };
@@ -61,7 +61,7 @@ export async function openAccess(
     access = await NodeAccess.create(context);
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    throw new StartError(error.message, error); // a fault: a setting, a file
+    throw new StartError(error.message, error); // a fault: an invalid setting or file
   }
   metadata.subscribe({
     onChanges: (changes) => {

@@ -84,7 +84,7 @@ export function hashMistake(passwordHash: string, algorithm: string): string | n
   return length === expected ? null : `password_hash: expected base64 of ${expected} bytes, found ${length} bytes`;
 }
 
-/** Takes as long as a comparison. Used for users that do not exist. */
+/** Compares the password with a dummy hash, so that the login of an unknown user takes as long as any other. */
 export function compareWithNobody(password: string): void {
   const salt = NOBODYS_HASH.subarray(0, SALT_BYTES);
   timingSafeEqual(digest('sha256', salt, password), NOBODYS_HASH.subarray(SALT_BYTES));

@@ -1,4 +1,7 @@
-/** The rights of a client whose token proves only its name: the token expires, and another backend has the permissions. */
+/**
+ * The rights of a client whose token proves only its name. The token determines when the rights expire, and another
+ * backend provides the permissions.
+ */
 import type { Clock } from '../../proto/base/clock.ts';
 import type { Rights } from './access.ts';
 

@@ -17,10 +17,10 @@ export interface Login {
   readonly peerAddress: string;
 }
 
-/** Neither method throws: a server that does not answer is a refusal, whose reason is for the log. */
+/** Neither method throws. If a server does not answer, the result is a refusal with a reason for the log. */
 export interface Backend {
   authenticate(login: Login): Promise<AuthResult>;
-  /** Gives the rights and tags of a user that another backend has authenticated. */
+  /** Returns the rights and tags of a user that another backend has authenticated. */
   authorise(login: Login): Promise<AuthResult>;
 }
 
@@ -37,7 +37,7 @@ export interface BackendContext {
   readonly stopped: AbortSignal;
   /** Call it when the rights of a login have changed, so that the cached routes of publishers are checked again. */
   readonly onRightsChanged: () => void;
-  /** For the log: a fault of another server. */
+  /** Logs a fault of another server. */
   readonly onNote: (note: string) => void;
 }
 

@@ -11,7 +11,7 @@ import { dropOldest } from '../drop-oldest.ts';
 import { askInOrder, createBackends } from '../node-access.ts';
 import type { Backend, BackendContext, Login } from './backend.ts';
 
-/** The oldest are forgotten first. */
+/** Maximum number of remembered logins. The oldest are dropped first. */
 const LOGINS_MAX = 10_000;
 
 interface Remembered {
@@ -19,7 +19,7 @@ interface Remembered {
   readonly untilMs: number;
 }
 
-/** @throws Error if no backend is configured, or the cache itself */
+/** @throws Error if no backend is configured, or if the configured backend is the cache itself */
 export async function createCache(context: BackendContext): Promise<CacheBackend> {
   const { authCachedBackend: cached } = context.config;
   if (cached === null) throw new Error('auth_backends has cache: expected auth_cache.cached_backend, such as http');

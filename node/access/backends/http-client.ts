@@ -11,7 +11,7 @@ import { messageOf } from './backend.ts';
 
 export interface HttpLimits {
   readonly connectionTimeoutMs: number;
-  /** From the start of the request to the end of the answer. */
+  /** Time limit from the start of the request to the end of the response. */
   readonly requestTimeoutMs: number;
   readonly bytesMax: number;
 }
@@ -21,7 +21,7 @@ export interface HttpRequest {
   readonly url: URL;
   /** The encoded form; null for a request without a body. */
   readonly body: string | null;
-  /** Replaces the headers of a form. */
+  /** Headers to send instead of the default headers for a form. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -30,7 +30,7 @@ export interface HttpAnswer {
   readonly text: string;
 }
 
-/** Connections to one server. Further requests wait. */
+/** Maximum number of connections to one server. Further requests wait. */
 const CONNECTIONS_MAX = 50;
 
 export class HttpClient {
@@ -81,7 +81,8 @@ export class HttpClient {
         hasFailed = true;
         clearTimeout(timer);
         sent.destroy();
-        // The server may close an idle connection just when it is reused. Each retry uses up one such connection.
+        // The server may close an idle connection just when it is reused. The number of retries is limited, because
+        // each one discards an idle connection.
         if (sent.reusedSocket && error.code === 'ECONNRESET') resolve(this.exchange(request, agent, isSecure));
         else reject(new Error(`${url.origin}${url.pathname}: ${messageOf(error)}`, { cause: error }));
       };

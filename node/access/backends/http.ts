@@ -45,7 +45,7 @@ export class HttpBackend implements Backend {
     return this.authenticate({ ...login, password: null });
   }
 
-  /** Returns `allow...` or `deny`; null if there is no valid answer, which the log explains. */
+  /** Returns the answer, `allow...` or `deny`. If there is no valid answer, it logs the reason and returns null. */
   async ask(path: string, parameters: Parameters): Promise<string | null> {
     const query = new URLSearchParams(parameters.map(([name, value]): [string, string] => [name, value])).toString();
     const isPost = this.context.config.authHttpMethod === 'post';
@@ -71,7 +71,7 @@ export class HttpBackend implements Backend {
   }
 }
 
-/** Null: denied. */
+/** Returns the tags in an `allow` answer, or null if the login is denied. */
 function tagsOf(answer: string): readonly string[] | null {
   const [verdict = '', ...tags] = answer.split(/[\s,]+/);
   return verdict.toLowerCase() === 'allow' ? tags.filter((tag) => tag !== '') : null;

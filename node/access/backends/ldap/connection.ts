@@ -19,7 +19,7 @@ import {
 import type { LdapCredentials } from '../../../config/settings/ldap.ts';
 import type { Directory } from './queries.ts';
 
-/** Asks for no attributes (RFC 4511, section 4.5.1.8). */
+/** The attribute list that requests no attributes (RFC 4511, section 4.5.1.8). */
 const NO_ATTRIBUTES = ['1.1'];
 
 export interface ConnectionSettings {
@@ -40,7 +40,7 @@ export class BindRefused extends Error {
 export class LdapConnection implements Directory {
   private readonly socket: Socket;
   private readonly client: Client;
-  /** Set until StartTLS has been requested. */
+  /** The TLS options for a pending StartTLS. Null if StartTLS is not used or has already been requested. */
   private startTls: ConnectionOptions | null;
   private readonly timeoutMs: number;
 
@@ -50,7 +50,7 @@ export class LdapConnection implements Directory {
     const secureSocket = encryption === 'tls' ? connectTls({ ...tlsOptions, port }) : null;
     this.socket = secureSocket ?? connect(port, host);
     this.socket.setNoDelay().setTimeout(Math.max(idleTimeoutMs, timeoutMs), () => this.close());
-    this.socket.on('error', () => {}); // the request in progress reports it
+    this.socket.on('error', () => {}); // the request in progress reports the error
     this.timeoutMs = timeoutMs;
     this.startTls = encryption === 'starttls' ? tlsOptions : null;
     this.client = new Client({

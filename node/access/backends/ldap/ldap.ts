@@ -69,7 +69,7 @@ class LdapBackend implements Backend {
   }
 
   private async login({ user, password }: Login): Promise<AuthResult> {
-    // Servers treat these as an anonymous bind, which succeeds (RFC 4513, section 5.1.2).
+    // Servers treat these credentials as an anonymous bind, which succeeds (RFC 4513, section 5.1.2).
     if (user === '' || password === '' || password?.startsWith('\0')) throw new Error('empty name or password');
     const { config, answers } = this.context;
     const names = userVariables(user);
@@ -101,7 +101,7 @@ class LdapBackend implements Backend {
     };
   }
 
-  /** For a user whose name was proven by a certificate or by another backend. */
+  /** Finds the entry of a user whose name was proven by a certificate or by another backend. */
   private async findUser(names: Variables): Promise<LdapUser> {
     const { ldapDnLookupBind, ldapOtherBind: searcher } = this.context.config;
     if (searcher === 'as_user') throw new Error('a login without a password needs auth_ldap.other_bind');

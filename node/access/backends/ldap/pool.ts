@@ -7,7 +7,7 @@ import { type BackendContext, messageOf } from '../backend.ts';
 import { BindRefused, type ConnectionSettings, LdapConnection } from './connection.ts';
 import type { Directory } from './queries.ts';
 
-/** Callers that wait for a connection. Further ones fail at once. */
+/** Maximum number of callers that wait for a connection. Further callers fail immediately. */
 export const WAITING_MAX = 5000;
 
 export class LdapPool {
@@ -58,7 +58,7 @@ export class LdapPool {
     const connection = this.idle.pop();
     if (connection === undefined) return null;
     if ((await tryBind(connection, credentials)) === null) return connection;
-    this.closeIdle(); // they lead to the same server
+    this.closeIdle(); // the idle connections lead to the same server
     return null;
   }
 

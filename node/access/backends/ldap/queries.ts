@@ -9,12 +9,12 @@ import type { ErlangTerm } from '../../../config/classic/erlang-terms.ts';
 import { literal } from '../../topic-variables.ts';
 import { fill, fillDn, type Variables } from './templates.ts';
 
-/** Groups that one `in_group_nested` visits. Each costs a search. */
+/** Maximum number of groups that one `in_group_nested` visits. Each group costs a search. */
 export const NESTED_GROUPS_MAX = 1000;
 
 export type SearchScope = 'base' | 'one' | 'sub';
 
-/** An entry that does not exist gives an empty result. Faults reject. */
+/** Searches the directory. A missing entry gives an empty result, and a fault rejects the promise. */
 export interface Directory {
   /** Returns the DNs of the entries that have the value, or of all entries if `having` is null. */
   find(
@@ -92,7 +92,7 @@ function inGroupNested(dn: Argument, memberAttribute: Argument, depth: Argument)
   if (!/^(subtree|(single|one)_?level)$/.test(depthName)) throw expected('subtree or single_level', depth);
   const scope = depthName === 'subtree' ? 'sub' : 'one';
   return async ({ directory, variables, groupBase }) => {
-    // The server's own spelling of the DN can be compared with the results of searches.
+    // Look up the server's own spelling of the DN, so that it can be compared with the results of searches.
     const [wanted] = await directory.find(fillDn(pattern, variables), 'base', null);
     if (wanted === undefined) return false;
     const members = new Set([variables['user_dn'] ?? '']);

@@ -11,7 +11,10 @@ export function userVariables(username: string): Variables {
   return user === undefined || more !== undefined ? { username } : { username, ad_domain: domain, ad_user: user };
 }
 
-/** Unknown variables stay as they are written. Values are not searched for further variables. */
+/**
+ * Replaces the variables in a pattern. Unknown variables are left unchanged. Values are not searched for further
+ * variables.
+ */
 export function fill(pattern: string, variables: Variables, encode = (value: string, _name: string) => value): string {
   return pattern.replace(/\$\{(\w+)\}/g, (written, name: string) => {
     const value = variables[name];
@@ -19,13 +22,16 @@ export function fill(pattern: string, variables: Variables, encode = (value: str
   });
 }
 
-/** A pattern without `=` is not escaped: it stands for a whole DN, or for a login name of Active Directory. */
+/**
+ * Fills a pattern for a DN and escapes the values. If the pattern has no `=`, the values are not escaped, because it
+ * stands for a whole DN or for a login name of Active Directory.
+ */
 export function fillDn(pattern: string, variables: Variables): string {
   if (!pattern.includes('=')) return fill(pattern, variables);
   return fill(pattern, variables, (value, name) => (name === 'user_dn' ? value : escapeDnValue(value)));
 }
 
-/** Source: RFC 4514, section 2.4. */
+/** Escapes a value for use in a DN. Source: RFC 4514, section 2.4. */
 function escapeDnValue(value: string): string {
   return value.replace(/["+,;<=>\\]|^[ #]| $/g, '\\$&').replaceAll('\0', '\\00');
 }

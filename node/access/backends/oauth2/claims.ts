@@ -4,7 +4,7 @@
  */
 import { type Claims, Wildcard } from './scopes.ts';
 
-/** Every permission check goes through all scopes of the token. */
+/** Maximum number of scopes in a token. The limit is needed because every permission check reads all of them. */
 export const SCOPES_MAX = 2048;
 
 /** How the tokens of one audience are read. */

@@ -12,7 +12,7 @@ import { scopesOf, wordsOf } from './claims.ts';
 import { type ResourceServer, resourceServersOf } from './resource-servers.ts';
 import { Scopes } from './scopes.ts';
 
-/** A new token is accepted although the provider's clock is ahead by this much. Expiry has no tolerance. */
+/** A new token is accepted even if the provider's clock is ahead by up to this much. Expiry has no tolerance. */
 const CLOCK_TOLERANCE_SECONDS = 60;
 
 interface Token {
@@ -65,7 +65,8 @@ class Oauth2Backend implements Backend {
       ...(server.issuer === null ? {} : { issuer: server.issuer }),
       ...(config.oauthAlgorithms.length === 0 ? {} : { algorithms: [...config.oauthAlgorithms] }),
     });
-    // The expiry is always finite, so that the connection is watched. A renewal may bring a token that expires.
+    // Keep the expiry finite even if the token has none, so that the connection is watched: a renewal may bring a token
+    // that expires.
     const expiresAtMs = Math.min((claims.exp ?? Number.POSITIVE_INFINITY) * 1000, Number.MAX_SAFE_INTEGER);
     if (expiresAtMs <= clock.wallMs()) {
       throw new errors.JWTExpired(`it expired at ${new Date(expiresAtMs).toISOString()}`, claims);
@@ -124,7 +125,8 @@ class TokenRights implements Rights {
     const lostTag = scopes.tags.find((tag) => !next.scopes.tags.includes(tag));
     if (lostTag !== undefined) return `the new token lacks the tag '${lostTag}'`;
     this.token = next;
-    // This empties the route caches of all publishers, and most renewals change only the expiry.
+    // Report only a change of the scopes, because the report empties the route caches of all publishers. Most renewals
+    // change only the expiry.
     if (!isDeepStrictEqual(next.scopes, scopes)) this.backend.context.onRightsChanged();
     return null;
   }

@@ -10,9 +10,11 @@ import { type BackendContext, messageOf } from '../backend.ts';
 import { HttpClient } from '../http-client.ts';
 import { isObject } from './claims.ts';
 
-/** A key that the provider has withdrawn is accepted for this long. */
+/** Maximum age of the downloaded keys. A key that the provider has withdrawn is still accepted for this long. */
 export const KEYS_AGE_MS_MAX = 600_000;
-/** Pause between downloads. Without it, made-up key ids would flood the provider. */
+/**
+ * Pause between downloads. Without it, tokens with invented key ids would cause a flood of requests to the provider.
+ */
 export const DOWNLOAD_PAUSE_MS = 5000;
 const LIMITS = { connectionTimeoutMs: 5000, requestTimeoutMs: 5000, bytesMax: 1024 * 1024 };
 
