@@ -1,6 +1,6 @@
 /**
  * Describes calls of the admin service for the audit log: `SetPermissions vhost=/ user=alice configure=.*`. Passwords,
- * their hashes and definitions are left out by the names of their fields in admin.proto.
+ * their hashes and definitions are left out. They are recognised by their field names in admin.proto.
  */
 import type { Fields } from './admin-codec.ts';
 import { AdminRefusal } from './operations.ts';
@@ -17,7 +17,7 @@ export function describeCall(method: string, request: Fields): string {
   return parts.join(' ');
 }
 
-/** @param error thrown by the operation. The details of a bug are logged separately */
+/** Returns the result text for a failed operation. The details of a bug are logged separately. */
 export function resultOf(error: unknown): string {
   return error instanceof AdminRefusal ? error.message : 'internal error';
 }

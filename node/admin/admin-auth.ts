@@ -1,8 +1,7 @@
 /**
- * Authenticates clients of the admin service by the cookie, without sending it. `proofs` shows that the server
- * knows the cookie. `authenticate` checks the client's proof and returns a token that is valid for ten minutes, on
- * the same connection (peer) only. Limits apply per connection, so that one client can't evict the challenge of
- * another.
+ * Authenticates clients of the admin service by the cookie, without sending it. `proofs` proves that the server knows
+ * the cookie. `authenticate` checks the client's proof and returns a token that is valid for ten minutes, on the same
+ * connection (peer) only. Limits apply per connection, so that one client can't evict the challenge of another.
  *
  * Clock and randomness are injected. Independent of gRPC.
  */
@@ -54,7 +53,7 @@ export class AdminAuth {
     this.instanceId = random(16).toString('hex');
   }
 
-  /** Null when the client's nonce has another length than 32 bytes. */
+  /** Creates a challenge for this peer. Returns null if the client's nonce is not 32 bytes long. */
   challenge(peer: string, clientNonce: Buffer): ServerChallenge | null {
     if (clientNonce.length !== NONCE_BYTES) return null;
     const serverNonce = this.random(NONCE_BYTES);
@@ -63,7 +62,10 @@ export class AdminAuth {
     return { instanceId: this.instanceId, serverNonce };
   }
 
-  /** The receiver of a proof can test guesses of the cookie offline. */
+  /**
+   * Returns the proofs that the server knows the cookie. Their receiver can use them to test guesses of the cookie
+   * offline.
+   */
   proofs(clientNonce: Buffer, serverNonce: Buffer): ServerProofs {
     const both = adminChallenge(clientNonce, serverNonce);
     const [serverProof, secondaryProof = Buffer.alloc(0)] = this.keys.map((key) => makeProof(key, 'server', both));

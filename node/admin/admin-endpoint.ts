@@ -2,8 +2,8 @@
  * The admin service of a process, which stays available while the broker is stopped and restarted. It opens when the
  * first broker serves clients or waits for other nodes, and closes when the process exits.
  *
- * It has its own port on 127.0.0.1. Other hosts reach it through the cluster port, which belongs to the links while they
- * run, and otherwise to `reach/standby-port.ts`.
+ * It has its own port on 127.0.0.1. Other hosts reach it through the cluster port. The links to other nodes own that
+ * port while they run. At other times, `reach/standby-port.ts` owns it.
  */
 import type { Socket } from 'node:net';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
@@ -61,7 +61,7 @@ export class AdminEndpoint {
   };
 
   /**
-   * Call it at each start of the broker. Preloads the modules that `open` needs, while the node waits for its disk.
+   * Preloads the modules that `open` needs, while the node waits for its disk. Call it at each start of the broker.
    * @param nodeTls watches the certificate of the TLS port, from `open` until the broker stops
    */
   prepare(nodeTls: NodeTls): void {
@@ -82,7 +82,7 @@ export class AdminEndpoint {
     return this.listener;
   }
 
-  /** Frees `port` for the links. The service moves to a free port if it listens there. */
+  /** Frees `port` for the links to other nodes. The service moves to a free port if it listens there. */
   async makeWay(port: number): Promise<void> {
     await this.closeStandby();
     if (this.listener === null || this.listener.port !== port) return;

@@ -1,6 +1,6 @@
 /**
- * Decides whether a call may reach the admin service. It needs a token, which is obtained with the cookie, or on a
- * listener with TLS the name and password of an administrator:
+ * Decides whether a call may reach the admin service. A call needs a token, which is obtained with the cookie. On a
+ * listener with TLS, the name and password of an administrator are also accepted:
  *
  *   warren-token: TOKEN
  *   authorization: Basic base64(name:password)
@@ -66,7 +66,10 @@ export class AdminGate {
     }
   };
 
-  /** A client with another cookie disconnects when it sees the node's proof, so its failed login is noticed here. */
+  /**
+   * Handles a closed connection. A client with the wrong cookie disconnects when it sees the node's proof, so its
+   * failed login is detected here.
+   */
   onClosed(address: string): void {
     const { auth, log } = this.options;
     if (this.challenged.delete(address) && !auth.hasProved(address)) {

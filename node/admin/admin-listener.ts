@@ -124,7 +124,7 @@ export class AdminListener {
       await encrypted?.server.stop();
       if (temporaryFolder !== null) rmSync(temporaryFolder, { recursive: true, force: true });
       if (!(error instanceof Error)) throw error;
-      throw new StartError(error.message, error); // a fault: cookie, port
+      throw new StartError(error.message, error); // a fault: an unusable cookie or port
     }
   }
 

@@ -35,8 +35,8 @@ const messageBytesMax = 4 * 1024 * 1024;
 const stopTimeoutMs = 2000;
 
 /**
- * Limits for unauthenticated connections. They leave ample room for a client that reconnects with fifty concurrent
- * calls, each of which presents an outdated token and then asks for a challenge.
+ * Limits for unauthenticated connections. They are high enough for a client that reconnects with fifty concurrent
+ * calls. Each of these calls presents an outdated token and then asks for a challenge.
  */
 export const adminStrangers: StrangerBounds = {
   connectionsMax: 64,
@@ -174,7 +174,7 @@ function newServer(definitions: ReadonlyMap<string, AdminMethodDefinition>, cont
   return server;
 }
 
-/** grpc-js wants an object of mutable descriptions. */
+/** Returns the methods in the form that grpc-js expects: an object of mutable descriptions. */
 function serviceDefinition(
   definitions: ReadonlyMap<string, AdminMethodDefinition>,
 ): Record<string, AdminMethodDefinition> {
@@ -193,7 +193,7 @@ async function listen({ host, port, isStrict, strangers }: AdminServerOptions, l
     return await GuardedListener.listen({ ...place, port });
   } catch (error) {
     if (isStrict || port === 0) throw error;
-    // A fault with a fallback: the operator did not configure this port.
+    // A fault. The operator did not configure this port, so any free port will do.
     log.info(`admin port ${port} is taken, using a free one`);
     return GuardedListener.listen({ ...place, port: 0 });
   }

@@ -10,7 +10,7 @@ import type { GlobalParameter, ParameterKey } from './parameters/stored-paramete
 import { summaryLines } from './previews/previewable-methods.ts';
 import type { VhostChanges } from './vhost-operations.ts';
 
-/** The reply to a dry run is one gRPC message, whose size is limited. */
+/** Maximum number of lines in the reply to a dry run. The reply is one gRPC message, whose size is limited. */
 const PREVIEW_LINES_MAX = 1000;
 const DEPRECATED_COLUMNS = ['name', 'deprecation_phase', 'desc', 'doc_url', 'provided_by'];
 

@@ -1,13 +1,13 @@
 /**
- * The audit log: who changed what, from where, by which transport, and with which result. One line with the category
- * `audit` for each change that an operator asked for, also if it was refused.
+ * The audit log: who changed what, from where, by which transport, and with which result. Each change that an operator
+ * requests gets one line with the category `audit`, even if the change is refused.
  *
  * Callers describe the change; passwords, keys and contents must not be part of the description.
  */
 import { hideCredentials } from '../config/secret.ts';
 import type { Log } from '../log.ts';
 
-/** Longer texts are cut: a client chooses names, and a refusal may list a thousand mistakes. */
+/** Longer texts are truncated, because a client chooses names, and a refusal may list a thousand mistakes. */
 const TEXT_CHARS_MAX = 1000;
 
 export interface AuditEntry {
@@ -35,7 +35,9 @@ export class AuditLog {
   }
 }
 
-/** Credentials are hidden first, because they can't be recognised in a URI that was cut. */
+/**
+ * Hides credentials, then truncates the text. The order matters: credentials can't be recognised in a truncated URI.
+ */
 function shown(original: string): string {
   const text = hideCredentials(original);
   return text.length <= TEXT_CHARS_MAX ? text : `${text.slice(0, TEXT_CHARS_MAX)}...`;

@@ -30,7 +30,7 @@ export interface ColumnSet<T> {
   readonly columns: Readonly<Record<string, (row: T) => Cell>>;
 }
 
-/** A queue whose node does not answer has no status. */
+/** The data for one row of the queue list. `status` is null if the queue's node does not answer. */
 export interface QueueRow {
   readonly definition: QueueDefinition;
   readonly queue: Queue | null;
@@ -52,7 +52,7 @@ export interface ExchangeRow {
 const count = (read: (status: QueueStatus) => number) => (row: QueueRow) =>
   row.status === null ? null : read(row.status);
 
-/** A counter since the current leader took over. */
+/** Returns a column for a counter. Counting starts when the current leader takes over. */
 const total = (read: (counters: QueueCounters) => number) => (row: QueueRow) =>
   row.queue === null ? null : read(row.queue.counters);
 
@@ -89,7 +89,7 @@ function pidOf(nodeName: string, { id }: QueueDefinition): string {
   return `<${nodeName}.${id}>`;
 }
 
-/** An idle queue is shown as running, as in rabbitmqctl. */
+/** Returns the column `state`. An idle queue is shown as running, as in rabbitmqctl. */
 function stateOf({ status, replicas, definition }: QueueRow): string {
   if (status === null || status.state === 'down') return 'down';
   const ofReplicas = replicas === null ? null : replicaState(replicas, definition, status.ready + status.unsettled);
@@ -209,7 +209,7 @@ export const bindingColumns: ColumnSet<BindingDefinition> = {
   },
 };
 
-/** Limits the size of a row. The list of bindings has all subscriptions. */
+/** Maximum number of subscriptions in one row. The list of bindings shows all subscriptions. */
 const SUBSCRIPTIONS_LISTED_MAX = 200;
 
 export const connectionColumns: ColumnSet<ConnectionStatus> = {

@@ -8,7 +8,8 @@
  * Before it leaves, the node marks itself as leaving and waits until the controller has moved its replicas. It also
  * waits for nodes that began to leave earlier, so that a majority of the voters is always available.
  *
- * Both have a time limit. A node that could not leave remains a member, and is drained until its next start.
+ * Both procedures have a time limit. A node that could not leave remains a member, and stays drained until its next
+ * start.
  */
 import type { NodeDefinition, QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
@@ -21,9 +22,14 @@ import type { ClusterPeers } from './peers/cluster-operations.ts';
 import type { ReplicaStatusSource } from './replica-rows.ts';
 
 const PAUSE_MS = 200;
-/** Maximum wait for the metadata log to mark the node. There is no majority when the whole cluster stops. */
+/**
+ * Maximum wait for the metadata log to mark the node. The limit is needed because there is no majority when the whole
+ * cluster stops.
+ */
 const AGREEMENT_MS = 2000;
-/** Maximum wait for a node that began to leave earlier and is down. It is either being removed or has failed. */
+/**
+ * Maximum wait for a node that began to leave earlier and is down. Such a node is either being removed or has failed.
+ */
 const LEAVING_MS_MAX = 30_000;
 /** Maximum wait for replicas that make no progress. */
 const STANDSTILL_MS = 30_000;
@@ -79,7 +85,10 @@ export class NodeDrain implements DrainOperations {
     }
   }
 
-  /** Returns the queues that have too few replicas in sync without this node, and a running one that can catch up. */
+  /**
+   * Returns the queues that would have too few replicas in sync without this node, and that have a running replica that
+   * can catch up.
+   */
   private queuesThatNeedThisNode(): readonly QueueDefinition[] {
     const { metadata, nodeId: self } = this.parts;
     const isThere = (nodeId: string): boolean => metadata.view.get('nodes', nodeId)?.isUp !== false;

@@ -105,7 +105,8 @@ export class NodeLoginOperations implements LoginOperations {
 
   private async revokeHere(user: string): Promise<number> {
     const { metadata, access, connections } = this.parts;
-    // Clients reconnect at once, so the password must be gone first. If catching up fails, they are closed anyway.
+    // Wait until this node has applied the removal of the password, because clients reconnect immediately. If that
+    // fails, close the connections anyway.
     await metadata.catchUp()?.catch(() => {});
     access.revoke(user);
     const own = [...connections.all()].filter(({ identity }) => isLoginOf(user, identity));

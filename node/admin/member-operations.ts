@@ -93,7 +93,7 @@ export class NodeMemberOperations implements MemberOperations {
   async delete(vhost: string, name: string, nodeName: string): Promise<void> {
     const queue = this.quorum(vhost, name);
     const nodeId = this.nodeOf(nodeName)?.nodeId;
-    if (nodeId === undefined) return; // it is no member
+    if (nodeId === undefined) return; // the node is not a member
     if (isOnly(queue, nodeId)) throw new AdminRefusal('unavailable', 'last_node');
     await this.changeOne(queue, { nodeId, isMember: false });
   }
@@ -160,7 +160,7 @@ export class NodeMemberOperations implements MemberOperations {
     return outcomes;
   }
 
-  /** Returns null if the queue was deleted meanwhile. */
+  /** Returns the current definition, or null if the queue was deleted meanwhile. */
   private current({ vhost, name, id }: QueueDefinition): QueueDefinition | null {
     const queue = this.metadata.view.get('queues', rowKey(vhost, name));
     return queue?.id === id ? queue : null;
@@ -207,11 +207,11 @@ function isOnly(queue: QueueDefinition, nodeId: string): boolean {
 
 export interface Positions {
   readonly committed: number;
-  /** By node id; null: not known. */
+  /** The end of each member's log, by node id. Null if it is not known. */
   readonly ends: Readonly<Record<string, unknown>>;
 }
 
-/** Returns null if this node does not lead the queue. */
+/** Returns the log positions of the members, or null if this node does not lead the queue. */
 export function positionsOf({ replicas }: Pick<ClusterPeers, 'replicas'>, queue: QueueDefinition): Positions | null {
   const status = replicas.status(queue);
   if (status === null || status.committed === null) return null;

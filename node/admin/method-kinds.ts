@@ -9,12 +9,12 @@ export function question(handle: Handler): AdminMethod {
   return { kind: 'unary', isChange: false, handle };
 }
 
-/** A change is recorded in the audit log. */
+/** Returns a method that changes something. Its calls are recorded in the audit log. */
 export function change(handle: Handler): AdminMethod {
   return { kind: 'unary', isChange: true, handle };
 }
 
-/** An action is a change with an empty reply. */
+/** Like `change`, for a method with an empty reply. */
 export function action(handle: (operations: AdminOperations, request: Fields) => Promise<unknown>): AdminMethod {
   return change(async (operations, request) => {
     await handle(operations, request);

@@ -36,7 +36,7 @@ export class LiveQueueOperations implements QueueOperations {
     return reply.type === 'removed' ? reply.count : 0;
   }
 
-  /** Repeats the call if the leader has moved. */
+  /** Calls the queue, and repeats the call if the leader has moved. */
   private async ask(
     vhost: string,
     name: string,
@@ -71,7 +71,7 @@ function answer(queue: Queue, put: (queue: Queue, sink: QueueReplySink) => void)
   });
 }
 
-/** The queue's error text ends with `in use` or `not empty`. */
+/** Converts the queue's error text to a refusal. The text ends with `in use` or `not empty`. */
 function refusalOf(text: string): AdminRefusal {
   if (text.endsWith('in use')) return new AdminRefusal('in-use', 'Queue is in use');
   if (text.endsWith('not empty')) return new AdminRefusal('not-empty', 'Queue is not empty');

@@ -60,7 +60,7 @@ export function policyValue({ pattern, applyTo, definition, priority }: PolicyDe
   return { pattern, 'apply-to': applyTo, definition: storedJson(definition), priority };
 }
 
-/** Gives a value from the metadata its type. The metadata is stored as JSON, so it contains nothing else. */
+/** Casts a value from the metadata to `PlainValue`. This is safe because the metadata is stored as JSON. */
 export function storedJson(value: unknown): PlainValue {
   return value as PlainValue;
 }

@@ -1,6 +1,6 @@
 /**
  * Operations on replicas: start or cancel their synchronisation, resolve a dispute, and rebalance the leaders. Any node
- * may be asked. It sends the request to all members, and the nodes of the leaders carry it out.
+ * may be asked. That node sends the request to all members, and the nodes that lead the queues carry it out.
  *
  * Texts are rabbitmqctl's and rabbitmq-queues'.
  */

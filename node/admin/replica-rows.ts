@@ -1,12 +1,13 @@
 /**
- * The replicas of a queue as lists show them: their nodes, whether these run, and whether they are in sync. The
- * progress of a synchronisation is known only on the leader's node. The resulting state of the queue is one of:
+ * The replicas of a queue as lists show them: their nodes, whether the nodes are running, and whether the replicas are
+ * in sync. The progress of a synchronisation is known only on the leader's node. The resulting state of the queue is
+ * one of:
  *
  *   minority         too few replicas run: messages are accepted but not confirmed
  *   {syncing, 1234}  a replica is being synchronised, and has about this many messages
  *   unsynchronised   a replica lacks messages, and is down or is not being synchronised
  *
- * Source: rabbitmqctl(8), list_queues; `unsynchronised` is ours.
+ * Source: rabbitmqctl(8), list_queues; `unsynchronised` exists only in Warren.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
@@ -64,7 +65,7 @@ export class ReplicaRows {
   }
 }
 
-/** RabbitMQ calls a queue mirrored if a policy says so, even if there is no other node. */
+/** Returns whether a queue is mirrored. As in RabbitMQ, a policy is enough, even if there is no other node. */
 export function isMirrored(
   { type, owner }: QueueDefinition,
   policy: Readonly<Record<string, unknown>>,
@@ -74,7 +75,10 @@ export function isMirrored(
   return policy['ha-mode'] !== undefined || (replicas !== null && replicas.rows.length > 1);
 }
 
-/** Returns null if the replicas need no attention. @param messages the length of the queue */
+/**
+ * Returns the state that the replicas give the queue, or null if they need no attention.
+ * @param messages the length of the queue
+ */
 export function replicaState(
   { rows, minInSync, isSyncStopped }: QueueReplicas,
   { type }: QueueDefinition,

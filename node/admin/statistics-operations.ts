@@ -22,7 +22,7 @@ export interface CounterStatistics {
   readonly avgRate?: number;
 }
 
-/** By RabbitMQ's names: publish, deliver_get, messages_ready, recv_oct, mem_used. */
+/** Counters by their RabbitMQ names, such as publish, deliver_get, messages_ready, recv_oct, mem_used. */
 export type Counters = Readonly<Record<string, CounterStatistics>>;
 
 /** A history from `ageSeconds` ago until the present, one sample every `incrementSeconds`. */
@@ -60,7 +60,7 @@ export interface ObjectStatisticsResult {
 }
 
 export interface TotalStatistics {
-  /** Empty until there was a message. */
+  /** Empty until the first message has been counted. */
   readonly messageStats: Counters;
   /** messages, messages_ready, messages_unacknowledged. */
   readonly queueTotals: Counters;
@@ -105,6 +105,6 @@ export interface StatisticsOperations {
   reset(node: string | null): Promise<{ readonly silentNodes: readonly string[] }>;
   /** Returns all members in the order in which they joined, including those that are down. */
   nodes(history: History | null): Promise<readonly NodeStatistics[]>;
-  /** Null: the node did not answer. @throws AdminRefusal no-node */
+  /** Returns the memory use of a node, or null if it did not answer. @throws AdminRefusal no-node */
   memory(node: string): Promise<MemoryBreakdown | null>;
 }

@@ -60,7 +60,10 @@ export interface PolicyNames {
 /** Lists whose rows are spread over the nodes. */
 export type SharedKind = 'queues' | 'consumers' | 'connections' | 'channels';
 
-/** Rows of single queues and connections of this node. An unknown column, requested by a later release, is null. */
+/**
+ * Rows of single queues and connections of this node. A node of a later release may request unknown columns; their
+ * cells are null.
+ */
 export interface LocalRows {
   /** @param queue one that this node leads */
   ofQueue(kind: 'queues' | 'consumers', queue: Queue, columns: readonly string[]): Iterable<readonly Cell[]>;
@@ -73,7 +76,7 @@ export interface LocalRows {
 
 /** The local part of the lists of a cluster. */
 export interface LocalTables extends TableOperations, LocalRows {
-  /** The names of the columns of a list. @throws AdminRefusal bad-columns */
+  /** Returns the names of the columns of a list. @throws AdminRefusal bad-columns */
   columnsOf(kind: SharedKind, columns: readonly string[]): readonly string[];
   /** Returns the row of a queue whose leader does not answer. @param nodeName the leader's node, or '' */
   ofDownQueue(definition: QueueDefinition, columns: readonly string[], nodeName: string): Iterable<readonly Cell[]>;
@@ -111,7 +114,7 @@ export class BrokerTableOperations implements LocalTables {
     this.replicas = replicas;
   }
 
-  /** Ignores other nodes: every queue counts as online and local. */
+  /** Lists objects without asking other nodes: every queue counts as online and local. */
   list(kind: TableKind, owner: string, columns: readonly string[], scope: QueueScope): Table {
     switch (kind) {
       case 'queues':
@@ -217,13 +220,13 @@ export class BrokerTableOperations implements LocalTables {
     return [...this.view.rows(kind)].filter((row) => row.user === user);
   }
 
-  /** @param name '': all */
+  /** @param name '' selects all virtual hosts */
   private limitedVhosts(name: string): readonly VhostDefinition[] {
     const vhosts = name === '' ? [...this.view.rows('vhosts')] : [this.vhost(name)];
     return vhosts.filter((vhost) => vhost.maxConnections !== -1 || vhost.maxQueues !== -1);
   }
 
-  /** @param name '': all */
+  /** @param name '' selects all users */
   private limitedUsers(name: string): readonly UserDefinition[] {
     const users = name === '' ? [...this.view.rows('users')] : [listedUser(this.view, name)];
     return users.filter((user) => user.maxConnections !== -1 || user.maxChannels !== -1);
@@ -301,12 +304,15 @@ export function defaultBinding({ vhost, name }: QueueDefinition): BindingDefinit
   return { vhost, source: '', destinationKind: 'queue', destination: name, routingKey: name, arguments: [], user: '' };
 }
 
-/** The list is sent over many turns. It does not include connections that open meanwhile. */
+/**
+ * Returns a copy of the current connections, because the list is sent over many turns. Connections that open meanwhile
+ * are not included.
+ */
 function snapshot(registry: ConnectionRegistry): readonly ClientConnection[] {
   return [...registry.all()];
 }
 
-/** Statuses are made when they are read; channels may open and close meanwhile. */
+/** Yields the status of each channel, created on demand. Channels may open and close meanwhile. */
 function* channelsOf(connection: ClientConnection): Generator<ChannelStatus> {
   for (const channel of [...connection.channels()]) yield channel.status();
 }

@@ -125,7 +125,10 @@ export class MetadataUserOperations implements UserOperations {
     if (reply.type === 'not-found') throw noUser(name);
   }
 
-  /** Like RabbitMQ, accepts a hash of the wrong length. The node then shows a warning that names the user. */
+  /**
+   * Returns the password hash to store. Like RabbitMQ, it accepts a hash of the wrong length. The node then shows a
+   * warning that names the user.
+   */
   private hashOf({ password, passwordHash, hashingAlgorithm }: UserSettings): PasswordHash {
     const configured = this.rules.hashPassword(password);
     if (password !== '')
@@ -159,7 +162,7 @@ export class MetadataUserOperations implements UserOperations {
     }
   }
 
-  /** rabbitmqctl does not quote names in its messages about permissions. */
+  /** Checks that the user and the vhost exist. As in rabbitmqctl, the error messages do not quote the names. */
   private checkUserAndVhost(user: string, vhost: string): void {
     if (this.metadata.view.get('vhosts', vhost) === null) {
       throw new AdminRefusal('no-vhost', `Virtual host ${vhost} does not exist`);

@@ -55,7 +55,7 @@ export class MetadataVhostOperations implements VhostOperations {
     await this.update(name, vhostLimits(parseVhostLimits(json)));
   }
 
-  /** An unknown virtual host gets the same error as one without limits. */
+  /** Removes all limits. An unknown virtual host gets the same error as one without limits. */
   async clearLimits(name: string): Promise<void> {
     const vhost = this.metadata.view.get('vhosts', name);
     if (vhost === null || Object.keys(namedVhostLimits(vhost)).length === 0) {
@@ -69,7 +69,10 @@ export class MetadataVhostOperations implements VhostOperations {
     if (reply.type === 'not-found') throw noVhost(name);
   }
 
-  /** Creates the virtual host and its defaults atomically. Retries if another request creates one of them first. */
+  /**
+   * Creates the virtual host and its defaults atomically. Retries if another request creates the virtual host or one of
+   * its defaults first.
+   */
   private async create(command: Command): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const commands = this.defaults?.expander(this.metadata.view)(command) ?? [command];

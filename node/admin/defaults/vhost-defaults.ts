@@ -24,7 +24,8 @@ export class VhostDefaults {
   }
 
   /**
-   * Returns a function for the commands of one batch. It returns each command, followed by its defaults.
+   * Returns a function that expands the commands of one batch. For each command, it returns the command and the
+   * commands for its defaults.
    *
    * @param view null before the cluster is created
    */
@@ -51,7 +52,10 @@ export class VhostDefaults {
     };
   }
 
-  /** An existing virtual host keeps its limits. Otherwise, a second import of the same file would remove the defaults. */
+  /**
+   * Returns the virtual host with its limits. An existing virtual host keeps its limits. Otherwise, a second import of
+   * the same file would remove the defaults.
+   */
   private withLimits(vhost: VhostDefinition, existing: VhostDefinition | null): VhostDefinition {
     const [rule] = matching(this.rules.limits, vhost.name);
     if (rule === undefined || vhost.maxConnections !== -1 || vhost.maxQueues !== -1) return vhost;

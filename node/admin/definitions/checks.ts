@@ -43,12 +43,15 @@ export function exchangeProblems(exchange: ExchangeDefinition, view: MetadataVie
 
 export function queueProblems(queue: QueueDefinition): Problems {
   const { name } = queue;
-  // Exports contain durable queues that the server has named.
+  // Accept names that the server has generated, because exports contain such durable queues.
   const reserved = name.startsWith('amq.gen-') ? null : refusalOf(() => checkNotReserved('queue', name));
   return [lengthProblem('name', name), reserved, ...argumentProblems(queue)];
 }
 
-/** A declaration reports only the first invalid argument. To find the others, each one is also checked alone. */
+/**
+ * Returns the problems of a queue's arguments. Each argument is also checked alone, because a declaration reports only
+ * the first invalid one.
+ */
 function argumentProblems(queue: QueueDefinition): Problems {
   const check = (table: QueueDefinition['arguments']) =>
     refusalOf(() => checkQueueArguments(queue.name, queue.vhost, queue.type, queue, table));
@@ -68,8 +71,8 @@ export function bindingProblems(binding: BindingDefinition, sourceType: string):
 }
 
 /**
- * Checks an object that an import replaces. It is accepted if it equals the stored object, which an earlier release may
- * have allowed.
+ * Checks an object that an import replaces. An object that equals the stored one is always accepted, because an earlier
+ * release may have allowed it.
  */
 export function settingProblems(command: Command, view: MetadataView): Problems {
   switch (command.type) {
@@ -102,13 +105,13 @@ export function settingProblems(command: Command, view: MetadataView): Problems 
   }
 }
 
-/** Returns null if the exchanges are equivalent. */
+/** Returns a message about the difference, or null if the exchanges are equivalent. */
 export function exchangeDifference(found: ExchangeDefinition, wanted: ExchangeDefinition): string | null {
   const refusal = refusalOf(() => checkExchangeEquivalent(found, { ...wanted, isPassive: false }));
   return refusal === null ? null : `${DIFFERENT}: ${refusal}`;
 }
 
-/** Returns null if the queues are equivalent. */
+/** Returns a message about the difference, or null if the queues are equivalent. */
 export function queueDifference(found: QueueDefinition, wanted: QueueDefinition): string | null {
   if (found.type !== wanted.type) return `${DIFFERENT}: its type is ${found.type}, not ${wanted.type}`;
   // JSON has fewer types than AMQP, so stored arguments are compared as they would be after an export and an import.

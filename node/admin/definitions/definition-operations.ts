@@ -47,7 +47,8 @@ export interface DefinitionOperations {
   /** Returns RabbitMQ's definitions.json in pieces. The caller should let the event loop run between two pieces. */
   export(options?: ExportOptions): Iterable<string>;
   /**
-   * Imports everything or nothing. Bindings with a missing end and parameters with hidden credentials are skipped.
+   * Imports everything or nothing. Bindings with a missing source or destination, and parameters with hidden
+   * credentials, are skipped.
    *
    * @returns one line for each skipped item, or null if the whole import was skipped as unchanged
    * @throws AdminRefusal bad-definitions with one line for each mistake, unavailable
@@ -120,7 +121,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     return policies.object_count === 0 ? { changes, skipped } : { changes, skipped, policies };
   }
 
-  /** Returns null if the import is skipped as unchanged. */
+  /** Plans an import. Returns null if the import is skipped as unchanged. */
   private *plan(input: DefinitionsInput, options: ImportOptions): Steps<HashedPlan | null> {
     const { vhost = null, skipsUnsupported = false, skipsUnchanged = false, hashAlgorithm = 'sha256' } = options;
     const { view } = this.metadata;
@@ -139,7 +140,10 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     return { ...plan, hash };
   }
 
-  /** Keeps the stored hash if it matches the password, so that importing a file again changes nothing. */
+  /**
+   * Returns the hash of a password. Reuses the stored hash if it matches the password, so that importing a file again
+   * changes nothing.
+   */
   private hashOf(user: string, password: string): PasswordHash {
     const present = this.metadata.view.get('users', user);
     const isSame = present !== null && isPasswordOf(password, present.passwordHash, present.hashingAlgorithm);

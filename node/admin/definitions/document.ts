@@ -3,21 +3,26 @@
  *
  * One call of JSON.parse for a large file would block the event loop and create all its objects at once. A scan
  * therefore cuts the lists of the root object into chunks of whole items, which are parsed one at a time. The rest of
- * the text is the outline, in which each list contains only its number:
+ * the text is called the outline. In the outline, each list is replaced by a list that contains only its index:
  *
  *     {"vhost":"v","queues":[{...},{...},{...}]}   ->   {"vhost":"v","queues":[0]}  and  {...},{...}  and  {...}
  */
 import type { Steps } from './steps.ts';
 import { Lines, type Mark } from './text-position.ts';
 
-/** The code that reads values is recursive. This is also the limit for the tables of AMQP clients. */
+/**
+ * Maximum nesting depth, needed because the code that reads values is recursive. This is also the limit for the tables
+ * of AMQP clients.
+ */
 const NESTING_MAX = 64;
 /** A chunk ends with the first item that reaches this size. Also the number of characters scanned in one step. */
 const CHUNK_CHARS = 16 * 1024;
 /** The maximum number of values in one chunk or in the outline. It limits the time and memory of one JSON.parse. */
 export const VALUES_MAX = 200_000;
 
-/** Matches a string, which may contain `//`, or a comment. One that is not closed reaches to the end of the text. */
+/**
+ * Matches a string, which may contain `//`, or a comment. An unclosed string or comment extends to the end of the text.
+ */
 const STRING_OR_COMMENT = /"[^"\\]*(?:\\[\s\S][^"\\]*)*(?:"|\\?$)|\/\/[^\n]*|\/\*(?:[\s\S]*?\*\/|[\s\S]*)/g;
 const STRING_OR_TRAILING_COMMA = /"[^"\\]*(?:\\[\s\S][^"\\]*)*(?:"|\\?$)|,(?=\s*[\]}])/g;
 
@@ -87,7 +92,7 @@ function* itemPositions(text: string, list: Mark): Generator<string, void> {
   }
 }
 
-/** Stops early at a comment or a trailing comma. */
+/** Scans the text in steps. Stops early at a comment or a trailing comma. */
 function* scanned(text: string): Steps<Scan> {
   const scan = new Scan(text);
   while (scan.position < text.length && !scan.isExtended) {
@@ -97,7 +102,7 @@ function* scanned(text: string): Steps<Scan> {
   return scan;
 }
 
-/** Finds the cuts and checks the limits. JSON.parse checks the syntax. */
+/** Finds the boundaries of the chunks and checks the limits. JSON.parse checks the syntax. */
 class Scan {
   readonly text: string;
   readonly lists: Cuts[] = [];
@@ -186,7 +191,7 @@ class Scan {
 function parseOutline(text: string, lists: readonly Cuts[]): unknown {
   let outline = '';
   let from = 0;
-  /** From position `at` of the outline on, the position in the text is higher by `shift`. */
+  /** Maps positions in the outline to the text: from position `at` on, add `shift`. */
   const shifts: { at: number; shift: number }[] = [];
   for (const [index, cuts] of lists.entries()) {
     outline += text.slice(from, cuts[0]! + 1) + index;
@@ -228,7 +233,10 @@ function parse(text: string, json: string, positionInText: (position: number) =>
   }
 }
 
-/** V8 reports no position for an unexpected token. A binary search finds the longest prefix without that error. */
+/**
+ * Returns the position of an unexpected token, which V8 does not report. A binary search finds the longest prefix
+ * without that error.
+ */
 function unexpectedTokenAt(json: string): number {
   let [good, bad] = [0, json.length + 1];
   while (bad - good > 1) {

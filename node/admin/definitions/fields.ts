@@ -44,7 +44,7 @@ export class FieldReader {
     return value;
   }
 
-  /** Old exports have a comma-separated text, and new ones a list. */
+  /** Reads tags. Old exports have a comma-separated text, and new exports have a list. */
   tags(value: unknown): readonly string[] {
     if (value === undefined || value === null || value === '') return [];
     if (typeof value === 'string') return value.split(/[, ]+/).filter((tag) => tag !== '');

@@ -30,7 +30,9 @@ import {
 import { type DefinitionItem, mistakeAt, type ReadDefinitions } from './reader.ts';
 import type { Steps } from './steps.ts';
 
-/** Size of a refusal, enough for about 200 mistakes. gRPC sends it percent-encoded in headers of at most 64 KiB. */
+/**
+ * Maximum size of a refusal, enough for about 200 mistakes. gRPC sends it percent-encoded in headers of at most 64 KiB.
+ */
 const REFUSAL_BYTES_MAX = 48_000;
 const LINE_CHARS_MAX = 1500;
 const SKIP_ADVICE =
@@ -102,7 +104,8 @@ class Planner {
   private addQueue(item: DefinitionItem, command: Extract<Command, { type: 'declare-queue' }>): void {
     const key = rowKey(command.queue.vhost, command.queue.name);
     const found = this.queues.get(key) ?? this.view.get('queues', key);
-    // An existing classic queue may be older than the default type.
+    // The default type does not apply to an existing classic queue, which may have been created before the default was
+    // set.
     const queue = item.hasType || found?.type === 'classic' ? command.queue : this.withDefaultType(command.queue);
     const difference = found === null ? null : queueDifference(found, queue);
     if (found !== null && difference === null) return;
@@ -116,7 +119,10 @@ class Planner {
     return { ...queue, type, arguments: [...queue.arguments, ['x-queue-type', { t: 'S', v: type }]] };
   }
 
-  /** RabbitMQ exports the bindings of internal exchanges without the exchanges, so a missing end is no error. */
+  /**
+   * Adds a binding to the plan. A missing source or destination is not an error, because RabbitMQ exports the bindings
+   * of internal exchanges without the exchanges.
+   */
   private addBinding(item: DefinitionItem, binding: BindingDefinition): void {
     if (this.view.get('bindings', bindingKey(binding)) !== null) return;
     const { vhost, source, destination, destinationKind } = binding;
@@ -131,7 +137,7 @@ class Planner {
     else this.accept(item, bindingProblems(binding, sourceType));
   }
 
-  /** Returns null if the exchange will not exist after the import. */
+  /** Returns the type of an exchange, or null if the exchange will not exist after the import. */
   private exchangeType(vhost: string, name: string): string | null {
     const key = rowKey(vhost, name);
     const declared = this.exchanges.get(key) ?? this.view.get('exchanges', key);

@@ -12,7 +12,7 @@ import { reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionItem, mistakeAt } from './reader.ts';
 import type { Steps } from './steps.ts';
 
-/** Contains no values of fields, because they may be secret. */
+/** One change of an import. It omits the values of fields, because they may be secret. */
 export type DefinitionChange = {
   readonly action: 'create' | 'update';
   /** queue, exchange, binding, user, vhost, permission, topic_permission, policy, operator_policy, parameter or cluster. */

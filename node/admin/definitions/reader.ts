@@ -27,9 +27,9 @@ export type DefinitionsInput = string | readonly DefinitionsFile[];
 
 export interface DefinitionItem {
   readonly command: Command;
-  /** `queues[3] 'orders' in vhost '/'`. */
+  /** Identifies the item in messages, for example `queues[3] 'orders' in vhost '/'`. */
   readonly place: string;
-  /** `line 3, column 14`, after the name of the file if it has one. */
+  /** For example `line 3, column 14`. The name of the file comes first, if the file has one. */
   readonly position: string;
   /** False for a queue that gets the default type of its virtual host. */
   readonly hasType: boolean;
@@ -44,7 +44,7 @@ export interface ReadDefinitions {
   readonly names: Readonly<Record<'vhosts' | 'users', ReadonlySet<unknown>>>;
 }
 
-/** A document with the text that precedes the messages about it. */
+/** A document and the prefix for messages about it. */
 type NamedDocument = DefinitionsDocument & { readonly prefix: string };
 
 /** Reading stops after this number of mistakes. */
@@ -113,7 +113,7 @@ class DefinitionsReader implements ReadDefinitions {
   private readonly fields = new FieldReader((text) => this.mistake(text));
   /** Values of the `vhost-limits` parameters. Some exports have the limits of a virtual host only there. */
   private readonly limitsByVhost = new Map<unknown, unknown>();
-  /** The root of the document, and the item, that are being read. */
+  /** The root of the document that is being read. `current` describes the item that is being read. */
   private root: Json = {};
   private current = { place: '', position: '', hasType: true };
 
@@ -223,7 +223,7 @@ class DefinitionsReader implements ReadDefinitions {
     };
   }
 
-  /** A hash, as in exports, or the password itself; a user without either cannot log in with a password. */
+  /** Reads a user's password hash, or hashes a plain password. A user with neither cannot log in with a password. */
   private passwordHash(json: Json, user: string): PasswordHash {
     const passwordHash = this.fields.text(json, 'password_hash', '');
     const password = this.fields.text(json, 'password', '');
@@ -269,7 +269,7 @@ class DefinitionsReader implements ReadDefinitions {
   private globalParameter(json: Json): Command | null {
     const name = this.fields.text(json, 'name');
     const value = parameterValue(json, this.root);
-    if (name === HASH_PARAMETER) return null; // describes an import into the exporting cluster
+    if (name === HASH_PARAMETER) return null; // this hash belongs to the exporting cluster
     if (name === CLUSTER_NAME && typeof value === 'string') return { type: 'set-cluster-name', name: value };
     return { type: 'put-parameter', parameter: { component: '', vhost: '', name, value } };
   }
@@ -380,7 +380,7 @@ class DefinitionsReader implements ReadDefinitions {
     return this.fields.text({ vhost: this.givenVhost(json) }, 'vhost');
   }
 
-  /** A file may name the virtual host once, instead of in each item. */
+  /** Returns the virtual host of an item. A file may name the virtual host once, instead of in each item. */
   private givenVhost(json: Json): unknown {
     return this.target ?? json['vhost'] ?? this.root['vhost'];
   }

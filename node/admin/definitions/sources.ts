@@ -24,7 +24,10 @@ export function sourceOf(config: NodeConfig): DefinitionsSource | null {
   return path === null ? null : { name: path, read: () => readPath(path) };
 }
 
-/** Follows symbolic links and ignores hidden entries, because Kubernetes mounts a ConfigMap with both. */
+/**
+ * Reads a file, or the files of a folder. Follows symbolic links and ignores hidden entries, because Kubernetes mounts
+ * a ConfigMap with both.
+ */
 async function readPath(path: string): Promise<readonly DefinitionsFile[]> {
   if (!(await stat(path)).isDirectory()) return [{ name: null, text: fileText(await readFile(path)) }];
   const files: DefinitionsFile[] = [];

@@ -1,6 +1,6 @@
 /**
  * Runs long computations that are written as generators, either at once or in slices. Each `yield` is a point at which
- * they may be paused. Code without synchronous callers uses `Slices` directly.
+ * they may be paused. Code that never has to run synchronously uses `Slices` directly.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Slices } from '../objects/slices.ts';

@@ -26,7 +26,7 @@ export interface InspectionParts {
 
 export interface NodeReplication extends ReplicaCounts {
   readonly name: string;
-  /** Committed log entries that the node's replicas lack. Null if a leader does not know. */
+  /** Committed log entries that the node's replicas lack. Null if a leader does not know a replica's position. */
   readonly entriesBehind: number | null;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Keeps the latest lines of a node's log in memory, without secrets, so that operators can read them remotely.
  *
- * Warnings and errors have their own ring: clients that connect all the time must not evict them.
+ * Warnings and errors have their own ring buffer, so that frequent lines about connections do not evict them.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -11,12 +11,12 @@ import { type Log, type LogFields, plainText } from '../../log.ts';
 export const LINE_LEVELS = ['debug', 'info', 'warning', 'error'] as const;
 export type LineLevel = (typeof LINE_LEVELS)[number];
 
-/** Lines in each ring, and in one answer. */
+/** Maximum number of lines in each ring buffer, and in one answer. */
 export const LINES_MAX = 500;
 export const LINE_LENGTH_MAX = 2000;
 
 export interface LogLine {
-  /** Counts the lines since the process started. */
+  /** The number of this line, counted from the start of the process. */
   readonly id: number;
   /** Unix ms. */
   readonly timestamp: number;

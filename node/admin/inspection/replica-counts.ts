@@ -11,7 +11,7 @@ export interface ReplicaCounts {
   followers: number;
   /** Followers that may lack confirmed messages. */
   outOfSync: number;
-  /** The first of their queues. */
+  /** The first few queues of those followers. */
   readonly outOfSyncQueues: Pick<QueueDefinition, 'vhost' | 'name'>[];
 }
 
@@ -39,8 +39,8 @@ export async function countReplicas(
 }
 
 /**
- * Returns, by node id, the committed log entries that replicas lack in the queues that `leader` leads. Null if the
- * position of one of the node's replicas is unknown.
+ * Returns how many committed log entries the replicas of each node lack, by node id. Only the queues that `leader`
+ * leads are counted. The value is null if the position of one of the node's replicas is unknown.
  */
 export async function entriesBehind(
   queues: readonly QueueDefinition[],

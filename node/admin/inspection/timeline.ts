@@ -8,16 +8,16 @@ import type { AlarmListener } from '../../broker/front-end.ts';
 
 /** Maximum number of alarm events, and of other events. */
 export const EVENTS_MAX = 500;
-/** Maximum number of queue ids in all events but the latest: several failovers of 10,000 queues. */
+/** Maximum number of queue ids in all events except the latest. It is enough for several failovers of 10,000 queues. */
 export const QUEUE_IDS_MAX = 50_000;
-/** Leaders that move to one node within this time are one event. */
+/** Leaderships that move to the same node within this time are merged into one event. */
 const MERGE_MS = 5000;
 
 /** `timestamp` is in Unix ms. */
 export type TimelineEvent = { readonly timestamp: number; readonly node: string } & (
   | { readonly type: 'alarm_set' | 'alarm_cleared'; readonly resource: string }
   | { readonly type: 'node_down' | 'node_up' }
-  /** `node` became the leader of this number of queues. */
+  /** `node` became the leader of `queues` queues. */
   | { readonly type: 'leader_changed'; readonly queues: number }
 );
 

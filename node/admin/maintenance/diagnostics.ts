@@ -10,7 +10,10 @@ import { AdminRefusal, noVhost } from '../operations.ts';
 import { criticalQueues } from './critical-queues.ts';
 import { EventTail } from './event-tail.ts';
 
-/** A part of `MetadataDriver`. Naming that class would make the published types depend on the raft library. */
+/**
+ * The part of `MetadataDriver` that is needed here. Naming that class would make the published types depend on the raft
+ * library.
+ */
 export interface MetadataProgress {
   readonly appliedIndex: number;
   readonly status: {

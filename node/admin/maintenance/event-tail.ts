@@ -4,7 +4,7 @@ import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { BrokerEvent } from '../../events/event.ts';
 import type { EventObserver } from '../../events/event-exchange.ts';
 
-/** Total length of the kept events. They fit into one gRPC message. */
+/** Maximum total length of the kept events, chosen so that they fit into one gRPC message. */
 const CHARACTERS_MAX = 250_000;
 /** Recording ends this long after the last read. */
 const IDLE_MS = 10_000;
@@ -14,7 +14,7 @@ export interface EventPage {
   readonly events: readonly string[];
   /** The cursor for the next read. */
   readonly cursor: number;
-  /** Events that were dropped before this reader came for them. */
+  /** The number of events that were dropped before this reader fetched them. */
   readonly lostCount: number;
 }
 
@@ -29,7 +29,7 @@ export class EventTail {
     this.observe = observe;
   }
 
-  /** @param cursor 0 starts at the present */
+  /** Returns the events after `cursor`. A cursor of 0 skips all earlier events. */
   read(cursor: number): EventPage {
     if (this.idle === null) this.observe((event, nowMs) => this.add(event, nowMs));
     this.idle = this.idle?.refresh() ?? setTimeout(() => this.stop(), IDLE_MS).unref();

@@ -1,4 +1,4 @@
-/** Describes this process and its machine, without secrets. With `--offline`, warrenctl describes its own. */
+/** Describes this process and its machine, without secrets. With `--offline`, warrenctl describes its own process. */
 import { getDefaultResultOrder, getServers } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
@@ -37,7 +37,10 @@ export async function resolveHost(host: string, isIpv6: boolean): Promise<readon
   }
 }
 
-/** Arguments for Erlang are hidden as a whole, because they often contain the cookie or a password. */
+/**
+ * Formats an environment variable. Arguments for Erlang are hidden completely, because they often contain the cookie or
+ * a password.
+ */
 function variableLine(name: string): string {
   const isSecret = isSecretName(name.toLowerCase()) || name.endsWith('_ARGS');
   return `${name}=${isSecret ? HIDDEN : hideUrlSecrets(process.env[name] ?? '')}`;

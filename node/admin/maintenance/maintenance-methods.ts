@@ -4,7 +4,7 @@ import { flagOf, numberOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
 import { action, change, question } from '../method-kinds.ts';
 
-/** A reply is one gRPC message, whose size is limited. */
+/** Maximum number of queues named in a reply. The reply is one gRPC message, whose size is limited. */
 const QUEUES_NAMED_MAX = 1000;
 
 export const maintenanceMethods: Readonly<Record<string, AdminMethod>> = {

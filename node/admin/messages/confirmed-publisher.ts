@@ -6,7 +6,7 @@ export class ConfirmedPublisher implements PublisherSink {
   readonly publisher: Publisher;
   private readonly pending = new Map<number, (result: PublishResult) => void>();
   private lastToken = 0;
-  /** Resolved while no queue applies back-pressure. */
+  /** This promise is resolved whenever no queue applies back-pressure. */
   whenOpen = Promise.resolve();
   private open: (() => void) | null = null;
 
@@ -18,7 +18,7 @@ export class ConfirmedPublisher implements PublisherSink {
     return this.open === null;
   }
 
-  /** Never resolves with `pending`. */
+  /** Publishes a message and resolves with its final result, never with `pending`. */
   publish(route: Route, message: Message): Promise<PublishResult> {
     const token = ++this.lastToken;
     const result = this.publisher.publish(route, message, token);

@@ -54,7 +54,10 @@ export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): R
   };
 }
 
-/** Returns null if the bytes are not UTF-8. The last character of a truncated body may be incomplete. */
+/**
+ * Returns the body as text, or null if the bytes are not UTF-8. The last character of a truncated body may be
+ * incomplete.
+ */
 function textOf(body: Buffer, isTruncated: boolean): string | null {
   if (isUtf8(body)) return body.toString();
   const lastStart = body.findLastIndex((byte) => (byte & 0xc0) !== 0x80);

@@ -10,7 +10,7 @@ import { Slices } from '../objects/slices.ts';
 import type { TakenMessage, TakenMessages } from './message-operations.ts';
 import { ANSWER_MS, type MemoryBudget, RETRY_MS, unavailable, within } from './waiting.ts';
 
-/** A request ends with the message that reaches one of these limits. */
+/** Limits of one request. The message that reaches a limit is the last one. */
 export const GET_COUNT_MAX = 10_000;
 export const GET_BYTES_MAX = 16 * 1024 * 1024;
 /** Time for the client to read the response. Then the messages are requeued. */

@@ -19,7 +19,9 @@ import { ANSWER_MS, RETRY_MS, within } from './waiting.ts';
 export const SLICE_COUNT_MAX = 512;
 /** Largest part of a body in one answer. */
 export const CHUNK_BYTES = 1024 * 1024;
-/** Large messages that stay in memory between two chunks, so that they are read from disk only once. */
+/**
+ * Maximum number of large messages that stay in memory between two chunks, so that they are read from disk only once.
+ */
 const CACHED_COUNT_MAX = 2;
 const CACHED_MS = 5000;
 
@@ -130,7 +132,7 @@ async function remove(queue: LocalQueue, ids: readonly string[]): Promise<Leader
   const stored = new Promise<QueueReply>((resolve) => {
     queue.barrier({ onQueueReply: (_queue, _token, reply) => resolve(reply) }, 0);
   });
-  // A queue that loses its leadership does not answer.
+  // Limit the wait, because a queue that loses its leadership does not answer.
   for (let waitedMs = 0; waitedMs < ANSWER_MS && !queue.isDeleted; waitedMs += RETRY_MS) {
     const reply = await within(RETRY_MS, stored);
     if (reply !== null) return reply.type === 'stored' ? { count: ids.length - left.size } : null;

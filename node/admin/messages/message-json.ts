@@ -7,7 +7,7 @@ import type { Slices } from '../objects/slices.ts';
 import { bodyRange, type PayloadEncoding, propertiesJson } from './content.ts';
 import type { TakenMessage } from './message-operations.ts';
 
-/** A multiple of 3, so that the pieces of base64 can be joined. */
+/** Size of one piece. It is a multiple of 3, so that the pieces of base64 can be joined. */
 export const PIECE_BYTES = 96 * 1024;
 
 export type MessageFields = Readonly<Record<string, PlainValue>>;
@@ -61,7 +61,10 @@ export async function* messageJsonPieces(
   yield '"}';
 }
 
-/** Returns the first `bytes` of the body as text or base64, in at least one piece. @throws TypeError if it is no text */
+/**
+ * Returns the first `bytes` of the body as text or base64, in at least one piece.
+ * @throws TypeError if it is not text
+ */
 function* payloadPieces(message: Message, bytes: number, isText: boolean): Generator<string> {
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
   for (let start = 0; start === 0 || start < bytes; start += PIECE_BYTES) {

@@ -50,13 +50,13 @@ export interface TakenMessages {
   finish(outcome: 'accept' | 'requeue' | 'reject'): Promise<boolean>;
 }
 
-/** Selects the messages that meet all conditions. Null is no condition. */
+/** Selects the messages that meet all conditions. A condition that is null is ignored. */
 export interface Selection {
-  /** From a peek. */
+  /** Message ids, as returned by a peek. */
   readonly ids: readonly string[] | null;
   readonly exchange: string | null;
   readonly routingKey: string | null;
-  /** Values are compared as text. Null only requires the header to exist. */
+  /** Values are compared as text. If the value is null, the header only has to exist. */
   readonly headers: readonly (readonly [name: string, value: string | null])[];
   /** Text that the body contains, in UTF-8. */
   readonly bodyText: string | null;
@@ -73,7 +73,7 @@ export function headerCondition(text: string): Selection['headers'][number] {
 export interface PeekRequest {
   readonly queue: string;
   readonly selection: Selection;
-  /** Selected messages to skip. Ignored with a cursor. */
+  /** The number of selected messages to skip. Ignored with a cursor. */
   readonly offset: number;
   /** `next` of the previous page. */
   readonly cursor: string | null;
@@ -94,7 +94,7 @@ export interface PeekedMessage {
   readonly routingKey: string;
   readonly isRedelivered: boolean;
   readonly deliveryCount: number;
-  /** By its delivery mode, or because a quorum queue stores it. */
+  /** True if the delivery mode is persistent, or if the message is in a quorum queue. */
   readonly isPersistent: boolean;
   readonly arrivedAtMs: number;
   readonly propertiesBase64: string;
@@ -139,9 +139,9 @@ export interface TransferStatus {
   readonly reason: string;
   readonly examined: number;
   readonly matched: number;
-  /** Matched, but left in the source because no queue would receive them. */
+  /** The number of messages that matched, but were left in the source because no queue would receive them. */
   readonly unroutable: number;
-  /** Confirmed by the target. */
+  /** The number of copies that the target has confirmed. */
   readonly published: number;
   readonly removed: number;
 }

@@ -35,7 +35,7 @@ import { TransferTarget } from './transfer-target.ts';
 import { checkNoRival, Transfers } from './transfers.ts';
 import { MemoryBudget, unavailable, within } from './waiting.ts';
 
-/** Limit for all unconfirmed publishes of this node, and the same limit for all unfinished gets. */
+/** Maximum total size of this node's unconfirmed publishes. Unfinished gets have a separate limit of the same size. */
 export const IN_FLIGHT_BYTES_MAX = 64 * 1024 * 1024;
 export const PEEKS_MAX = 32;
 /** How long a request, or the stop of the node, waits for a transfer to end. */
@@ -146,7 +146,7 @@ export class MessageService implements MessageOperations {
     throw new Refusal('not-found', `no running node has a transfer '${id}' in vhost '${actor.vhost}'`);
   }
 
-  /** Answers a question of this node or another one. Null if it cannot be answered here. */
+  /** Answers a question of this node or another one. Returns null if the question cannot be answered here. */
   async answer(report: Report): Promise<object | null> {
     const asked = report as NodeQuestion; // made by `ask`
     if (this.isStopped) return null;
@@ -173,7 +173,7 @@ export class MessageService implements MessageOperations {
     }
   }
 
-  /** The session owns no channels and no exclusive queues, so it need not be closed. */
+  /** Opens a session for the actor. The session owns no channels and no exclusive queues, so it need not be closed. */
   private sessionOf({ user, vhost }: Actor): Promise<Session> {
     const { broker } = this.parts;
     const { name, tags, rights } = user ?? OPERATOR;

@@ -11,7 +11,7 @@ import { checkSelection } from './selection.ts';
 import { HEAD, type SourceQueue } from './source-queue.ts';
 
 const PAGE_COUNT_MAX = 1000;
-/** A page ends with the slice that reaches this size or this time. */
+/** Limits of a page. The slice of the queue that reaches this size or this time is the last one in the page. */
 const PAGE_BYTES_MAX = 1024 * 1024;
 const PAGE_MS_MAX = 2000;
 

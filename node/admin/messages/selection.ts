@@ -16,7 +16,10 @@ const TEXT_CHARS_MAX = 255;
 /** Bytes of a body that are searched in one turn of the event loop. */
 export const SEARCH_BYTES = 256 * 1024;
 
-/** The time of arrival keeps an id from matching a message of a later queue with the same name. */
+/**
+ * Returns the id of a message. It includes the time of arrival, which prevents it from matching a message of a later
+ * queue with the same name.
+ */
 export function idOf({ lane, position, epoch, arrivedAtMs }: QueuedMessage): string {
   return `${lane}-${position}-${epoch}-${Math.floor(arrivedAtMs).toString(36)}`;
 }

@@ -71,7 +71,7 @@ export class TransferTarget {
   async publish({ route, message }: Copy): Promise<boolean> {
     const current = this.currentRoute(route);
     if (current === null || (await this.confirmed.publish(current, message)) !== PublishResult.accepted) return false;
-    // A queue also confirms its pending messages when it is deleted.
+    // Check the route again, because a queue also confirms its pending messages when it is deleted.
     const after = this.currentRoute(current);
     return after === current || (after !== null && this.confirmed.publisher.wouldRoute(after, message));
   }
@@ -88,7 +88,7 @@ export class TransferTarget {
     this.confirmed.publisher.close();
   }
 
-  /** Consumers trust `user_id`, so a user must not republish messages that carry another user's id. */
+  /** Refuses a message that carries the id of another user, because consumers trust `user_id`. */
   private checkUserId({ userId }: Properties): void {
     const { user, tags } = this.session.identity;
     if (userId === null || userId === user || tags.includes('impersonator') || tags.includes('administrator')) return;

@@ -4,7 +4,8 @@
  *   read a slice of the source -> publish the copies -> wait for their confirms -> remove the confirmed originals
  *
  * An original stays ready until its copy is confirmed. A crash at any step can therefore duplicate one batch, but
- * cannot lose a message. Messages that arrive after the start are left alone, so a cycle of queues ends.
+ * cannot lose a message. Messages that arrive after the start are left alone, so a transfer ends even if the copies are
+ * routed back to the source.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { whenDecided } from '../../access/access.ts';

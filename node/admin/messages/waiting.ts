@@ -22,7 +22,10 @@ export function unavailable(reason: string): Refusal {
   return new Refusal('unavailable', reason);
 }
 
-/** Counts the bytes of messages that requests keep in memory. The last message that is admitted may exceed the limit. */
+/**
+ * Counts the bytes of messages that requests keep in memory. The last admitted message may take the total above the
+ * limit.
+ */
 export class MemoryBudget {
   bytes = 0;
   private readonly bytesMax: number;

@@ -95,7 +95,7 @@ export class ClusterSurvey {
     return found;
   }
 
-  /** Returns null if this node does not lead the queue. */
+  /** Reads the row of a queue locally. Returns null if this node does not lead the queue. */
   private ofLedQueue(
     kind: 'queues' | 'consumers',
     { leader, id }: QueueDefinition,

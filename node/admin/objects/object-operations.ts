@@ -1,6 +1,7 @@
 /**
  * Operations on selected queues, exchanges, bindings, connections, channels and consumers. `TableOperations` lists all
- * objects of a kind; these read only the objects of one page, and change objects with the permissions of a user.
+ * objects of a kind; the operations here read only the objects of one page, and change objects with the permissions of
+ * a user.
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
@@ -37,7 +38,7 @@ export interface ObjectParts {
 
 export class NodeObjectOperations implements ObjectOperations {
   private readonly parts: ObjectParts;
-  /** Kept until a queue changes: sorting 10,000 names costs more than the rest of a page. */
+  /** The sorted queues, cached until a queue changes. Sorting 10,000 names costs more than the rest of a page. */
   private sorted: Promise<readonly QueueDefinition[]> | null = null;
 
   constructor(parts: ObjectParts) {

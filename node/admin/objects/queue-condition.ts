@@ -9,12 +9,12 @@ import type { ConsumerStatus, QueueCounters, QueueStatus } from '../../broker/qu
 import type { QueueRow } from '../columns.ts';
 import { replicaState } from '../replica-rows.ts';
 
-/** A consumer that has kept a delivery for this long is slow. */
+/** A consumer that has left a delivery unacknowledged for this long counts as slow. */
 export const SLOW_MS = 60_000;
-/** Share of a limit from which a queue is nearly full. */
+/** A queue is nearly full when it has reached this fraction of a limit. */
 export const NEARLY_FULL = 0.9;
 
-/** Returns null if the queue has no problem. */
+/** Returns the word for the most serious problem, or null if the queue has no problem. */
 export function conditionOf(row: QueueRow): string | null {
   const { definition, status, replicas, queue } = row;
   if (queueProblem(definition) !== null) return 'invalid';
@@ -32,7 +32,7 @@ export function conditionOf(row: QueueRow): string | null {
   return replicas?.rows.some(({ isInSync }) => !isInSync) ? 'unsynchronised' : null;
 }
 
-/** Returns the share of the nearest length limit that the ready messages use. */
+/** Returns how full the queue is: the largest fraction of a length limit that the ready messages use. */
 function usedShare({ definition, policies }: QueueRow, { ready, readyBytes }: QueueStatus): number {
   const { maxLength, maxBytes } = effectiveSettings(definition, policies.definition);
   return Math.max(maxLength ? ready / maxLength : 0, maxBytes ? readyBytes / maxBytes : 0);

@@ -18,7 +18,7 @@ interface SourcedValue {
 }
 
 export interface SourcedSetting extends SourcedValue {
-  /** The policy key, or the name of an argument that has none. */
+  /** The policy key, or the name of an argument that has no policy key. */
   readonly name: string;
   /** The values of the other sources. */
   readonly overridden: readonly SourcedValue[];

@@ -2,10 +2,13 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
 const SLICE_MS = 2;
-/** Items that are processed between two readings of the clock. */
+/** The number of items that are processed between two readings of the clock. */
 const STEP_COUNT = 250;
 
-/** Returns a wait for `Slices` that resumes one caller per turn, so that many callers do not make the turns long. */
+/**
+ * Returns a wait function for `Slices`. It resumes only one caller per turn of the event loop, so that turns stay short
+ * with many callers.
+ */
 export function takingTurns(): () => Promise<void> {
   let last = Promise.resolve();
   return () => {
@@ -40,7 +43,10 @@ export class Slices {
     }
   }
 
-  /** Returns the parts as one buffer. Filling several megabytes of new memory takes longer than a slice. */
+  /**
+   * Returns the parts as one buffer. It copies in slices, because filling several megabytes of new memory takes longer
+   * than a slice.
+   */
   async concat(parts: readonly Buffer[]): Promise<Buffer> {
     const whole = Buffer.allocUnsafe(parts.reduce((bytes, part) => bytes + part.length, 0));
     let at = 0;

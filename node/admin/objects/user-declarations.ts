@@ -69,7 +69,9 @@ export class UserDeclarations {
     return this.inSession((session) => session.unbind(binding));
   }
 
-  /** The session owns no channels and no exclusive queues, so there is nothing to close. */
+  /**
+   * Runs `act` in a new session. The session owns no channels and no exclusive queues, so there is nothing to close.
+   */
   private inSession<T>(act: (session: Session) => T | Promise<T>, node: NodeDefinition | null = null): Promise<T> {
     const { broker } = this.parts;
     const { name: user, tags, rights } = this.user;

@@ -29,7 +29,10 @@ import {
 
 /** The cluster name is sent to every client in the first frame, which may have only 4096 bytes. */
 const CLUSTER_NAME_BYTES_MAX = 255;
-/** Leaves room for the levels around a value in a definitions file, so that an export can be imported. */
+/**
+ * Maximum nesting depth of a value. It leaves room for the enclosing levels in a definitions file, so that an export
+ * can be imported.
+ */
 const VALUE_DEPTH_MAX = 32;
 
 /** Lists never contain the credentials of URIs. */

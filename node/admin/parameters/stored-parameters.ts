@@ -59,8 +59,8 @@ export function withoutCredentials<T extends GlobalParameter>(parameter: T): T {
 }
 
 /**
- * Returns the stored parameter if `parameter` is the same with hidden credentials, otherwise `parameter`.
- * A client that writes back what it has read then does not replace the credentials with `***`.
+ * Returns the stored parameter if it differs from `parameter` only by the hidden credentials. Otherwise, returns
+ * `parameter`. A client can therefore write back what it has read without replacing the credentials with `***`.
  */
 export function withStoredCredentials(view: MetadataView, parameter: ParameterDefinition): ParameterDefinition {
   const stored = view.get('parameters', rowKey(parameter.component, parameter.vhost, parameter.name));
@@ -78,7 +78,10 @@ function hidden(value: PlainValue): PlainValue {
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, hidden(member)]));
 }
 
-/** An AMQP URI may have the password of a TLS key in its query, and a password with unescaped characters such as `/`. */
+/**
+ * Hides the credentials in a URI. The query of an AMQP URI may contain the password of a TLS key, and the user's
+ * password may contain unescaped characters such as `/`.
+ */
 function hiddenInUri(text: string): string {
   return hideCredentials(
     text.replace(/([?&]password=)[^&]*/gi, `$1${HIDDEN}`).replace(/^(amqps?:\/\/).*@/is, `$1${HIDDEN}@`),

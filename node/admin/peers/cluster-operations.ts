@@ -98,7 +98,10 @@ export class NodeClusterOperations implements ClusterOperations {
   }
 }
 
-/** Returns true if a member is running as seen from the node `self`: it is considered alive, and has a link. */
+/**
+ * Returns true if a member is running as seen from the node `self`: the member is considered alive, and `self` has a
+ * link to it.
+ */
 export function isRunning({ nodeId, isUp }: NodeDefinition, self: string, questions: PeerQuestions | null): boolean {
   return nodeId === self || (isUp !== false && questions?.isLinked(nodeId) === true);
 }

@@ -181,7 +181,7 @@ export class Listing {
     return answer;
   }
 
-  /** Adds a note about a node that did not answer, unless it is already considered dead and has no link. */
+  /** Adds a note about a node that did not answer, unless the node is already considered dead and has no link. */
   private noteSilence(nodeId: string, wasLinked: boolean): void {
     const node = this.view.get('nodes', nodeId);
     if (node === null || (node.isUp === false && !wasLinked)) return;

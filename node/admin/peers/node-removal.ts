@@ -8,10 +8,10 @@ import { Slices } from '../objects/slices.ts';
 import { AdminRefusal, type ClusterOperations } from '../operations.ts';
 
 export interface NodeHoldings {
-  /** Queues that have a copy on the node, and those of them that it leads. */
+  /** The number of queues that have a copy on the node. The next field counts the queues that the node leads. */
   readonly copyCount: number;
   readonly leaderCount: number;
-  /** Queues that could lose messages, because no running disc node is known to have all of them. */
+  /** Queues that could lose messages, because no running disc node is known to have all of their messages. */
   readonly dependent: readonly QueueDefinition[];
 }
 

@@ -1,6 +1,6 @@
 /**
- * Sends the questions of admin operations to other nodes, and answers theirs. Each question or answer is one frame on
- * the link between the nodes. `report-answers.ts` defines the contents.
+ * Sends the questions of admin operations to other nodes, and answers the questions of those nodes. Each question or
+ * answer is one frame on the link between the nodes. `report-answers.ts` defines the contents.
  *
  * A missing link or a time-out yields null instead of an error, because a list without one node is still useful. Until
  * `serve` is called, this node answers every question with null.
@@ -17,7 +17,9 @@ import { decodeReport, encodeReport } from '../../../proto/peer/report-frames.ts
 
 /** Maximum wait for an answer. A healthy node needs milliseconds, and a stalled one is soon considered dead. */
 export const REPORT_TIMEOUT_MS = 5000;
-/** Maximum number of unanswered questions to all nodes. A list has one per node at a time. */
+/**
+ * Maximum number of unanswered questions to all nodes. Each list in progress has at most one open question per node.
+ */
 const QUESTIONS_MAX = 1000;
 
 /** A question or an answer: a JSON object. */
@@ -54,7 +56,7 @@ export class PeerQuestions implements PeerListener {
     this.answerer = answerer;
   }
 
-  /** Sets the answerer for questions whose field `about` is `subject`. A part may call it after `serve`. */
+  /** Sets the answerer for questions whose field `about` is `subject`. It may be called after `serve`. */
   serveAbout(subject: string, answerer: ReportAnswerer): void {
     this.answerersBySubject.set(subject, answerer);
   }
@@ -94,7 +96,7 @@ export class PeerQuestions implements PeerListener {
     else send(answer);
   }
 
-  /** Sends an answer. It is null for a question of a later release, or one that arrives before `serve`. */
+  /** Sends an answer. The answer is null if the question comes from a later release or arrives before `serve`. */
   private answer(nodeId: string, link: number, number: number, answer: string | null): void {
     this.network.send(nodeId, link, PeerChannel.bulk, encodeReport('answer', { number, text: answer ?? 'null' }));
   }

@@ -1,6 +1,6 @@
 /**
- * Previews a change by running the real operation on a copy of the metadata. So a preview has the validation and the
- * errors of the change itself, and cannot reach the metadata log. The node loads this file on first use.
+ * Previews a change by running the real operation on a copy of the metadata. A preview therefore has the same
+ * validation and errors as the change, but cannot write to the metadata log. The node loads this file on first use.
  */
 import { apply } from '../../../cluster/metadata/apply.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';

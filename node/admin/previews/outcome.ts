@@ -10,7 +10,7 @@ const WEIGHTS: Readonly<Record<Effect['severity'], number>> = { problem: 2, warn
 
 export interface Comparison {
   readonly before: MetadataView;
-  /** A copy with the change. Queues and exchanges may be missing in it. */
+  /** A copy of the metadata with the change applied. Queues and exchanges may be missing in it. */
   readonly after: MetadataView;
   readonly survey: ClusterSurvey;
   readonly slices: Slices;
@@ -35,7 +35,7 @@ export function withEffect(objects: readonly PreviewedObject[], code: string): r
   return objects.filter(({ effects }) => effects.some((one) => one.code === code));
 }
 
-/** Returns `2 queues and 1 exchange`. */
+/** Returns a text such as `2 queues and 1 exchange`. */
 export function countedByKind(objects: readonly PreviewedObject[]): string {
   const counts = ['queue', 'exchange'].flatMap((kind) => {
     const { length } = objects.filter((object) => object.kind === kind);

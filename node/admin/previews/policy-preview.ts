@@ -1,6 +1,7 @@
 /**
  * Compares the queues and exchanges of a virtual host before and after a policy is set or deleted. It lists the objects
- * to which the policy applies before or after, and those that match it while another policy wins.
+ * to which the policy applies before or after the change. It also lists objects that match the policy but get another
+ * one with higher precedence.
  */
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
@@ -37,7 +38,7 @@ interface Match extends Omit<PreviewedObject, 'dropped_messages'> {
 /** Returns null for an object that the change does not concern. */
 type Matcher = (subject: PolicySubject) => Match | null;
 
-/** Sentences about all objects that have the effect with this code. */
+/** Summary sentences. Each one describes all objects that have the effect with the given code. */
 const TOTALS: readonly (readonly [Effect['severity'], code: string, (objects: number) => string])[] = [
   ['problem', 'unknown', (n) => `The messages of ${count(n, 'unavailable queue')} cannot be counted, and may be lost.`],
   ['problem', 'expires', (n) => `${count(n, 'queue')} without consumers will expire, possibly immediately.`],

@@ -74,7 +74,10 @@ function lowered(before: number | null, after: number | null): number | null {
   return after !== null && after < (before ?? Infinity) ? after : null;
 }
 
-/** The excess over a limit in bytes is estimated from the average size, because the sizes may be on disk. */
+/**
+ * Returns the effect of the length limits. The excess over a limit in bytes is estimated from the average size, because
+ * the sizes may be on disk.
+ */
 function overflowOf(settings: QueueSettings, contents: Fields): { dropped: number; effects: Effect[] } | null {
   const ready = Number(contents['messages_ready']);
   const bytes = Number(contents['message_bytes_ready']);

@@ -1,6 +1,6 @@
 /**
- * The records by which warrenctl finds the nodes of this machine, in the place of Erlang's epmd. A process writes its
- * record to its data directory, and to a private folder of its user in the temporary directory.
+ * The records by which warrenctl finds the nodes of this machine, instead of Erlang's epmd. A process writes its record
+ * to its data directory, and to a private folder of its user in the temporary directory.
  *
  * A killed process leaves its record behind, and another node may get its port. warrenctl therefore compares
  * `instanceId` with that of the process that answers.
@@ -22,7 +22,7 @@ export interface NodeRecord {
   readonly cookieFile: string;
 }
 
-/** Returns null for an incomplete record. */
+/** Parses a record. Returns null for an incomplete record. */
 export function parseRecord(text: string): NodeRecord | null {
   try {
     const { name, address, instanceId, dataDir, cookieFile } = JSON.parse(text);
@@ -33,7 +33,11 @@ export function parseRecord(text: string): NodeRecord | null {
   }
 }
 
-/** Adds this process to the user's folder, and removes ended processes. Returns the file. @throws Error */
+/**
+ * Adds this process to the user's folder, and removes the records of processes that have ended.
+ * @returns the path of the record
+ * @throws Error
+ */
 export function registerNode(record: NodeRecord): string {
   mkdirSync(userFolder(), { recursive: true, mode: 0o700 });
   for (const pid of registeredPids()) if (!isProcessRunning(pid)) rmSync(fileOf(pid), { force: true });

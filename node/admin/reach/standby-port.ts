@@ -10,11 +10,14 @@ import type { Log } from '../../log.ts';
 import { adminStrangers } from '../admin-server.ts';
 
 export interface StandbyPlace extends PeerListening {
-  /** True if other members dial this port. Only tunnels are then accepted, so that the members see a stopped node. */
+  /**
+   * True if other members dial this port. Only the tunnels of warrenctl are then accepted, so that the members see a
+   * stopped node.
+   */
   readonly isMember: boolean;
 }
 
-/** Returns null, after a warning, if the port cannot be opened. */
+/** Opens the port. Logs a warning and returns null if the port cannot be opened. */
 export async function openStandbyPort(
   { host, port, isMember }: StandbyPlace,
   adopt: (socket: Socket) => void,
