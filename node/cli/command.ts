@@ -67,7 +67,7 @@ export interface CliCommand {
   run(context: CommandContext): Promise<void>;
   /** Runs instead of `run` with `--offline`, or if the node of this machine is down. */
   runOffline?(context: OfflineContext): Promise<void>;
-  /** True if `runOffline` always runs, without a connection being opened for it. */
+  /** True if `runOffline` always runs. No connection to a node is opened. */
   readonly isLocal?: true;
 }
 

@@ -16,7 +16,7 @@ const tokenKey = 'warren-token';
 const refusalKey = 'warren-refusal';
 const messageBytesMax = 64 * 1024 * 1024;
 const CONNECT_MS = 10_000;
-/** The time that must be left for an attempt through a tunnel. */
+/** A connection through a tunnel is attempted only if at least this much time is left. */
 const RETRY_MS_MIN = 50;
 
 export class GrpcLink implements AdminLink {
@@ -138,8 +138,8 @@ export class GrpcLink implements AdminLink {
   }
 
   /**
-   * Connects. A refused connection is final, because nobody listens on this port. `waitForReady` would retry
-   * until its deadline and keep the process running.
+   * Connects. A refused connection is final, because no process listens on this port. `waitForReady` would retry until
+   * its deadline and keep the process running.
    */
   private connect(connectBy: Date): Promise<void> {
     const channel = this.client.getChannel();

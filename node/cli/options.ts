@@ -40,10 +40,10 @@ export class UsageMistake extends Error {
   }
 }
 
-/** Values of an option that is given several times are joined by this. */
+/** The separator that joins the values of a repeated option. */
 export const VALUE_SEPARATOR = '\n';
 
-/** Options of single commands: flag with its value, if any, and name. */
+/** Options that only some commands have. Each entry is the flag (with its value, if any) and the option's name. */
 const ownOptions: readonly (readonly [flags: string, name: string])[] = [
   ['--online', 'online'],
   ['--offline', 'offline'],

@@ -55,7 +55,7 @@ export const world: CliWorld = {
   },
 };
 
-/** @param words without node and script. */
+/** @param words the command-line arguments, without the paths of Node.js and the script */
 export async function main(words: readonly string[]): Promise<void> {
   hideSecretsInTitle('warrenctl', words);
   const code = await runCli(words, world);

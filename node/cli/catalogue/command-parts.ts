@@ -52,7 +52,10 @@ export function countOption({ own }: CliOptions, name: string): number | null {
   throw new UsageMistake(`${flagOfOwnOption(name)} ${value}: expected an integer from 0 to 999999999`);
 }
 
-/** The first choice is the default. Case is ignored. @throws UsageMistake */
+/**
+ * Returns the value of an option that has fixed choices. The first choice is the default. Case is ignored.
+ * @throws UsageMistake
+ */
 export function choiceOption({ own }: CliOptions, name: string, choices: readonly string[]): string {
   const value = String(own[name] ?? choices[0]).toLowerCase();
   if (choices.includes(value)) return value;

@@ -17,7 +17,7 @@ export function withLongFlags(command: string, words: readonly string[]): readon
   const end = words.includes('--') ? words.indexOf('--') : words.length;
   return words.map((word, index) => {
     if (index > end) return word;
-    // Unlike the address of the admin service, the address of listeners has no port.
+    // Here, `--address` with an IP address and no port means the address of listeners, not that of the admin service.
     const address = word === '--address' ? words[index + 1] : /^--address=(.*)/.exec(word)?.[1];
     if (command === 'check_port_connectivity' && isIP(address ?? '') !== 0) return word.replace('--', '--listener-');
     return FLAGS.get(`${command} ${word}`) ?? word;

@@ -1,4 +1,7 @@
-/** Commands of RabbitMQ 3.13 that are about Erlang or about a feature that Warren lacks, and what to use instead. */
+/**
+ * Commands of RabbitMQ 3.13 that are about Erlang or about a feature that Warren lacks, each with advice on what to use
+ * instead.
+ */
 
 export const unavailableCommands: readonly (readonly [names: readonly string[], advice: string])[] = [
   [['eval', 'eval_file', 'exec', 'remote_shell'], 'Warren runs no Erlang code; use the other commands or the HTTP API'],

@@ -239,7 +239,10 @@ async function addUser(context: CommandContext): Promise<void> {
   );
 }
 
-/** Returns an argument, or a line of standard input, which keeps the password out of the shell's history. */
+/**
+ * Returns the password from an argument or from a line of standard input. Standard input keeps the password out of the
+ * shell's history.
+ */
 export async function passwordOf(context: Pick<CommandContext, 'args' | 'world'>, index = 1): Promise<string> {
   const argument = context.args[index];
   if (argument !== undefined) return argument;

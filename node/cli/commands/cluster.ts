@@ -156,7 +156,7 @@ function memberOf(fields: Fields): Member {
   };
 }
 
-/** RabbitMQ's text for a drained node. */
+/** Returns RabbitMQ's text that says whether a node is drained. */
 const maintenanceOf = ({ isDrained }: Member): string => `${isDrained ? '' : 'not '}under maintenance`;
 
 const namesOf = (members: readonly Member[]): readonly string[] => members.map(({ name }) => name);

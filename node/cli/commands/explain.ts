@@ -91,7 +91,7 @@ export const explainCommands = [
 
 async function explain({ link, args, options, print, isJson }: CommandContext): Promise<void> {
   const [kind, ...words] = args;
-  const { method, request } = subjects.get(kind!)!; // `check` has validated it
+  const { method, request } = subjects.get(kind!)!; // `check` has validated the kind
   const reply = await link.call(method, request(words, options));
   const findings = messagesOf(reply, 'findings');
   const summary = textOf(reply, 'summary');
@@ -119,7 +119,7 @@ function linesOf(finding: Fields): readonly string[] {
   return lines.map((line) => tableCell(line));
 }
 
-/** Names the object of a finding of the cluster. */
+/** Returns the prefix that names the object to which a cluster finding refers. */
 function objectPrefix({ object }: Fields): string {
   if (typeof object !== 'object' || object === null) return '';
   const { kind, vhost, name }: Fields = { ...object };
@@ -130,7 +130,11 @@ function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
 
-/** Returns the headers as a JSON object. Numbers, true and false get their type; quotes keep a text. @throws UsageMistake */
+/**
+ * Returns the headers as a JSON object. Numbers, `true` and `false` are converted to their JSON types. A quoted value
+ * stays a string.
+ * @throws UsageMistake
+ */
 function headersJson(given: string | true | undefined): string {
   if (typeof given !== 'string') return '';
   const pairs = given.split(VALUE_SEPARATOR).map((pair) => {

@@ -91,7 +91,7 @@ async function printLimits(
   owner: Readonly<Record<string, string>>,
   none: string,
 ): Promise<void> {
-  // Without a name, the node would list all of them.
+  // Refuse an empty name, because the node would list the limits of all vhosts or users.
   if (Object.values(owner).includes('')) throw new UsageMistake(`${Object.keys(owner)[0]} cannot be empty`);
   let limits = none;
   for await (const page of link.stream(method, { ...owner, columns: ['limits'] })) {

@@ -187,7 +187,7 @@ export async function printList(
     notes.push(...textsOf(page, 'notes'));
   }
   if (isBegun) table.end();
-  // Also with formats for programs, because these read standard output only.
+  // Print the warnings in every output format. Programs read only standard output, so they are not disturbed.
   for (const note of notes) world.writeErr(`Warning: ${note}\n`);
   return count;
 }

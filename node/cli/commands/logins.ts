@@ -1,4 +1,7 @@
-/** warrenctl commands for logins: revoking one, and the counters of attempts, which have RabbitMQ's command names. */
+/**
+ * warrenctl commands for logins: revoking a login, and the counters of login attempts. The commands for the counters
+ * have RabbitMQ's names.
+ */
 import { flagOf, numberOf, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, command } from '../command.ts';
 import { printWhole } from './list.ts';

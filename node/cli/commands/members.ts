@@ -134,7 +134,10 @@ function report({ options, print, table }: CommandContext, reply: Fields): void 
   table.end();
 }
 
-/** A new member counts as soon as it has caught up, so `non_voter` is not supported. */
+/**
+ * Checks the requested membership. `non_voter` is not supported, because a new member counts as a voter as soon as it
+ * has caught up.
+ */
 function checkMembership(options: CliOptions): void {
   choiceOption(options, 'membership', ['promotable', 'voter']);
 }

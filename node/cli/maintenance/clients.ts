@@ -84,7 +84,7 @@ function paceOf(options: CliOptions): { limit: number; delayMs: number } {
   };
 }
 
-/** Lists the connections first, so that a client that reconnects is not closed again. */
+/** Closes the selected connections. It lists them first, so that a client that reconnects is not closed again. */
 async function closeWhere(context: CommandContext, isSelected: (row: Row) => boolean): Promise<void> {
   const { limit, delayMs } = paceOf(context.options);
   const rows = await readRows(context, 'ListConnections', {

@@ -1,4 +1,4 @@
-/** Commands that RabbitMQ 3.13 keeps for old scripts. They change nothing there or here. */
+/** Commands that RabbitMQ 3.13 keeps for old scripts. They have no effect in RabbitMQ or in Warren. */
 import { messagesOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, command, localCommand } from '../command.ts';
 import { pass } from '../commands/health.ts';

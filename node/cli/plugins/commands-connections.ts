@@ -15,7 +15,7 @@ interface ColumnSet {
   readonly renamed: Readonly<Record<string, string>>;
   /** Keys of the column `protocol_details`. Those that name Erlang processes are always empty. */
   readonly details: readonly string[];
-  /** Shown only if they are named, also with `--verbose`. */
+  /** Columns that are shown only if the user names them. Even `--verbose` omits them. */
   readonly onRequest: readonly string[];
   readonly usual: readonly string[];
 }

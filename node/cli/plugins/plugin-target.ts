@@ -1,4 +1,4 @@
-/** What the plugin commands work on: a running node, or the plugins file of a node that is not contacted. */
+/** The target of the plugin commands: a running node, or the plugins file of a node that is not contacted. */
 import { flagOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { type PluginAction, Plugins } from '../../plugins/plugins.ts';
 import type { PluginsFile } from '../../plugins/plugins-file.ts';
@@ -9,7 +9,7 @@ export interface PluginState {
   readonly file: string;
   readonly configured: readonly string[];
   readonly enabled: readonly string[];
-  /** False offline, and while the broker is stopped. */
+  /** False in offline mode, and while the broker is stopped. */
   readonly isRunning: boolean;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Decides whether a pod that ends also leaves the cluster. It does only if its StatefulSet was made smaller.
- * In doubt it stays a member: an unnecessary member can be removed with one command, but a node that leaves
- * by mistake takes its vote and its data with it.
+ * Decides whether a terminating pod also leaves the cluster. It leaves only if its StatefulSet was scaled down. When in
+ * doubt, it stays a member: an unnecessary member can be removed with one command, but if a node leaves by mistake, the
+ * cluster loses its vote and its data.
  *
  * Pure: `stateful-set.ts` provides the number of wanted pods.
  */
@@ -15,7 +15,7 @@ export interface Pod {
 }
 
 export interface Departure {
-  /** True if the node leaves the cluster for good. */
+  /** True if the node leaves the cluster permanently. */
   readonly isLeaving: boolean;
   readonly reason: string;
 }

@@ -33,7 +33,7 @@ export async function connect(options: CliOptions, world: CliWorld): Promise<Con
   }
 }
 
-/** Returns null with `--offline`, and if the node of this machine is down or has never run. */
+/** Connects to the node. Returns null with `--offline`, or if the node of this machine is down or has never run. */
 export async function connectUnlessOffline(options: CliOptions, world: CliWorld): Promise<ConnectedNode | null> {
   if (options.own['offline'] === true) return null;
   try {
@@ -51,8 +51,8 @@ function placeOf(options: CliOptions, world: CliWorld): NodePlace {
   try {
     return findNode(options, world);
   } catch (error) {
-    // Report a missing cookie first. To a user who may not read the data directory, a running node would seem to be
-    // down.
+    // Report a missing cookie first. Otherwise, a user who may not read the data directory would be told that a running
+    // node is down.
     if (error instanceof LinkFault) findCookie(options, world, null);
     throw error;
   }

@@ -1,10 +1,11 @@
 /**
- * Decides where warrenctl connects, with which cookie, and who must answer there. The first rule that applies wins:
+ * Decides where warrenctl connects, with which cookie, and which node must answer there. The first rule that applies
+ * wins:
  *
  *   1. --address, or a port in --node
  *   2. the node of the data directory, unless another name is given; if it is down, nothing else is tried
  *   3. a running node of this user with the given name or data directory
- *   4. the default port, on the host in the name; not if only --data-dir is given
+ *   4. the default port, on the host in the name, unless only --data-dir is given
  */
 import { resolve } from 'node:path';
 import { addressText, parsePeerAddress, USUAL_PEER_PORT } from '../../../cluster/drivers/peer/address.ts';
@@ -66,7 +67,7 @@ export function findCookie(options: CliOptions, world: CliWorld, record: NodeRec
   const { RABBITMQ_ERLANG_COOKIE: variable, HOME: home } = world.environment;
   if (variable) return variable;
   const path = `${options.dataDir}/.erlang.cookie`;
-  // A node on another host shares its cookie with the node of the data directory.
+  // For a node on another host, use the cookie of the node in the local data directory.
   const nodeFile = (record ?? readDataDir(options.dataDir, world).record)?.cookieFile;
   for (const file of [nodeFile, path, home && `${home}/.erlang.cookie`]) {
     const cookie = file ? readOrNull(world, file) : null;
@@ -87,7 +88,10 @@ export function readOrNull(world: CliWorld, path: string): string | null {
   }
 }
 
-/** A node of an older release writes no record. */
+/**
+ * Returns the address and name of the node in a data directory. An older release writes separate files instead of a
+ * record.
+ */
 function readDataDir(dataDir: string, world: CliWorld): Omit<NodePlace, 'address'> & { address: string | null } {
   const read = (name: string): string | null => readOrNull(world, `${dataDir}/${name}`);
   const record = parseRecord(read(RECORD_FILE_NAME) ?? '');

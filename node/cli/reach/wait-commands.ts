@@ -62,7 +62,7 @@ function processCheckOf({ args, options, world, say }: OfflineContext): Precondi
     if (pid === null) {
       const found = parsePid(readOrNull(world, file) ?? '');
       if (found === null) return `${file} has no process id. A node writes the file that RABBITMQ_PID_FILE names`;
-      // The file may be left from the previous run, and the new process replaces it.
+      // The file may be left over from the previous run. Keep waiting, because the new process replaces it.
       if (!world.isProcessRunning(found)) return `process ${found} in ${file} is not running`;
       pid = found;
       say(`pid is ${pid}`);
@@ -93,7 +93,8 @@ async function whyNotServing({ options, world }: OfflineContext, timeoutSeconds:
     link.close();
     return appState === '' ? null : `its broker is ${appState}`;
   } catch (error) {
-    // Expected faults: no cookie yet, or no answer. Waiting does not correct a wrong cookie.
+    // Expected faults: there is no cookie yet, or no answer. A wrong cookie is final, because waiting does not correct
+    // it.
     if (error instanceof CommandFailure) return error.message;
     if (error instanceof LinkFault && error.kind !== 'wrong-cookie') return error.message;
     throw error;
