@@ -123,7 +123,10 @@ class BacklogRun {
     return { figures, lines: [row('ready', integer(ready))], isBad: false };
   }
 
-  /** @param isOfAnother true if another run published the messages. `count` is then the number that is expected. */
+  /**
+   * Consumes the messages in the queues.
+   * @param isOfAnother true if another run published the messages. `count` is then the number that is expected.
+   */
   private async drain(count: number, isOfAnother: boolean): Promise<Part> {
     const { crew } = this;
     const { options, supervisor } = this.context;
@@ -191,7 +194,7 @@ class BacklogRun {
   }
 }
 
-/** Returns the share of part `index` when `count` things are divided into `shares` parts. */
+/** Divides `count` items into `shares` parts, and returns the size of part `index`. */
 function portionOf(count: number, index: number, shares: number): number {
   return Math.floor(count / shares) + (index < count % shares ? 1 : 0);
 }

@@ -33,8 +33,8 @@ export class ConfirmWindow {
   }
 
   /**
-   * Returns whether another message may be sent. It is also false while one old unconfirmed message blocks
-   * the next place in the ring.
+   * Returns whether another message may be sent. It is also false while one old unconfirmed message occupies the next
+   * slot of the ring.
    */
   get hasRoom(): boolean {
     return this.count < this.limit && this.streams[this.nextTag & this.mask] === null;
@@ -50,7 +50,7 @@ export class ConfirmWindow {
     this.count += 1;
   }
 
-  /** @returns false if no message has this tag. */
+  /** Records an ack or nack. Returns false if no message has this tag. */
   settle(tag: number, isMultiple: boolean, isAck: boolean, nowNs: number): boolean {
     if (tag >= this.nextTag || (tag === 0 && !isMultiple)) return false;
     if (isMultiple) {

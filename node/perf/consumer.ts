@@ -111,7 +111,7 @@ export class PerfConsumer implements ConnectionUser {
     const { publishers, isChecked, mode } = this.options;
     const watch = this.watches[consumer];
     const publisher = publisherOf(head, headAt);
-    // Without publishers of our own, the messages come from another perf process on this machine.
+    // If this run has no publishers, the messages come from another perf process on this machine.
     const isAnother = publishers === 0 || mode.type === 'drain';
     const isOurs = isAnother || (runIdOf(head, headAt) === this.context.runId && publisher < publishers);
     if (!isOurs || watch === undefined) {
@@ -127,8 +127,8 @@ export class PerfConsumer implements ConnectionUser {
   }
 
   /**
-   * Acknowledges the remaining deliveries (fewer than --ack-every) if none has arrived since the last call. Called
-   * periodically.
+   * Acknowledges the remaining deliveries (fewer than --ack-every) if no delivery has arrived since the last call.
+   * Called periodically.
    */
   acknowledgeRest(): void {
     if (this.unackedCount > 0 && this.lastTag === this.tagAtLastLook) this.acknowledge(true);

@@ -1,6 +1,6 @@
 /**
- * The connections of a run (publishers, consumers, and one that declares and deletes) with the meter and the
- * ledger that they share.
+ * The connections of a run: publishers, consumers, and one connection that declares and deletes queues. They share a
+ * meter and a ledger.
  */
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { type ProcessFigures, processFigures } from './broker-process.ts';
@@ -147,7 +147,7 @@ export class Crew {
     await this.supervisor.waitForRest(this.options.drainTimeoutMs, progress, isDone);
   }
 
-  /** Prints a progress line every second, and samples the broker's memory more often. */
+  /** Prints a progress line every second, and samples the broker's memory several times per second. */
   showEverySecond(startedAtNs: number): void {
     let last = this.meter.counters.copy();
     let lastNs = startedAtNs;

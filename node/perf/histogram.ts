@@ -56,8 +56,8 @@ export class Histogram {
   }
 
   /**
-   * Returns the percentile by the nearest-rank method: the smallest value that is not below `share` of all
-   * values, rounded to the middle of its bucket. Returns 0 if there are no values.
+   * Returns the percentile by the nearest-rank method: the smallest value such that the fraction `share` of all values
+   * is at or below it. The result is rounded to the middle of its bucket. Returns 0 if there are no values.
    *
    * @param share 0.99 for the 99th percentile.
    */

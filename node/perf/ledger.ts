@@ -2,9 +2,9 @@
  * Records which messages were published, confirmed and received, to find those that were lost, repeated or
  * out of order.
  *
- * A stream is one publisher's messages to one queue, or to all queues with a fanout exchange. They are
- * numbered from 0. A body contains the lowest 32 bits of the number; the rest follows from the neighbouring
- * messages. Pure.
+ * A stream is one publisher's messages to one queue, or to all queues with a fanout exchange. Its messages are numbered
+ * from 0. A body contains the lowest 32 bits of the number; the higher bits are derived from the neighbouring messages.
+ * Pure.
  */
 import { SEGMENT_NUMBERS, SequenceSet } from './sequence-set.ts';
 
@@ -73,7 +73,7 @@ export class Ledger {
     this.queues = queues;
   }
 
-  /** Adds a stream. Each pair of publisher and queue belongs to exactly one. */
+  /** Adds a stream. Each pair of publisher and queue belongs to exactly one stream. */
   addStream(publisher: number, queues: readonly number[]): Stream {
     const stream = new Stream(publisher, queues, false);
     for (const queue of queues) this.receptions[publisher * this.queues + queue] = new Reception(stream);
@@ -90,7 +90,7 @@ export class Ledger {
     return this.arrived;
   }
 
-  /** @returns false if we published no message with this publisher, queue and number. */
+  /** Records a delivery. Returns false if this run published no message with this publisher, queue and number. */
   onReceived(publisher: number, watch: OrderWatch, sequenceLow: number, isRedelivered: boolean): boolean {
     if (publisher >= this.publishers) return false;
     const reception = this.receptions[publisher * this.queues + watch.queue];

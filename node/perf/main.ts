@@ -29,7 +29,10 @@ export interface PerfWorld {
   onInterrupt(interrupt: () => void): () => void;
 }
 
-/** @param words after `perf`. @returns the exit code. */
+/**
+ * @param words the arguments after `perf`
+ * @returns the exit code
+ */
 export async function runPerf(words: readonly string[], world: PerfWorld): Promise<number> {
   const line = parsePerfLine(words);
   if (line.type === 'mistake') {
@@ -108,7 +111,10 @@ class LiveLine {
   }
 }
 
-/** Runs as a process of its own. A second interruption ends it immediately. @param words after `perf`. */
+/**
+ * Runs perf as a separate process. A second interruption ends it immediately.
+ * @param words the arguments after `perf`
+ */
 export async function main(words: readonly string[]): Promise<void> {
   process.exitCode = await runPerf(words, {
     writeOut: (text) => writeText(process.stdout, text),

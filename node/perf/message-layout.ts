@@ -61,7 +61,7 @@ export function publishTemplate(content: PublishContent): PublishTemplate {
   return { bytes, bodyAt: bodyBytes === 0 ? headerEnd : headerEnd + FRAME_OVERHEAD_BYTES - 1 };
 }
 
-/** Returns a body whose filler does not repeat, so that nothing can compress it. */
+/** Returns a body whose filler does not repeat, so that it cannot be compressed. */
 function bodyOf(content: PublishContent): Buffer {
   const body = Buffer.alloc(content.bodyBytes);
   let state = 12_345;

@@ -1,6 +1,6 @@
 /**
- * Counters and durations of a run, shared by all connections. They change the fields directly, without a call
- * per message.
+ * Counters and durations of a run, shared by all connections. The connections change the fields directly, without a
+ * call per message.
  */
 import { Histogram } from './histogram.ts';
 
@@ -51,7 +51,7 @@ export class Meter {
   private lastDeliveryNs = 0;
   private longestGapNs = 0;
 
-  /** The longest measured time without a delivery. */
+  /** The longest interval without a delivery during the measured time. */
   get deliveryGapNs(): number {
     return this.longestGapNs;
   }

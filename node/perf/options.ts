@@ -101,14 +101,14 @@ export type PerfLine =
   | { readonly type: 'help' }
   | { readonly type: 'mistake'; readonly text: string };
 
-/** The duration of a run with --count and without --duration: practically until the count is reached. */
+/** The duration of a run that has --count but no --duration. In practice, the run ends when the count is reached. */
 const dayMs = 86_400_000;
 const countMax = 2 ** 47;
 const bodyBytesMax = 128 * 1024 * 1024;
 const frameMaxMin = 4096;
 const frameMaxMax = 16 * 1024 * 1024;
 
-/** @param words after `perf`. */
+/** @param words the arguments after `perf` */
 export function parsePerfLine(words: readonly string[]): PerfLine {
   const program = new Command('warren perf')
     .argument('[words...]')

@@ -22,7 +22,7 @@ export class SequenceSet {
     return this.total;
   }
 
-  /** @returns false if the set already contained it. */
+  /** Adds a number. Returns false if the set already contained it. */
   add(number: number): boolean {
     const index = Math.floor(number / SEGMENT_NUMBERS);
     const segment = this.segments[index] ?? this.newSegment(index);

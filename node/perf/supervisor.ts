@@ -1,6 +1,6 @@
 /**
- * Ends a run early if a connection fails or the user interrupts it. All waiting happens here, and sends the
- * heartbeats meanwhile.
+ * Ends a run early if a connection fails or the user interrupts it. All waits of a run use this class, which sends the
+ * heartbeats while it waits.
  */
 import type { ClientConnection, ConnectionUser } from './client/connection.ts';
 import type { ConnectionFailure } from './client/failure.ts';
@@ -92,7 +92,7 @@ export class Supervisor {
   }
 }
 
-/** For connections without messages. */
+/** A `ConnectionUser` for connections that send and receive no messages. */
 export class SilentUser implements ConnectionUser {
   readonly onFailure: (failure: ConnectionFailure) => void;
 

@@ -1,10 +1,10 @@
 /**
- * One client connection with at most one channel, using Warren's own codec. The handshake and synchronous
- * methods return promises. Everything that happens per message is a plain call on the connection's user.
+ * One client connection with at most one channel, using Warren's own codec. The handshake and synchronous methods
+ * return promises. Each message causes a plain call on the `ConnectionUser`.
  *
- * In: bytes of a socket. Out: calls on a `ConnectionUser` with ranges of these bytes, which are valid during
- * the call. Output is written once per turn, unless the previous write has not finished. Knows nothing of
- * load.
+ * In: bytes of a socket. Out: calls on a `ConnectionUser` with ranges of these bytes, which are valid during the call.
+ * Output is written once per turn, unless the previous write has not finished. It does not know how the load is
+ * generated.
  *
  * Source: AMQP 0-9-1 spec §2.2.4 (handshake), §4.2.3; RabbitMQ's confirms, connection.blocked and consumer
  * cancellation.
@@ -38,11 +38,11 @@ export interface ConnectionUser {
   ): void;
   onReturn(head: Buffer, headAt: number, bodyBytes: number): void;
   onConfirm(deliveryTag: number, isMultiple: boolean, isAck: boolean): void;
-  /** The server allows or forbids publishing (connection.blocked, channel.flow). */
+  /** Called when the server allows or forbids publishing (connection.blocked, channel.flow). */
   onGate(isOpen: boolean): void;
   /** Writes pending messages into `output`. @returns true if there are more for the next turn. */
   fill(output: OutputBuffer): boolean;
-  /** The connection broke, or the server closed it; called once, never after `close`. */
+  /** Called once if the connection breaks or the server closes it. Never called after `close`. */
   onFailure(failure: ConnectionFailure): void;
 }
 
@@ -63,8 +63,8 @@ interface PendingCall {
 const answerTimeoutMs = 30_000;
 const closeTimeoutMs = 5_000;
 /**
- * Reading pauses while more than this waits to be written. That bounds the buffered acknowledgements if the server does
- * not read.
+ * Reading pauses while more than this many bytes wait to be written. That bounds the buffered acknowledgements if the
+ * server does not read.
  */
 const unwrittenBytesMax = 1024 * 1024;
 const basicClass = 60;
@@ -110,7 +110,7 @@ export class ClientConnection implements FrameSink, Flushable {
     this.readAtNs = monotonicNs();
   }
 
-  /** Starts asking the user for output. */
+  /** Starts asking the `ConnectionUser` for output. */
   openForOutput(): void {
     this.isOpenForOutput = true;
     this.markDirty();

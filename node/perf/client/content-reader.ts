@@ -30,7 +30,7 @@ export class ContentReader {
     this.user = user;
   }
 
-  /** @returns false for methods of class basic that do not occur per message. */
+  /** Handles a method of class basic. Returns false if it is not one of the per-message methods. */
   onMethod(methodId: number, bytes: Buffer, start: number): boolean {
     switch (methodId) {
       case methodDeliver:

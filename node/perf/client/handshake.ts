@@ -62,7 +62,7 @@ export async function openChannel(connection: ClientConnection): Promise<void> {
   await connection.call(channelNumber, { name: 'channel.open' }, 'channel.open-ok');
 }
 
-/** Returns the lower of two limits. The server's 0 means no limit; our own 0 asks for no heartbeats. */
+/** Returns the lower of two limits. From the server, 0 means no limit. From this client, 0 turns heartbeats off. */
 function lowerOf(theirs: number, ours: number): number {
   return theirs === 0 ? ours : Math.min(theirs, ours);
 }
