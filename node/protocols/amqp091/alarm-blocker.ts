@@ -1,10 +1,12 @@
 /**
- * Applies the alarms of the node to one connection. At its first publish during an alarm, the connection is paused
- * and gets `connection.blocked`. Connections that do not publish continue. Also reports when memory is critical.
+ * Applies the alarms of the node to one connection. At the connection's first publish during an alarm, the connection
+ * is paused and gets `connection.blocked`. Connections that do not publish continue. Also reports when memory is
+ * critical.
  *
- * A blocked connection is read a little further, to detect `connection.close`. If there is one, the frames before it
- * are processed and the client gets its answer, unless memory is critical. A dead client may hold the memory that
- * caused the alarm, so blocked clients get heartbeats even if they negotiated none: writing to a dead client fails.
+ * The node reads a little more input from a blocked connection, to detect `connection.close`. If it finds that method,
+ * the frames before it are processed and the client gets its answer, unless memory is critical. A dead client may hold
+ * the memory that caused the alarm. Blocked clients therefore get heartbeats even if they negotiated none, because a
+ * failed write reveals a dead client.
  *
  * Source: behaviour 150.
  */
@@ -20,7 +22,7 @@ import type { ClientCapabilities } from './channel-host.ts';
  */
 export const BLOCKED_PROBE_MS = 2000;
 
-/** Bytes that are read from a blocked client in search of `connection.close`. */
+/** Maximum number of bytes that are read from a blocked client in search of `connection.close`. */
 const LOOK_AHEAD_BYTES_MAX = 64 * 1024;
 
 export interface AlarmBlockerOwner {
@@ -54,7 +56,7 @@ export class AlarmBlocker implements AlarmListener {
     this.board = board;
   }
 
-  /** Call it when the connection is open. */
+  /** Starts to apply the alarms. Call it when the connection is open. */
   start(): void {
     this.board.subscribe(this);
     this.isAlarmed = this.board.reason !== null;

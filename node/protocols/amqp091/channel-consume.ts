@@ -70,7 +70,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   private deferredCancels: Consumer[] = [];
   /** Unsettled deliveries that count against the limit. */
   private limitedCount = 0;
-  /** The lower of the client's global prefetch and our own limit. */
+  /** The lower of the client's global prefetch and the broker's own limit. */
   private limit = UNSETTLED_MAX;
   /** While true, consumers are paused until deliveries are settled. */
   private isAtLimit = false;
@@ -153,7 +153,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     if (consumer.isAutoAck) {
       tag = this.unsettled.skip();
       counters.deliverNoAck++;
-      // The parts of a redelivered message may still be in the output of its previous consumer.
+      // Do not recycle the parts of a redelivered message: they may still be in the output of its previous consumer.
       if (message.lentParts.length > 0 && !isRedelivered) host.outbox.giveWhenSent(message.lentParts);
     } else {
       tag = this.unsettled.add(consumer, epoch, position);
@@ -274,7 +274,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.updateLimit();
   }
 
-  /** Call it when the global prefetch or the state of memory has changed. */
+  /** Recomputes the limit. Call it when the global prefetch or the state of memory has changed. */
   updateLimit(): void {
     const max = this.channel.host.isMemoryCritical ? UNSETTLED_CRITICAL_MAX : UNSETTLED_MAX;
     this.limit = this.globalPrefetch === 0 ? max : Math.min(this.globalPrefetch, max);
@@ -295,7 +295,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     throw preconditionFailed(text, MethodId.basicGet);
   }
 
-  /** After settles: sends the deliveries that were held back, then resumes the consumers. */
+  /** Sends the deliveries that were held back, then resumes the consumers. Called after settles. */
   refill(): void {
     if (!this.isAtLimit) return;
     while (this.held.length > 0 && this.limitedCount < this.limit) {
@@ -340,7 +340,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   onConsumerCancelled(consumer: Consumer): void {
     if (this.isClosed) return;
     if (this.channel.isBusy) {
-      this.deferredCancels.push(consumer); // after the answer that is due, e.g. delete-ok (behaviour 78)
+      this.deferredCancels.push(consumer); // sent after the pending answer, e.g. delete-ok (behaviour 78)
       return;
     }
     this.sendCancel(consumer);
@@ -361,7 +361,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.channel.send({ name: 'basic.cancel', consumerTag: consumer.consumerTag, noWait: true });
   }
 
-  /** Behaviour 123. */
+  /** Called when a delivery was not acknowledged in time (behaviour 123). */
   onAckTimeout(timeoutMs: number): void {
     if (this.isClosed) return;
     const what = `delivery acknowledgement on channel ${this.number} timed out. Timeout value used: ${timeoutMs} ms. `;
@@ -388,7 +388,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
     this.isClosed = true;
   }
 
-  /** After `end`: pauses the consumers, so that their queues choose other ones. */
+  /** Pauses the consumers, so that their queues choose other consumers. Call it after `end`. */
   stop(): void {
     for (const consumer of this.consumersByTag.values()) consumer.setFlow(false);
     this.replySubscription?.setFlow(false);
@@ -409,7 +409,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** Releases all consumers. The queues requeue their unsettled messages in order. */
   close(): void {
     this.isClosed = true;
-    // Consumers without acks go first. Otherwise, they would receive and lose the messages that the others requeue.
+    // Release the auto-ack consumers first. Otherwise, they would receive and lose the messages that the others
+    // requeue.
     for (const consumer of this.consumersByTag.values()) if (consumer.isAutoAck) this.releaseConsumer(consumer);
     for (const consumer of this.consumersByTag.values()) if (!consumer.isAutoAck) this.releaseConsumer(consumer);
     for (const consumer of this.lingering.values()) this.releaseConsumer(consumer);

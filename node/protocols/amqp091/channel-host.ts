@@ -40,8 +40,8 @@ export interface ChannelHost {
   /** Notified of publishes, so that it can pause the connection during an alarm. */
   readonly alarmBlocker: Pick<AlarmBlocker, 'onPublishing' | 'onBody'>;
   /**
-   * Stops reading the client's socket until `resumeReading` has been called for each `reason`. `what` is shown to
-   * operators.
+   * Stops reading the client's socket until `resumeReading` has been called for every `reason` given. `what` is shown
+   * to operators.
    */
   pauseReading(reason: string, what: string): void;
   resumeReading(reason: string): void;

@@ -5,9 +5,12 @@
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 
-/** Channels that a connection may open at any rate. Programs often use one per thread or task. */
+/** The number of channels that a connection may open at any rate. Programs often use one per thread or task. */
 export const CHANNELS_AT_ONCE = 256;
-/** 4,000 channels per second. With their queues and consumers, they use half of a core. */
+/**
+ * The interval between two new channels: 4,000 per second. At this rate, the channels with their queues and consumers
+ * use half of a core.
+ */
 export const CHANNEL_EVERY_MS = 0.25;
 /** Shorter pauses are skipped, because the timer would cost more. */
 const PAUSE_MS_MIN = 2;

@@ -30,9 +30,9 @@ import { NextTurn } from './waiting.ts';
 
 /** Maximum number of a transaction's publishes that are applied per turn, so that they do not block the event loop. */
 export const COMMITTED_PER_TURN_MAX = 4096;
-/** The reserved ticket before exchange and routing key. */
+/** Size of the reserved ticket field before exchange and routing key. */
 const TICKET_BYTES = 2;
-/** Class, weight and body size before the property flags. */
+/** Size of the fields class, weight and body size, which come before the property flags. */
 const CONTENT_HEADER_BYTES = 12;
 
 export class ChannelPublish implements PublisherSink, ConfirmsOwner {
@@ -192,7 +192,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     return this.resolveRoute(cached, bytes, argsStart, argsEnd);
   }
 
-  /** Cold: a new exchange or key, or the topology has changed. */
+  /** Cold path: finds the route if the exchange or key is new, or if the topology has changed. */
   private resolveRoute(cached: CachedRoute | null, bytes: Buffer, argsStart: number, argsEnd: number): CachedRoute {
     const method = decodeMethod(60, 40, bytes, argsStart, argsEnd);
     if (method === null || method.name !== 'basic.publish') throw new Error('basic.publish is decoded as such');
@@ -325,7 +325,10 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     this.commit = null;
   }
 
-  /** The topology may have changed since the publish; an exchange that is gone counts as "no queue". */
+  /**
+   * Publishes one message of a transaction. The topology may have changed meanwhile. If the exchange is gone, the
+   * message is unroutable.
+   */
   private publishCommitted(address: Address, kept: CachedRoute['route'], message: Message): PublishResult {
     const route = this.publisher.isCurrent(kept)
       ? kept

@@ -160,7 +160,9 @@ export class Channel implements QuestionOwner {
     }
   }
 
-  /** Processes the method again after the client has read some output. This limits the memory for large answers. */
+  /**
+   * Processes the method again after the client has read some output. This limits the memory that large answers use.
+   */
   waitForRoom(methodId: number, bytes: Buffer): void {
     this.isWaiting = true;
     this.isWaitingForRoom = true;
@@ -207,7 +209,7 @@ export class Channel implements QuestionOwner {
     timer = this.host.timers.after(LEFT_QUEUES_MS_MAX, send);
   }
 
-  /** Handles a channel.close of the client that arrives while the broker is closing the channel. */
+  /** Handles a channel.close from the client that arrives while the broker is closing the channel. */
   closeAgain(): void {
     if (this.isWaiting) {
       this.isWaiting = false;
@@ -243,7 +245,7 @@ export class Channel implements QuestionOwner {
     }
   }
 
-  /** Returns null if the queue is missing. @throws AmqpError if it is locked or not permitted */
+  /** Returns the queue, or null if it is missing. @throws AmqpError if it is locked or not permitted */
   queueForDeleting(name: string, methodId: number): Queue | null {
     try {
       return this.host.session.queueForDeleting(name);
@@ -355,7 +357,7 @@ export class Channel implements QuestionOwner {
     if (!this.isBusy) this.host.onChannelIdle();
   }
 
-  /** Stops processing kept frames while the client does not read the answers to earlier ones. */
+  /** Stops processing buffered frames while the client does not read the answers to earlier ones. */
   private pauseKept(): null {
     if (this.kept.length === 0) return null;
     this.isWaiting = true;

@@ -65,7 +65,7 @@ export class Channels implements Ending {
     if (channel.state === 'open') channel.onContent(kind, bytes, start, end);
   }
 
-  /** Whether body frames of this channel are copied, or not needed at all. */
+  /** Returns true if this channel keeps no reference to its body frames, because it copies or discards them. */
   isCopying(number: number): boolean {
     const channel = number <= 0 ? null : this.find(number);
     return channel !== null && channel.state === 'open' && !channel.isBusy && channel.publishing.isCopying;

@@ -17,7 +17,7 @@ export class Commit implements QueueReplySink {
   readonly result: Promise<CommitResult>;
   private resolve: (result: CommitResult) => void = () => {};
   private readonly owner: CommitOwner;
-  private outstanding = 1; // starts at 1, which `seal` removes
+  private outstanding = 1; // the initial 1 is removed by `seal`
   private isPartial = false;
   private movedCount = 0;
 
@@ -48,7 +48,7 @@ export class Commit implements QueueReplySink {
     queue.barrier(this, 0);
   }
 
-  /** Call it after the last operation was added. */
+  /** Marks the commit as complete. Call it after the last operation was added. */
   seal(): void {
     this.countDown();
   }

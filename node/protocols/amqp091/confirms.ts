@@ -10,12 +10,11 @@
  *        v                        v                     v
  *   sent | accepted, unsent ..... | ring: pending/accepted/rejected/sent
  *
- * Consecutive equal answers from `base` on become one frame with `multiple`.
- * An answer after a pending tag gets its own frame, so that the publisher does
- * not have to wait. The ack of an unroutable message always gets its own frame,
- * as in RabbitMQ, because some clients count acks.
+ * Starting at `base`, consecutive answers of the same kind are sent as one frame with `multiple`. An answer after a
+ * pending tag gets its own frame, so that the publisher does not have to wait. The ack of an unroutable message always
+ * gets its own frame, as in RabbitMQ, because some clients count acks.
  *
- * Source: behaviours 107 to 109. Knows no message and no queue.
+ * Source: behaviours 107 to 109. This class knows nothing about messages or queues.
  */
 import { ACK_FRAME_BYTES, writeAckFrame, writeNackFrame } from '../../../proto/amqp091/frame-writer.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
@@ -23,7 +22,7 @@ import type { Outbox } from '../outbox.ts';
 
 /**
  * Maximum distance between the oldest unconfirmed publish of a channel and its newest. Above it, the connection is
- * paused. The ring then has 1 MiB.
+ * paused. At this limit, the ring takes 1 MiB.
  */
 export const UNCONFIRMED_SPAN_MAX = 1024 * 1024;
 

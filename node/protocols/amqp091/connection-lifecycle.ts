@@ -50,7 +50,10 @@ export class ConnectionLifecycle {
     void this.connection.releaseAll();
   }
 
-  /** Closes with 320: for an operator, because the vhost or the login is gone, or because the node stops (behaviour 149). */
+  /**
+   * Closes the connection with code 320 (behaviour 149). Used when an operator asks for it, when the vhost or the login
+   * is gone, and when the node stops.
+   */
   close(text: string): void {
     if (this.state === 'running' || this.state === 'draining') {
       this.sendClose(new AmqpError('connection', ReplyCode.connectionForced, text));
@@ -69,7 +72,7 @@ export class ConnectionLifecycle {
     this.sendClose(new AmqpError('connection', ReplyCode.accessRefused, text));
   }
 
-  /** A client that has not logged in gets no explanation (behaviours 10, 11, 15, 16). */
+  /** Closes without an explanation, as required for a client that has not logged in (behaviours 10, 11, 15, 16). */
   closeSilently(reason: string): void {
     if (this.isIgnoringInput) return;
     this.warn(`closed in the handshake: ${reason}`);

@@ -1,4 +1,4 @@
-/** The interfaces through which the parts of a connection use it. */
+/** The interfaces through which the parts of a connection use the connection. */
 
 import type { ReadingGateOwner } from '../input/reading-gate.ts';
 import type { OutboxOwner } from '../outbox.ts';

@@ -40,7 +40,7 @@ export interface ConsumerOwner {
   isFlowOpenFor(consumer: Consumer): boolean;
 }
 
-/** Consecutive `moved` answers after which the queue counts as unavailable: about five seconds. */
+/** The queue counts as unavailable after this many consecutive `moved` answers, which take about five seconds. */
 export const MOVED_MAX = 100;
 
 export class Consumer implements ConsumerSink, QueueReplySink, Holding {
@@ -51,7 +51,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
   readonly isAutoAck: boolean;
   readonly isLimited: boolean;
   readonly templates: DeliverTemplates;
-  /** True for queues that show how often a message was returned. */
+  /** True if the queue reports how often a message was requeued (x-delivery-count). */
   readonly showsDeliveryCount: boolean;
   unsettledCount = 0;
   isFlowOpen = true;

@@ -16,14 +16,17 @@ import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { type BufferPool, PART_BUFFER_BYTES } from '../buffer-pool.ts';
 import { PUBLISH_ID, unexpectedFrame } from './method-errors.ts';
 
-/** Largest part of a body, and so of a stored value, a peer frame or a copy. See Message.bodyTail. */
+/**
+ * Maximum size of one part of a body. This also limits the size of a stored value, a peer frame and a copy. See
+ * Message.bodyTail.
+ */
 export const BODY_PART_BYTES_MAX = PART_BUFFER_BYTES;
 /** Bodies of at least this size use parts from the pool. */
 export const LENT_BODY_BYTES_MIN = 1024 * 1024;
 const PART_BYTES_MIN = 4 * 1024;
-/** Frames of a large body at least this large are not copied. */
+/** In a large body, frames of at least this size are kept without a copy. */
 const KEPT_BYTES_MIN = 32 * 1024;
-/** Class, weight and body size before the property flags. */
+/** Offset of the property flags, after class, weight and body size. */
 const PROPERTIES_AT = 12;
 const BASIC_CLASS = 60;
 const TWO_TO_32 = 4_294_967_296;

@@ -9,11 +9,11 @@ import { DeliverTemplate } from '../../../proto/amqp091/frame-writer.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Address } from '../../../proto/entry/address.ts';
 
-/** About 64 KiB per consumer. */
+/** Maximum number of templates, about 64 KiB per consumer. */
 const TEMPLATES_MAX = 256;
-/** Misses after which a full cache is emptied, because other addresses are evidently in use. */
+/** A full cache is emptied after this many misses, because other addresses are evidently in use. */
 const STRANGERS_MAX = 16 * TEMPLATES_MAX;
-/** Two short strings. */
+/** Maximum size of an address: two short strings. */
 const ADDRESS_BYTES_MAX = 512;
 
 export class DeliverTemplates {
@@ -30,7 +30,7 @@ export class DeliverTemplates {
     this.consumerTag = consumerTag;
   }
 
-  /** The result is valid until the next call. */
+  /** Returns the template for an address. The result is valid until the next call. */
   templateFor(address: Address): DeliverTemplate {
     if (this.last !== null && this.lastAddress === address) return this.last;
     const template = this.byAddress.get(address) ?? this.make(address);

@@ -14,7 +14,7 @@ const NAME = 'x-delivery-count';
 /** Name with length octet, type tag l, int64. */
 const ENTRY_BYTES = 1 + NAME.length + 1 + 8;
 
-/** @returns new property bytes; the given ones are not changed. */
+/** Returns new property bytes that include the header. The given bytes are not changed. */
 export function withDeliveryCount(bytes: Buffer, start: number, end: number, deliveryCount: number): Buffer {
   const flags = bytes.readUInt16BE(start);
   let at = start + 2;

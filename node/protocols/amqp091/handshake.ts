@@ -3,8 +3,8 @@
  *
  *   connection.start -> start-ok -> (authenticate) -> tune -> tune-ok, open -> open-ok
  *
- * This class decides; its host sends and closes. A client that has not logged in gets no explanations: after a wrong
- * step, the socket is closed three seconds later (behaviours 10, 11, 15, 16).
+ * This class makes the decisions. Its host sends the frames and closes the socket. A client that has not logged in gets
+ * no explanations: after a wrong step, the socket is closed three seconds later (behaviours 10, 11, 15, 16).
  *
  * Source: AMQP 0-9-1 §2.2.4 and §1.4, behaviours 1 to 18.
  */
@@ -72,7 +72,8 @@ export class Handshake {
   }
 
   /**
-   * @throws AmqpError 504 for an unexpected method. Before the login, the connection does not send it to the client.
+   * @throws AmqpError 504 for an unexpected method. Before the login, the connection does not send the error to the
+   *   client.
    */
   onMethod(method: Method, methodId: number): void {
     if (this.state === 'starting' && method.name === 'connection.start-ok') this.onStartOk(method);
@@ -196,7 +197,7 @@ function capabilitiesOf(properties: FieldTable): ClientCapabilities {
   };
 }
 
-/** Compares two limits, of which 0 is the highest. */
+/** Returns whether `limit` is higher than `other`. 0 means no limit, so it is the highest value. */
 function exceeds(limit: number, other: number): boolean {
   return (limit || Infinity) > (other || Infinity);
 }

@@ -7,7 +7,7 @@ export interface Holding {
   readonly queue: Queue;
   /** The number of deliveries that the client has received and not settled. The channel updates it. */
   unsettledCount: number;
-  /** Its deliveries count against the channel's global prefetch. */
+  /** True if its deliveries count against the channel's global prefetch. */
   readonly isLimited: boolean;
   /** Called when the last unsettled delivery has been settled. */
   onAllSettled(): void;

@@ -10,7 +10,7 @@ import type { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import type { ReadingGate } from '../input/reading-gate.ts';
 import type { Channels } from './channels.ts';
 
-/** Lent bytes are only copied, so they count a quarter towards the input limit of a turn. */
+/** The weight of a lent byte in the input limit of a turn. It is low because lent bytes are only copied. */
 const LENT_WEIGHT = 1 / 4;
 
 export interface InputOwner {
@@ -48,7 +48,7 @@ export class Input {
     }
   }
 
-  /** Returns false, without parsing anything, if a part of `chunk` would have to be kept. */
+  /** Parses a lent chunk. Returns false, without parsing anything, if a part of `chunk` would have to be kept. */
   borrow(chunk: Buffer): boolean {
     if (!this.channels.isCopying(this.parser.bodyChannel) || !this.parser.isBodyOnly(chunk)) return false;
     try {

@@ -17,7 +17,7 @@ export interface LeaderQuestion {
   readonly queue: Queue;
   /** The holder of messages that the answer delivers, or null. It is released if the channel closes first. */
   readonly holder: HolderId | null;
-  /** After `moved`, it is called again with the replacement of the queue. */
+  /** Sends the question. After `moved`, it is called again with the replacement of the queue. */
   ask(queue: Queue, sink: QueueReplySink, token: number): void;
   /** Handles any reply except `moved` and `refused`. May throw AmqpError. */
   onReply(reply: QueueReply, queue: Queue): void;

@@ -7,7 +7,7 @@ import type { Queue, QueueReplySink } from '../../broker/queue/queue.ts';
 export class LeftQueues {
   private readonly queues = new Set<Queue>();
 
-  /** A consumer of `queue` has been released. */
+  /** Records that a consumer of `queue` has been released. */
   add(queue: Queue): void {
     if (queue.definition.isAutoDelete) this.queues.add(queue);
   }

@@ -1,5 +1,5 @@
 /**
- * connection.update-secret: the client renews its token, or tells its new password. The connection is not read
+ * connection.update-secret: the client renews its token, or sends its new password. The connection is not read
  * meanwhile, so that renewals apply in order and can't pile up.
  *
  * Source: RabbitMQ's extension of AMQP 0-9-1; the texts are RabbitMQ's.

@@ -8,7 +8,9 @@ export class StartFrame {
   private key = '';
   private frame: Buffer = Buffer.alloc(0);
 
-  /** The caller must not change the returned bytes. Of `product`, only the cluster name may differ between calls. */
+  /**
+   * Returns the frame, which the caller must not change. Between calls, `product` may change only in its cluster name.
+   */
   encode(version: ProtocolVersion, mechanisms: string, product: ProductInfo): Buffer {
     const key = `${version}/${mechanisms}/${product.clusterName()}`;
     if (key === this.key) return this.frame;

@@ -64,7 +64,7 @@ export class Transaction {
     this.publishes.push({ route, message, isMandatory });
   }
 
-  /** @param entry copied: the caller may use it again. @throws AmqpError 406 at the limit. */
+  /** @param entry is copied, so the caller may reuse it. @throws AmqpError 406 at the limit. */
   addSettle(entry: UnsettledEntry<Holding>, outcome: SettleOutcome): void {
     this.checkLimits(ACK_ID);
     const copy = new UnsettledEntry<Holding>();

@@ -65,8 +65,8 @@ export class KeptFrame {
   }
 
   /**
-   * Approximate memory of this object, its Buffer and its bytes. Counting it limits a channel to about 600 small
-   * methods, so that resuming the channel takes only about 5 ms.
+   * Approximate memory of this object, its Buffer and its bytes. Including the overhead limits a channel to about 600
+   * buffered small methods, so that resuming the channel takes only about 5 ms.
    */
   get keptBytes(): number {
     return 400 + (this.kind === 'publish' ? this.bodyEnd + 1 : this.end) - this.start;

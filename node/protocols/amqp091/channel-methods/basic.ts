@@ -191,7 +191,10 @@ function newConsumerTag(channel: Channel, asked: string): string {
   throw connectionError(ReplyCode.notAllowed, `attempt to reuse consumer tag '${asked}'`, MethodId.basicConsume);
 }
 
-/** @throws AmqpError 406 for arguments that are wrong or that another queue type knows (behaviour 121). */
+/**
+ * Parses the arguments of a consumer.
+ * @throws AmqpError 406 for arguments that are invalid or belong to another queue type (behaviour 121)
+ */
 function consumerArgumentsOf(queue: Queue, method: BasicConsume): ConsumerArguments {
   try {
     return readConsumerArguments(queue.definition, method.arguments);
@@ -200,7 +203,7 @@ function consumerArgumentsOf(queue: Queue, method: BasicConsume): ConsumerArgume
   }
 }
 
-/** Behaviours 124 to 126. */
+/** Starts a direct reply-to consumer (behaviours 124 to 126). */
 function consumeReplies(channel: Channel, method: BasicConsume): void {
   const { consuming, publishing, host } = channel;
   if (!method.noAck) throw preconditionFailed('reply consumer cannot acknowledge', MethodId.basicConsume);
@@ -214,7 +217,7 @@ function consumeReplies(channel: Channel, method: BasicConsume): void {
   if (!method.noWait) channel.send({ name: 'basic.consume-ok', consumerTag: subscription.consumerTag });
 }
 
-/** An unknown tag is answered as well (behaviour 115). */
+/** Handles basic.cancel. An unknown tag also gets cancel-ok (behaviour 115). */
 export function cancel(channel: Channel, method: BasicCancel): void {
   const { consumerTag } = method;
   const { consuming } = channel;

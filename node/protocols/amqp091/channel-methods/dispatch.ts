@@ -8,7 +8,10 @@ import { bindExchange, declareExchange, deleteExchange, unbindExchange } from '.
 import { bindQueue, declareQueue, deleteQueue, purgeQueue, unbindQueue } from './queue.ts';
 import { txCommit, txRollback, txSelect } from './tx.ts';
 
-/** @param start argument range in `bytes`, for handlers that keep or read raw bytes. @throws AmqpError, Refusal */
+/**
+ * @param start the start of the arguments in `bytes`, for handlers that keep or read raw bytes
+ * @throws AmqpError, Refusal
+ */
 export function handleMethod(
   channel: Channel,
   method: Method,

@@ -18,7 +18,10 @@ import { REPLY_NAME } from '../../../broker/reply-to.ts';
 import type { Channel } from '../channel.ts';
 import { channelError, noQueue } from '../method-errors.ts';
 
-/** Attempts to declare a queue that other clients keep deleting. After that, the client gets an outdated answer. */
+/**
+ * Maximum number of attempts to declare a queue that other clients keep deleting. After that, the client gets an
+ * outdated answer.
+ */
 const DECLARE_ATTEMPTS_MAX = 10;
 
 /** Returns the queue name of a method. An empty name means the queue last declared on this channel (behaviour 64). */
@@ -36,7 +39,7 @@ export function declareQueue(channel: Channel, method: QueueDeclare): void {
   declareAt(channel, method, null, 1);
 }
 
-/** @param gone a queue of that name which was deleted after it had been found */
+/** @param gone a queue with this name that an earlier attempt found, but that was deleted meanwhile */
 function declareAt(channel: Channel, method: QueueDeclare, gone: Queue | null, attempt: number): void {
   const request = {
     name: method.queue,
@@ -52,7 +55,10 @@ function declareAt(channel: Channel, method: QueueDeclare, gone: Queue | null, a
   });
 }
 
-/** For a queue that is being deleted, the leader answers after the deletion. The queue is then declared again. */
+/**
+ * Asks the leader for the counts in declare-ok. If the queue is being deleted, the leader answers after the deletion.
+ * The queue is then declared again.
+ */
 function askCounts(channel: Channel, method: QueueDeclare, queue: Queue, attempt: number): void {
   channel.ask({
     methodId: MethodId.queueDeclare,
@@ -97,7 +103,10 @@ export function unbindQueue(channel: Channel, method: QueueUnbind): void {
   channel.waitFor(unbound, MethodId.queueUnbind, () => channel.send({ name: 'queue.unbind-ok' }));
 }
 
-/** If the queue name is empty, an empty routing key also stands for the name of the last declared queue. */
+/**
+ * Returns the binding of a method. If both queue name and routing key are empty, both stand for the name of the last
+ * declared queue.
+ */
 function bindingOf(channel: Channel, method: QueueBind | QueueUnbind, methodId: number) {
   const destination = queueNameOf(channel, method.queue, methodId);
   const routingKey = method.queue === '' && method.routingKey === '' ? destination : method.routingKey;
@@ -123,7 +132,7 @@ export function deleteQueue(channel: Channel, method: QueueDelete): void {
   const name = queueNameOf(channel, method.queue, MethodId.queueDelete);
   const queue = channel.queueForDeleting(name, MethodId.queueDelete);
   const answer = (reply: QueueReply): void => {
-    const messageCount = reply.type === 'removed' ? reply.count : 0; // gone already: delete-ok 0 (behaviour 67)
+    const messageCount = reply.type === 'removed' ? reply.count : 0; // 0 if already deleted (behaviour 67)
     if (!method.noWait) channel.send({ name: 'queue.delete-ok', messageCount });
   };
   if (queue === null) {
