@@ -1,8 +1,9 @@
 /**
  * Imports the configured definitions at each start. They are read before the metadata log starts, because a new node
- * creates no default user if they define users.
+ * creates no default user if the definitions contain users.
  *
- * If the import fails, a new node refuses to start. A node with data raises a warning and serves what it has.
+ * If the import fails, a new node refuses to start. A node with data raises a warning and continues with its existing
+ * data.
  */
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';

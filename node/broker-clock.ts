@@ -1,6 +1,6 @@
 /**
- * The single timer for all deadlines of queues and publishers. `node/broker` has
- * no timers of its own: it reports its next deadline, and this clock calls it then.
+ * The single timer for all deadlines of queues and publishers. `node/broker` has no timers of its own: the broker
+ * reports its next deadline, and this clock calls the broker at that time.
  */
 import type { Clock } from '../proto/base/clock.ts';
 
@@ -54,5 +54,5 @@ export class BrokerClock {
   };
 }
 
-/** The limit of setTimeout is 2^31 ms. An early call is harmless. */
+/** The longest timeout, below the limit of setTimeout (2^31 ms). Calling the broker too early is harmless. */
 const TIMEOUT_MAX_MS = 2 ** 30;

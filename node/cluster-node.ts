@@ -40,7 +40,7 @@ export interface ClusterNodeParts {
   readonly turn: TurnQueue;
   readonly time: RunningTime;
   readonly node: NodeDefinition;
-  /** What this node creates if it founds the cluster. */
+  /** The initial metadata that this node creates if it founds the cluster. */
   readonly founding: Founding;
   readonly warnings: Warnings;
 }
@@ -49,7 +49,7 @@ export class ClusterNode {
   readonly member: ClusterMember;
   /** Direct links. */
   readonly links: PeerLinks;
-  /** Direct and relayed links, used by everything above. */
+  /** Direct and relayed links, used by all higher layers. */
   readonly network: RelayedLinks;
   readonly replication: NodeReplication;
   /** The certificates of the links, or null without TLS. */
@@ -163,7 +163,7 @@ export class ClusterNode {
     try {
       await this.links.start();
     } catch (error) {
-      // The port is taken, most likely.
+      // A fault, most likely a port that is in use.
       const text = error instanceof Error ? error.message : String(error);
       throw new StartError(`no port for other nodes: ${text}; set another one with cluster.port`, error);
     }

@@ -69,7 +69,7 @@ export function mergeAddresses(...lists: readonly (readonly PeerAddress[])[]): r
   return [...new Map(lists.flat().map((address) => [addressText(address), address])).values()];
 }
 
-/** Parses node names. Those without a port get `port`, or the usual one if that is null. */
+/** Parses node names. A name without a port gets `port`, or the default cluster port if `port` is null. */
 export function peerAddressesOf(texts: readonly string[], port: number | null = null): readonly PeerAddress[] {
   return texts.map((text) => parsePeerAddress(text, port || USUAL_PEER_PORT)).filter((address) => address !== null);
 }
@@ -89,7 +89,10 @@ function searchedHostOf({ peerDiscovery, discoveryDnsHost }: NodeConfig): string
   throw new StartError('cluster_formation.peer_discovery_backend is dns: set cluster_formation.dns.hostname');
 }
 
-/** Returns the expected cluster size. It is required, because two groups of nodes could otherwise each found one. */
+/**
+ * Returns the expected cluster size. It is required, because two groups of nodes could otherwise each create their own
+ * cluster.
+ */
 function sizeOf({ peerDiscovery, clusterSizeHint }: NodeConfig): number {
   if (clusterSizeHint !== null) return clusterSizeHint;
   throw new StartError(

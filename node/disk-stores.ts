@@ -104,10 +104,11 @@ async function openIn(
     kind: 'disc',
     dataDir: dataDir.path,
     cluster: knownCluster(raft.loadedRows, dataDir.diskId, note),
-    keepMembers: () => {}, // the metadata has them
+    keepMembers: () => {}, // not needed: the metadata has the members
     keepFeatureLevel: (level) => {
       raising = dataDir.raiseVersion(level).catch((error: unknown) => {
-        // A fault of the disk: the directory works as before, but an older release would open it too.
+        // A fault of the disk. The directory still works, but it is not marked as newer, so an older release could open
+        // it.
         options.log.warn(`the format of ${dataDir.path} was not written down: ${String(error)}`);
       });
     },

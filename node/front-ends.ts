@@ -253,7 +253,8 @@ function certificatesOnDemand({ config: { values }, plugins }: NodeOptions, tls:
   let certificates: ServerTls | null = null;
   return async () => {
     if (directory !== null) trustStore ??= await tls.openTrustStore(directory, refreshSeconds * 1000);
-    // RabbitMQ's plugin makes certificates mandatory. A configuration that relies on this must not admit all clients.
+    // RabbitMQ's trust store plugin makes client certificates mandatory. Do the same, because a configuration may rely
+    // on it to keep clients out.
     const isRequired = trustStore !== null || plugins.isEnabled('rabbitmq_trust_store');
     const required = isRequired ? { isPeerVerified: true, isPeerCertRequired: true } : {};
     certificates ??= await tls.open('ssl_options', { ...values.tlsOptions, ...required }, trustStore);
@@ -261,7 +262,10 @@ function certificatesOnDemand({ config: { values }, plugins }: NodeOptions, tls:
   };
 }
 
-/** Returns the fault of a default port. @throws StartError if a configured port can't be opened */
+/**
+ * Opens a listener. If a default port can't be opened, it returns the fault.
+ * @throws StartError if a configured port can't be opened
+ */
 async function openListener(
   address: ListenAddress,
   tls: ListenerTls | null,

@@ -48,7 +48,10 @@ export interface StartNodeOptions {
   readonly plugins?: readonly string[];
   /** For our own tests. */
   readonly testing?: NodeTesting;
-  /** Called if the running node fails and stops confirming. By default, the error becomes an uncaught exception. */
+  /**
+   * Called if the running node fails and stops confirming publishes. By default, the error becomes an uncaught
+   * exception.
+   */
   onFatal?(error: Error): void;
 }
 

@@ -35,7 +35,10 @@ export interface LogOptions {
   readonly stream: TextStream;
 }
 
-/** Output that may wait for a slow reader. Further lines are dropped, so that the node never waits for its log. */
+/**
+ * Maximum amount of output that is buffered for a slow reader. Further lines are dropped, so that the node never waits
+ * for its log.
+ */
 const UNREAD_BYTES_MAX = 1024 * 1024;
 
 export async function createLog(options: LogOptions): Promise<Log> {
@@ -139,7 +142,7 @@ const colorByLevel: Readonly<Record<string, string>> = {
   error: '\x1b[31m',
 };
 
-/** `14:02:11.123 warn  text  key=value` from one JSON line. */
+/** Converts a JSON line to the form `14:02:11.123 warn  text  key=value`. */
 export function plainLine(line: string, isColored: boolean): string {
   const { time, level, msg, ...fields } = JSON.parse(line) as Record<string, unknown>; // pino's own output
   const clock = new Date(typeof time === 'number' ? time : 0).toISOString().slice(0, 23).replace('T', ' ');
@@ -149,7 +152,10 @@ export function plainLine(line: string, isColored: boolean): string {
   return `${head} ${printable([String(msg ?? ''), ...pairs].join('  '))}\n`;
 }
 
-/** Names come from clients. Further lines are indented and control characters escaped, so that no name can forge an entry. */
+/**
+ * Indents continuation lines and escapes control characters. Names come from clients, and must not be able to forge a
+ * log entry.
+ */
 export function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, (control) =>
     control === '\n' ? '\n    ' : `\\x${control.charCodeAt(0).toString(16).padStart(2, '0')}`,

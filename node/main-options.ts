@@ -1,6 +1,6 @@
 /**
- * Parses the command line of `warren`. In: the arguments. Out: entries for the configuration and the few
- * options that are not settings, or the mistake. The flags of settings come from their declarations.
+ * Parses the command line of `warren`. In: the arguments. Out: configuration entries and the few options that are not
+ * settings, or an error text. The flags of settings come from their declarations.
  */
 import { parseArgs } from 'node:util';
 import { entryOfSet, settingNames, settings } from './config/config.ts';

@@ -1,6 +1,6 @@
 /**
- * What a stopped node knows about its cluster. The source is the metadata on its disk or, without metadata, the note
- * that an operator command wrote to the data directory (`storage/directory/reset-data-dir.ts`):
+ * What a stopped node knows about its cluster. The source is the metadata on its disk. If there is none, the source is
+ * the note that an operator command wrote to the data directory (`storage/directory/reset-data-dir.ts`):
  *
  *   {"name":"rabbit@c","kind":"ram","members":["rabbit@a:25672","rabbit@b:25672"]}
  *

@@ -51,7 +51,7 @@ export interface NodeOptions {
   onFatal(error: Error): void;
 }
 
-/** The first listener of each kind at the start of the node, or null. Names that end in `s` have TLS. */
+/** The port of the first listener of each kind when the node started, or null. Names that end in `s` have TLS. */
 export interface ClientPorts {
   readonly amqp: number | null;
   readonly amqps: number | null;

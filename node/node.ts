@@ -187,7 +187,7 @@ export class WarrenNode implements RunningNode {
       });
       stopParts.push(() => announcements.stop());
 
-      // The definitions may bind queues to the event and log exchanges, which exist from here on.
+      // Import only here, because the definitions may bind queues to the event and log exchanges.
       await definitions.import(metadata, placement);
       const defaultLogin = { user: values.defaultUser, password: values.defaultPass };
       const userWarnings = new UserWarnings(metadata.view, warnings, defaultLogin, definitions.users);

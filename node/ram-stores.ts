@@ -1,6 +1,7 @@
 /**
  * The stores of a ram node. Its data directory has only its name, the cookie, and the members to join at the next
- * start. Metadata and messages are in memory, so each start creates a new member that replaces the previous one.
+ * start. Metadata and messages are in memory, so at each start the node joins as a new member, which replaces its
+ * previous membership.
  */
 import { randomBytes } from 'node:crypto';
 import type { TurnQueue } from '../proto/base/turn-queue.ts';

@@ -18,7 +18,8 @@ const ignore = (): void => {};
 /** @param onWritten gets null on success, otherwise the error */
 export function writeText(stream: TextStream, text: string, onWritten: (error: Error | null) => void = ignore): void {
   stream.write(text, (error) => {
-    // The stream emits the error after this callback. If the program has its own listener, that one handles it.
+    // The stream emits the error after this callback. If the program has its own listener, that listener handles the
+    // error.
     if (error && stream.listenerCount?.('error') === 0) stream.once?.('error', ignore);
     onWritten(error ?? null);
   });

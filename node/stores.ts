@@ -45,13 +45,13 @@ export interface NodeStores {
   readonly cluster: KnownCluster;
   /** Saves the other members (name@host:port) for the next start. Only a ram node needs this. */
   keepMembers(members: readonly string[]): void;
-  /** Keeps older releases from opening the data directory once the cluster uses newer features. */
+  /** Prevents older releases from opening the data directory once the cluster uses newer features. */
   keepFeatureLevel(level: number): void;
   /** Stores the message time across restarts. */
   readonly timeNotes: TimeNotes;
   readonly writeBufferBytes: number;
   readonly messages: MessageStore;
-  /** The logs of queues that have a record of their replicas. They share the commits of `messages`. */
+  /** The logs of queues that have a record of their replicas. They are written in the same commits as `messages`. */
   readonly replicas: ReplicaStore;
   readonly raft: RaftStore;
   /** Detects a disk that does not complete its writes. */
@@ -61,7 +61,10 @@ export interface NodeStores {
   /** Sets the listener for faults of the metadata store. */
   tellRaftFaults(events: RaftStoreEvents): void;
   tellSpace(listener: SpaceListener): void;
-  /** Writes pending data and closes the stores. Messages go first, because they refer to the metadata. */
+  /**
+   * Writes pending data and closes the stores. The message store is closed first, because messages refer to the
+   * metadata.
+   */
   close(): Promise<void>;
 }
 

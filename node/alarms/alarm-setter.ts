@@ -7,7 +7,7 @@ export type AlarmName = 'memory' | 'disk';
 export interface AlarmSetter {
   /** Called when the state changes, not at each check. */
   set(name: AlarmName, isRaised: boolean): void;
-  /** While memory is critical, new objects are refused. It is critical only during a memory alarm. */
+  /** While memory is critical, the broker refuses new objects. Memory can be critical only during a memory alarm. */
   setMemoryCritical(isCritical: boolean): void;
 }
 
@@ -16,7 +16,7 @@ export interface Repeater {
   every(intervalMs: number, run: () => void): () => void;
 }
 
-/** Does not keep the process alive. */
+/** Uses the system's timers. They do not keep the process alive. */
 export const systemRepeater: Repeater = {
   every: (intervalMs, run) => {
     const timer = setInterval(run, intervalMs);

@@ -8,7 +8,7 @@ import type { ClockDifference } from '../../cluster/time/agreement.ts';
 import type { Warnings } from './warnings.ts';
 
 const NAME = 'clocks';
-/** The measured differences vary by some milliseconds, so a change below this does not replace the text. */
+/** The smallest change that updates the warning. The measured differences always vary by a few milliseconds. */
 const CHANGE_MS = 1000;
 
 export class ClockWarning {

@@ -30,7 +30,10 @@ export interface DiskLimit {
   readonly warning: string | null;
 }
 
-/** Returns the limit. The default is raised to the space that the database may need; a lower setting is logged. */
+/**
+ * Returns the limit for free disk space. The default is raised to the space that the database may need. If the
+ * configured limit is lower than that, the result includes a warning.
+ */
 export function diskLimit(
   watermark: Watermark,
   isSet: boolean,
@@ -68,7 +71,7 @@ export class DiskMonitor {
     this.log = log;
   }
 
-  /** Resolves after the first check, so a node that starts on a full disk starts blocked. */
+  /** Starts the checks. Resolves after the first one, so that a full disk blocks publishers from the start. */
   async start(): Promise<void> {
     this.stopTimer = this.repeater.every(checkIntervalMs, () => void this.check());
     await this.check();
@@ -94,13 +97,19 @@ export class DiskMonitor {
     return { freeBytes: this.lastFreeBytes, limitBytes: this.limitBytes, isRaised: this.isRaised };
   }
 
-  /** Also evaluates the last reading, because `check` does nothing while another check is running. */
+  /**
+   * Checks the disk after a change of the settings. It also evaluates the last reading, because `check` does nothing
+   * while another check is running.
+   */
   private async checkAfterChange(): Promise<void> {
     await this.check();
     if (this.lastFreeBytes !== null) this.judge(this.lastFreeBytes);
   }
 
-  /** Never rejects. Only one check runs at a time, so that requests to a hanging disk do not pile up. */
+  /**
+   * Reads the free space and updates the alarm. Never rejects. Only one check runs at a time, so that requests to a
+   * hanging disk do not pile up.
+   */
   private async check(): Promise<void> {
     if (this.isReading) return;
     this.isReading = true;

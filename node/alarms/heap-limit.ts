@@ -1,18 +1,25 @@
 /**
  * Finds the limit of V8's old generation. The process crashes when it reaches this limit.
  *
- * V8 reports only the sum of the limits of both generations. The share of the young one depends on the version and the
- * machine: up to 48 MiB in Node.js 20, and up to 192 MiB in Node.js 24. Unless `--max-old-space-size` is set, a child
- * process with a known old generation reports that share. It is started only when the heap has grown.
+ * V8 reports only the sum of the limits of both generations. The size of the young generation depends on the version
+ * and the machine: up to 48 MiB in Node.js 20, and up to 192 MiB in Node.js 24. Unless `--max-old-space-size` is set,
+ * that size is measured in a child process whose old generation has a known limit. The child is started only when the
+ * heap has grown.
  */
 import { getHeapStatistics } from 'node:v8';
 
 const MIB = 2 ** 20;
-/** Used share of the whole heap from which the exact limit is needed. Far below the share that raises an alarm. */
+/**
+ * The exact limit is determined when this fraction of the whole heap is in use. That is far below the fraction that
+ * raises an alarm.
+ */
 const PROBE_SHARE = 1 / 8;
 const PROBE_OLD_MEBIBYTES = 64;
 const PROBE_TIMEOUT_MS = 10_000;
-/** Assumed if the child process fails: the largest default of all supported versions. */
+/**
+ * The size of the young generation that is assumed if the child process fails: the largest default of all supported
+ * versions.
+ */
 const FALLBACK_YOUNG_BYTES = 192 * MIB;
 
 export class HeapLimit {

@@ -2,9 +2,9 @@
  * Watches the memory of this process, and raises and clears the memory alarm. It compares the memory in use with the
  * watermark. It also compares V8's heap with V8's limit, because a full heap ends the process.
  *
- * The alarm is cleared only well below the limit, so that it does not flap. Garbage must not raise or prolong an
- * alarm, but a blocked node allocates too little for V8 to collect it. So the monitor forces collections while the
- * limit is exceeded, for at most a twentieth of the time.
+ * The alarm is cleared only well below the limit, so that it does not flap. Garbage must not raise or prolong an alarm.
+ * However, a node with blocked publishers allocates so little that V8 does not start a collection. So the monitor
+ * forces collections while the limit is exceeded, for at most a twentieth of the time.
  *
  * Memory is `critical` if it keeps growing although publishers are blocked, for example because clients create queues
  * or channels. New objects are then refused.
@@ -16,10 +16,16 @@ import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 
 /** Time between two checks. A fast publisher on the same machine fills 100 MB in this time. */
 const CHECK_INTERVAL_MS = 250;
-/** Shares of the heap limit. V8 collects constantly above the first, and fails soon after the second. */
+/**
+ * Two thresholds, as fractions of the heap limit. Above the first, V8 collects garbage constantly. Soon after the
+ * second, it runs out of memory.
+ */
 const HEAP_SHARE_MAX = 0.8;
 const HEAP_SHARE_CRITICAL = 0.9;
-/** An alarm is cleared this far below its limit. Small limits need a larger share, to allow for garbage. */
+/**
+ * An alarm is cleared when the value is below its limit by this fraction. Small limits need a larger fraction, to allow
+ * for garbage.
+ */
 const CLEAR_GAP_SHARE = 0.05;
 const CLEAR_GAP_BYTES = 32 * 1024 * 1024;
 const CLEAR_GAP_SHARE_MAX = 0.2;
@@ -35,7 +41,7 @@ export interface MemoryStatus extends MemoryReading {
 export interface MemoryLimits {
   /** The watermark. */
   readonly limitBytes: number;
-  /** Limit of the resident memory, however much of it is in use. */
+  /** Limit of the resident memory, regardless of how much of it is in use. */
   readonly ceilingBytes: number;
 }
 
@@ -127,7 +133,7 @@ export class MemoryMonitor {
   }
 }
 
-/** Returns whether the limit is exceeded. Once exceeded, it stays so until the value is well below it. */
+/** Returns whether the limit is exceeded. Once it is, the result stays true until the value is well below the limit. */
 function isOver(bytes: number, limitBytes: number, isPassed: boolean): boolean {
   if (!isPassed) return bytes > limitBytes;
   const gapBytes = Math.min(Math.max(CLEAR_GAP_SHARE * limitBytes, CLEAR_GAP_BYTES), CLEAR_GAP_SHARE_MAX * limitBytes);

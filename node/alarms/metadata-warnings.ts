@@ -1,7 +1,7 @@
 /**
  * Maintains one warning about definitions that this node cannot use: an exchange of an unknown type, invalid queue
- * arguments, a binding without its queue. Earlier releases imported them unchecked. They do not prevent a start. The
- * warning ends when they are deleted or replaced.
+ * arguments, a binding without its queue. Earlier releases imported such definitions without a check. They do not
+ * prevent a start. The warning ends when they are deleted or replaced.
  *
  * In: the metadata, once as a whole and then by its changes. Out: `Warnings`.
  */
@@ -27,7 +27,7 @@ const NOUNS: Readonly<Record<CheckedTable, string>> = {
   permissions: 'permission of user',
   topicPermissions: 'topic permission of user',
 };
-const CHECKED_TABLES = Object.keys(NOUNS) as CheckedTable[]; // the record's own keys
+const CHECKED_TABLES = Object.keys(NOUNS) as CheckedTable[]; // safe: these are the record's own keys
 
 export class MetadataWarnings implements MetadataListener {
   private readonly view: MetadataView;
@@ -67,7 +67,7 @@ export class MetadataWarnings implements MetadataListener {
         isChanged = true;
       }
       if (!isChecked(table)) continue;
-      if (this.check(table, key, after as MetadataTables[typeof table] | null)) isChanged = true; // a row of that table
+      if (this.check(table, key, after as MetadataTables[typeof table] | null)) isChanged = true; // a row of `table`
     }
     for (const [key, binding] of [...this.danglingBindings]) {
       this.checkBinding(key, binding);

@@ -1,5 +1,6 @@
 /**
- * Creates the memory and disk monitors of a node, and connects them to the alarm board that front ends watch.
+ * Creates the memory and disk monitors of a node, and connects them to the alarm board, from which the protocols learn
+ * about alarms.
  */
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import type { NodeOptions } from '../node-options.ts';

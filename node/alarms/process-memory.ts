@@ -1,9 +1,9 @@
 /**
  * Measures the memory of this process, and forces garbage collections.
  *
- * Resident memory overstates the memory in use: V8 collects garbage late, malloc keeps freed memory, and the system
- * can reclaim the pages of mapped database files. So there are two numbers. `residentBytes` excludes mapped files.
- * `inUseBytes` is the part of it that objects, buffers and an allowance for native code account for.
+ * Resident memory overstates the memory in use: V8 collects garbage late, malloc keeps freed memory, and the system can
+ * reclaim the pages of mapped database files. So there are two numbers. `residentBytes` excludes mapped files.
+ * `inUseBytes` counts only objects, buffers and an allowance for native code.
  *
  * Source: Linux, proc(5), /proc/self/status.
  */
@@ -49,7 +49,7 @@ export class SystemMemoryReaders implements MemoryReaders {
     return { residentBytes, inUseBytes, heapUsedBytes, heapLimitBytes };
   }
 
-  /** Reads the memory usage. That needs a free file descriptor; without one, it uses V8's statistics. */
+  /** Reads the memory usage. That needs a free file descriptor. If there is none, V8's statistics are used instead. */
   private readUsage(): { readonly heapUsed: number; readonly arrayBuffers: number } {
     try {
       this.residentBytes = anonymousBytes();
@@ -82,7 +82,7 @@ function anonymousBytes(): number {
     const [, kibibytes] = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1')) ?? [];
     if (kibibytes !== undefined) return Number(kibibytes) * 1024;
   } catch {
-    // expected: another system than Linux
+    // expected: the system is not Linux
   }
   return process.memoryUsage.rss();
 }

@@ -1,6 +1,6 @@
 /**
  * Raises up to three warnings about replicas that need an operator, updated once a second. One names queues that have
- * no leader because too few logs can be compared. Another names replicas on this node with confirmed messages that
+ * no leader because too few logs can be compared. The second names replicas on this node with confirmed messages that
  * their leaders lack. The third names queues that new replicas cannot join.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';

@@ -10,7 +10,7 @@ import type { Warnings } from './warnings.ts';
 
 const LOOK_INTERVAL_MS = 1000;
 /**
- * The number of checks without a shortage that clears a warning. One is not enough, because reconnecting clients take
+ * A warning is cleared after this many checks without a shortage. One is not enough, because reconnecting clients take
  * each free descriptor.
  */
 const CALM_LOOKS = 10;
@@ -25,9 +25,9 @@ export interface DescriptorStatus {
 }
 
 export interface DescriptorReaders {
-  /** The number that the next file or socket gets; Infinity when none is left. */
+  /** Returns the descriptor number that the next file or socket would get, or Infinity if none is left. */
   lowestFree(): number;
-  /** -1 when unknown. */
+  /** Returns the number of descriptors in use, or -1 if it is unknown. */
   used(): number;
 }
 
@@ -105,7 +105,7 @@ export const systemDescriptors: DescriptorReaders = {
   used: () => {
     try {
       // Since Linux 6.2, the size of the folder is the count. Listing it is slow with many connections.
-      return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1; // the listing uses one itself
+      return statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1; // minus the listing's own
     } catch {
       return -1; // expected: not Linux, or no free descriptor
     }

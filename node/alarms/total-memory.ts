@@ -8,7 +8,7 @@ import { totalmem } from 'node:os';
 import { posix } from 'node:path';
 
 export interface MemoryFiles {
-  /** Null when the file is not there or cannot be read. */
+  /** Returns the text of a file, or null if it is missing or cannot be read. */
   readText(path: string): string | null;
   machineBytes(): number;
 }

@@ -14,14 +14,17 @@ export class Warnings {
     this.log = log;
   }
 
-  /** Replaces the former text of this name. @param text a sentence for the operator: what is wrong and what to do */
+  /**
+   * Raises a warning, replacing any earlier warning with this name.
+   * @param text a sentence for the operator: what is wrong and what to do
+   */
   raise(name: string, text: string): void {
     if (this.texts.get(name) === text) return;
     this.texts.set(name, text);
     this.log.warn(text, { warning: name });
   }
 
-  /** Does nothing if no warning has this name. */
+  /** Clears a warning. Does nothing if no warning has this name. */
   clear(name: string): void {
     if (this.texts.delete(name)) this.log.info('a warning no longer applies', { warning: name });
   }

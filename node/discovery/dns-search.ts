@@ -22,8 +22,8 @@ export const systemResolver: Resolver = {
 };
 
 /**
- * Returns the nodes registered under `host`. Their names follow `name`, the name of this node: they have the same part
- * before the `@`, and a short host name if this node has one.
+ * Returns the nodes registered under `host`. Their names are modelled on `name`, the name of this node: they have the
+ * same part before the `@`, and a short host name if this node has one.
  */
 export async function findNodes(resolver: Resolver, host: string, name: string): Promise<readonly PeerAddress[]> {
   const [user, ownHost] = name.split('@') as [string, string];

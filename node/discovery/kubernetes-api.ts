@@ -2,14 +2,17 @@
  * Reads a StatefulSet or the endpoints of a service from the Kubernetes API, from inside a pod. It uses the service
  * account's token and the API address from the container's environment.
  *
- * Every error is an answer with a reason, because the caller has to continue without the object.
+ * Errors are returned as results with a reason instead of being thrown, because the caller has to continue without the
+ * object.
  *
  * Source: Kubernetes, "Accessing the Kubernetes API from a Pod"; apps/v1 StatefulSet; v1 Endpoints.
  */
 import { get } from 'node:https';
 import { dirname } from 'node:path';
 
-/** A StatefulSet has a few KiB. A larger answer does not come from the API. */
+/**
+ * Maximum size of a response. A StatefulSet has only a few KiB, so a response above this limit cannot be a real one.
+ */
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The pods of the set are NAME-firstOrdinal to NAME-(firstOrdinal + replicas - 1). */
@@ -17,9 +20,9 @@ export interface StatefulSet {
   readonly type: 'known';
   readonly replicas: number;
   readonly firstOrdinal: number;
-  /** The set is being deleted, with all its pods. */
+  /** True if the set is being deleted, with all its pods. */
   readonly isEnding: boolean;
-  /** A pod is created only when the pods before it are ready. */
+  /** True if a pod is created only when the pods before it are ready. */
   readonly isOrdered: boolean;
   /** Number of pods that exist, in any state. */
   readonly podCount: number;
@@ -92,7 +95,9 @@ export class KubernetesApi {
     return { type: 'known', pods: pods.filter((pod) => typeof pod === 'string') };
   }
 
-  /** Reads an object in the namespace of the pod. `subject` describes it if the permission is missing. */
+  /**
+   * Reads an object in the namespace of the pod. `subject` names the object in the message about a missing permission.
+   */
   private async read(group: string, object: string, subject: string): Promise<Answer> {
     const { world, files } = this;
     const host = world.environment['KUBERNETES_SERVICE_HOST'] ?? '';
@@ -100,7 +105,7 @@ export class KubernetesApi {
     if (host === '') return unknown('there is no Kubernetes API: KUBERNETES_SERVICE_HOST is not set');
     let account: Account;
     try {
-      // Read for each request, because Kubernetes rotates the token.
+      // Read the files for each request, because Kubernetes rotates the token.
       const text = (file: string): string => world.readFile(file).trim();
       account = { token: text(files.token), ca: text(files.ca), namespace: text(files.namespace) };
     } catch {

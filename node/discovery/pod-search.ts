@@ -19,7 +19,10 @@ import { type Pod, podOf, podsOf } from './stateful-set.ts';
 
 const EVERY_MS = 1000;
 const PATIENCE_MS = 5000;
-/** Equal answers in a row after which a count of existing pods is trusted. The API reports new pods with a delay. */
+/**
+ * A count of existing pods is trusted after this many equal answers in a row, because the API reports new pods with a
+ * delay.
+ */
 export const STABLE_ANSWERS = 5;
 /** The same limit as that of `cluster_formation.target_cluster_size_hint`. */
 const PODS_MAX = 1000;
@@ -43,7 +46,10 @@ export class PodSearch {
   private readonly pod: Pod;
   private readonly service: string;
   private firstOrdinal = 0;
-  /** Never decreases, because a pod that has disappeared may return with the data of a cluster. */
+  /**
+   * The number of founders. It never decreases, because a pod that has disappeared may return with the data of a
+   * cluster.
+   */
   private founderCount = 0;
   private equalAnswers = 0;
 

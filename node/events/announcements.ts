@@ -74,7 +74,7 @@ export class Announcements {
         this.events.onChanges(changes);
         for (const { table, key, before } of changes) {
           if (table !== 'vhosts' || before !== null || (key !== defaultVhost && key !== this.eventVhost)) continue;
-          // Deferred, so that nothing is proposed while the metadata applies a command.
+          // Defer the call, so that nothing is proposed while the metadata applies a command.
           queueMicrotask(() => void this.createExchanges());
         }
       },
@@ -94,7 +94,7 @@ export class Announcements {
     return this.createExchanges();
   }
 
-  /** Never rejects: the node also works without these exchanges. */
+  /** Creates the missing exchanges. Never rejects, because the node also works without these exchanges. */
   private async createExchanges(): Promise<void> {
     const { hasLogExchange, defaultVhost } = this.parts.options.config.values;
     if (this.isEventsOn) await this.create(this.eventVhost, EVENT_EXCHANGE);

@@ -1,6 +1,4 @@
-/**
- * Creates the exchanges of the broker's own messages, which clients cannot declare or publish to.
- */
+/** Creates the exchanges for the broker's own messages. Clients cannot declare these exchanges or publish to them. */
 
 import { rowKey } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';

@@ -85,7 +85,7 @@ export function consumerEvent(
   });
 }
 
-/** As in the list of channels. */
+/** Returns the pid of a channel, as shown in the list of channels. */
 function channelPid({ connectionName }: Identity, number: number): string {
   return `<${connectionName}.${number}>`;
 }

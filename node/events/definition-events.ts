@@ -110,7 +110,7 @@ function userEvents(before: UserDefinition | null, after: UserDefinition | null)
   return events;
 }
 
-/** A queue's record also changes with its leader and replicas, which causes no event. */
+/** Returns the events of a created or deleted queue. A change of its leader or replicas causes no event. */
 function queueEvents(before: QueueDefinition | null, after: QueueDefinition | null): readonly BrokerEvent[] {
   if (before?.id === after?.id) return [];
   const events: BrokerEvent[] = [];
@@ -152,7 +152,7 @@ function policyEvent(before: PolicyDefinition | null, after: PolicyDefinition | 
   return event('policy.set', { vhost, name, pattern, priority, 'apply-to': applyTo, definition: plain(definition) });
 }
 
-/** Global parameters have no vhost. */
+/** Returns the events of a changed parameter. Global parameters have no vhost. */
 function parameterEvents(
   before: ParameterDefinition | null,
   after: ParameterDefinition | null,

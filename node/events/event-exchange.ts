@@ -1,5 +1,5 @@
 /**
- * The event exchange: tells clients what happens in the cluster, as RabbitMQ's plugin rabbitmq_event_exchange.
+ * The event exchange: tells clients what happens in the cluster, as RabbitMQ's plugin rabbitmq_event_exchange does.
  *
  * Every node sees all changes of the metadata, but only the live node with the lowest id publishes them. All nodes
  * agree on that node, because liveness is part of the metadata. Events of clients are published by the client's node.
@@ -47,7 +47,7 @@ export class EventExchange implements MetadataListener, ClientEventListener, Ala
     this.parts = parts;
   }
 
-  /** Subscribe it to the metadata after the broker. */
+  /** Starts to publish events. Subscribe this object to the metadata after the broker has subscribed. */
   start(): void {
     this.change(true, this.observer);
   }
@@ -56,7 +56,10 @@ export class EventExchange implements MetadataListener, ClientEventListener, Ala
     this.change(false, this.observer);
   }
 
-  /** The observer gets the events of this node and all changes of the metadata, even if the exchange is not open. */
+  /**
+   * Sets the observer. It gets the events of this node and all changes of the metadata, even if the exchange is not
+   * open.
+   */
   observe(observer: EventObserver | null): void {
     this.change(this.isOpen, observer);
   }
@@ -128,7 +131,7 @@ export class EventExchange implements MetadataListener, ClientEventListener, Ala
   }
 }
 
-/** The body is empty: everything is in the headers. */
+/** Converts an event to a message. The body is empty: everything is in the headers. */
 function messageOf({ key, headers }: BrokerEvent, nowMs: number): AnnouncedMessage {
   const stamped: FieldTable = [...headers, ['timestamp_in_ms', { t: 'l', v: nowMs }]];
   const properties = { headers: stamped, deliveryMode: 2, timestamp: Math.floor(nowMs / 1000) };

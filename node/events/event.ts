@@ -1,6 +1,6 @@
 /**
  * An event of the event exchange: a routing key and headers, in the form in which RabbitMQ's plugin
- * rabbitmq_event_exchange sends them. Terms that AMQP has no type for are sent as text in Erlang's notation.
+ * rabbitmq_event_exchange sends them. Values without a matching AMQP type are sent as text in Erlang's notation.
  *
  * Source: events of RabbitMQ 3.13.7 with this plugin.
  */
@@ -62,7 +62,7 @@ export function argumentsOf(table: FieldTable): FieldValue {
   );
 }
 
-/** Returns an IPv4 address as `{127,0,0,1}`. Others keep their usual notation. */
+/** Returns an IPv4 address as `{127,0,0,1}`. Other addresses keep their usual notation. */
 export function addressTerm(address: string): string {
   return /^\d+(\.\d+){3}$/.test(address) ? `{${address.replaceAll('.', ',')}}` : address;
 }

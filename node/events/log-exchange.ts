@@ -43,7 +43,7 @@ export class LogExchange implements Log {
     this.least = level === 'silent' ? LEVELS.length : LEVELS.indexOf(level);
   }
 
-  /** @param target null: nothing is published from now on */
+  /** Sets where the lines are published. Null stops the publishing. */
   connect(target: LogTarget | null): void {
     this.target = target;
   }

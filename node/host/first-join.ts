@@ -1,6 +1,7 @@
 /**
- * Both sides of the first `join_cluster` with a single node. Such a node has no links, which makes it faster and
- * smaller. The joining node asks its admin service to restart the broker with links.
+ * Both sides of the first `join_cluster` with a single node. A single node runs without links to other nodes, which
+ * makes it faster and smaller. The joining node asks the admin service of the single node to restart its broker with
+ * links.
  */
 import { addressText, type PeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { AdminRefusal, type TableOperations } from '../admin/operations.ts';
@@ -11,7 +12,10 @@ const CONNECT_MS = 3000;
 const RESTART_MS = 50_000;
 const QUEUES_PER_TURN = 200;
 
-/** Resolves when the node accepts links, or cannot be asked. @throws AdminRefusal no-peer if it refuses */
+/**
+ * Asks a single node to open links. Resolves when it accepts links, or when it cannot be asked.
+ * @throws AdminRefusal no-peer if it refuses
+ */
 export async function requestLinks(address: PeerAddress, cookie: string): Promise<void> {
   let link: GrpcLink | null = null;
   try {

@@ -17,7 +17,7 @@ import type { NodeOptions, RunningNode } from '../node-options.ts';
 
 export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp' | 'recentLog' | 'logFiles'> {
   readonly log: NodeLog;
-  /** False leaves the admin service (and grpc-js) out. */
+  /** If false, the admin service is not started and grpc-js is not loaded. */
   readonly isAdminOn: boolean;
   /** Called when the admin service starts to listen on a port of 127.0.0.1. */
   onAdminPort(contact: AdminContact): void;
@@ -41,7 +41,7 @@ export class NodeHost implements ProcessOperations {
   private starting: Start | null = null;
   private stopping: Promise<void> | null = null;
   private isCommandRunning = false;
-  /** The restart for the first join, which all joining nodes wait for. */
+  /** The restart that opens links for the first join. All joining nodes wait for it. */
   private restarting: Promise<void> | null = null;
   /** The number of stops that were asked for. A stop cancels a restart. */
   private stopCount = 0;

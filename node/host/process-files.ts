@@ -20,8 +20,8 @@ export class ProcessFiles {
   }
 
   /**
-   * Writes the pid file before the start. It is left alone if it names a running process, which may own the data
-   * directory.
+   * Writes the pid file before the start. An existing file is kept if it names a running process, because that process
+   * may own the data directory.
    */
   announceStart(): void {
     const { pidFile } = this.config;

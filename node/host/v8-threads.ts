@@ -17,9 +17,9 @@ import { lowerThread } from '../../storage/database/thread-priority.ts';
 /** Number of V8 threads: the default of `--v8-pool-size`, plus the scheduler of delayed tasks. */
 const V8_THREADS = 4 + 1;
 /**
- * Added to the nice value of the threads, which gives them a ninth of the time of a competing thread. A value of 5 has
- * too little effect. A value of 19 stalls the event loop on a busy machine, because it sometimes waits for one of these
- * threads.
+ * Added to the nice value of the threads, which gives them a ninth of the processor time of a competing thread. A value
+ * of 5 has too little effect. A value of 19 stalls the event loop on a busy machine, because the event loop sometimes
+ * waits for one of these threads.
  */
 const NICE_MORE = 10;
 

@@ -12,13 +12,19 @@
 import { getHeapStatistics } from 'node:v8';
 import { garbageCollector } from './garbage-collector.ts';
 
-/** Growth of the buffers since the last collection that triggers the next one. */
+/** A collection is triggered when the buffers have grown by this much since the last one. */
 const BYTES_MAX = 6 * 1024 * 1024;
-/** No collection is triggered above this size of unwritten messages. A few hundred small ones stay below it. */
+/**
+ * No collection is triggered while more than this many bytes of messages wait for the disk. A few hundred small
+ * messages stay below the limit.
+ */
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
 /** Upper bound of the threshold, which doubles while collections free little. At this size, V8 collects anyway. */
 const STAYING_BYTES_MAX = 32 * 1024 * 1024;
-/** Interval between two checks: shortest while the size of the buffers changes, longest while it does not. */
+/**
+ * Bounds of the interval between two checks. It is shortest while the size of the buffers changes, and longest while
+ * the size is constant.
+ */
 const WAIT_MS_MIN = 5;
 const WAIT_MS_MAX = 50;
 const BUSY_BYTES = 64 * 1024;
@@ -27,7 +33,10 @@ export class BufferRule {
   /** Time until the next check. */
   waitMs = WAIT_MS_MAX;
   private bytesMax = BYTES_MAX;
-  /** Size of the buffers at the last collection, and the minimum since. Freed memory shows with a delay. */
+  /**
+   * Size of the buffers at the last collection. `fewestBytes` is the minimum since then, because freed memory is
+   * reported with a delay.
+   */
   private collectedBytes = -1;
   private fewestBytes = Number.POSITIVE_INFINITY;
   private lookedBytes = 0;

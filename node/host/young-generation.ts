@@ -1,12 +1,13 @@
 /**
  * Controls the growth of V8's young generation, to keep garbage collection pauses short.
  *
- * V8 doubles the young generation, from 1 up to 32 MiB, as objects survive. A larger one needs fewer collections. But a
- * collection copies all survivors, which takes 15 ms or more at 32 MiB if most objects survive, as in a growing
- * backlog. So doubling is allowed only while the expected pause is short. V8 shrinks the generation again when idle.
+ * V8 doubles the young generation, from 1 up to 32 MiB, as objects survive. A larger generation needs fewer
+ * collections. But a collection copies all survivors, which takes 15 ms or more at 32 MiB if most objects survive, as
+ * in a growing backlog. So doubling is allowed only while the expected pause is short. V8 shrinks the generation again
+ * when idle.
  *
  * Messages that wait for the disk are the exception. They live for tens of milliseconds, and a small young generation
- * would copy each of them twice. While many are waiting, it grows eightfold until it has at least 16 MiB.
+ * would copy each of them twice. While many are waiting, the generation grows eightfold until it has at least 16 MiB.
  *
  * In: the duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only setting of the
  * young generation that can be changed at run time.
@@ -23,12 +24,15 @@ const PAUSE_MS_MAX = 8;
  * which takes less than a second under load.
  */
 const FADING = 0.98;
-/** Size of unwritten messages from which a small young generation grows quickly. */
+/** A small young generation grows quickly while at least this many bytes of messages wait for the disk. */
 const MUCH_UNWRITTEN_BYTES = 256 * 1024;
 /** Size of a young generation that is large enough for the unwritten messages. */
 const ROOMY_BYTES = 16 * 1024 * 1024;
 const GROWTH_TO_ROOMY = 8;
-/** Size at which growth ends. It is V8's limit up to Node.js 22; Node.js 24 would use 128 MiB of resident memory. */
+/**
+ * Maximum size of the young generation. This is V8's limit up to Node.js 22; Node.js 24 would use 128 MiB of resident
+ * memory.
+ */
 const YOUNG_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A performance entry of type 'gc', with the field that Node's types omit. */

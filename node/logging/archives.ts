@@ -6,10 +6,10 @@ import { createGzip } from 'node:zlib';
 
 /** The log contains user names and addresses, so it is not readable for everyone. */
 export const LOG_FILE_MODE = 0o640;
-/** A rotation renames all archives without a pause. */
+/** Maximum number of archives. The limit is needed because a rotation renames all of them synchronously. */
 const ARCHIVES_MAX = 1000;
 
-/** Makes the file the newest of at most `count` archives. */
+/** Renames the file to the newest archive, and keeps at most `count` archives. */
 export function archive(path: string, count: number): void {
   const endingsAt = (index: number): string[] =>
     ['', '.gz'].filter((ending) => existsSync(`${path}.${index}${ending}`));

@@ -1,6 +1,9 @@
 /** The values of `log.file` and `RABBITMQ_LOGS` that do not name a file. */
 
-/** Syslog and the log exchange cannot be selected in this way, so their lines go to the console. */
+/**
+ * Returns whether a value selects the console. Values for syslog and the log exchange also do, because these outputs
+ * cannot be selected here.
+ */
 export function isConsoleName(name: string | null): boolean {
   return name !== null && /^(-|-stderr|\/dev\/std(out|err)|(syslog|exchange):.*)$/.test(name);
 }

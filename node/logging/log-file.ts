@@ -1,8 +1,8 @@
 /**
  * Appends lines to a file, and rotates it by size and by date.
  *
- * Each line is written with one system call. There is no buffer that could grow, or be lost when the process exits.
- * A fault never reaches the code that logs: the line is dropped, and the next line tries again.
+ * Each line is written with one system call. There is no buffer that could grow, or be lost when the process exits. A
+ * fault is never thrown to the code that logs: the line is dropped, and the next line tries again.
  */
 import { closeSync, constants, fstatSync, lstatSync, mkdirSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -16,7 +16,7 @@ import { nextRotationMs } from './rotation-schedule.ts';
 const CHECK_MS = 1000;
 /** Delay after a failed rotation. */
 const RETRY_MS = 60_000;
-/** O_NONBLOCK: the path may be a named pipe without a reader. */
+/** O_NONBLOCK is needed because the path may be a named pipe without a reader. */
 const OPEN_FLAGS = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND | constants.O_NONBLOCK;
 
 interface OpenFile {
@@ -40,7 +40,7 @@ export class LogFile implements TextStream {
   private isFailing = false;
   private isLineIncomplete = false;
 
-  /** @param onFault may write to this file */
+  /** @param onFault reports a fault; it may itself log to this file */
   constructor(path: string, rotation: RotationSettings, clock: Clock, onFault: (text: string) => void) {
     this.path = path;
     this.rotation = rotation;
@@ -66,7 +66,7 @@ export class LogFile implements TextStream {
     await this.compression;
   }
 
-  /** The next line opens the file again. */
+  /** Closes the file. The next line opens the file again. */
   close(): void {
     const { file } = this;
     this.file = null;

@@ -1,6 +1,6 @@
 /**
- * Distributes the lines of a node to the console, the files and the recent lines in memory. The level of
- * `set_log_level` takes precedence over that of the line's category, which takes precedence over that of the output.
+ * Distributes the lines of a node to the console, the files and the recent lines in memory. The levels apply in this
+ * order of precedence: the level from `set_log_level`, the level of the line's category, the level of the output.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { RecentLog } from '../admin/inspection/recent-log.ts';
@@ -46,7 +46,7 @@ export class NodeLog implements Log {
     return this.files.length > 0;
   }
 
-  /** The main file comes first, and the console last. */
+  /** Returns the locations of the outputs: the main file first, and the console last. */
   get locations(): readonly string[] {
     return [...this.files, ...this.outputs].flatMap(({ location }) => location ?? []);
   }
@@ -82,7 +82,7 @@ export class NodeLog implements Log {
     await Promise.all(this.files.map(({ file }) => file.rotate()));
   }
 
-  /** Each file is opened again for its next line. */
+  /** Closes the files. Each file is opened again for its next line. */
   closeFiles(): void {
     for (const { file } of this.files) file.close();
   }

@@ -19,7 +19,7 @@ export async function openLog(config: NodeConfig, clock: Clock, console: LogOutp
   return log;
 }
 
-/** Returns null if the console log is off. */
+/** Returns the output for the console, or null if the console log is off. */
 export async function consoleOutput(config: NodeConfig): Promise<LogOutput | null> {
   const { consoleLogFormatter: formatter, consoleLogStream: streamName } = config;
   if (!config.hasConsoleLog && !isConsoleName(config.logFile)) return null;

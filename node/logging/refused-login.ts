@@ -1,7 +1,7 @@
 /** The text with which every listener logs a refused login. The listener puts the client's address before it. */
 import { hideCredentials } from '../config/secret.ts';
 
-/** Clients choose the name, and the reason may repeat it. */
+/** Maximum logged length of a user name. Clients choose the name, and the reason for the refusal may repeat it. */
 const USER_LENGTH_MAX = 255;
 const REASON_LENGTH_MAX = 1000;
 

@@ -40,7 +40,9 @@ export function nextRotationMs(schedule: RotationSchedule | 'never', afterMs: nu
   }
 }
 
-/** In a month that does not have the scheduled day, its last day counts. */
+/**
+ * Returns whether `time` is on a scheduled day. If a month is too short for the scheduled day, its last day is used.
+ */
 function isScheduledDay({ monthDay, weekday }: RotationSchedule, time: Date): boolean {
   if (monthDay === null) return weekday === null || weekday === time.getDay();
   const lastDay = new Date(time.getFullYear(), time.getMonth() + 1, 0).getDate();

@@ -10,7 +10,8 @@ export async function aggregatedText(metrics: readonly Metric[]): Promise<string
     const { name, type, help, samples } = metric;
     if (samples.length === 0) continue; // prom-client would report 0
     if (type !== 'counter' && type !== 'gauge') {
-      // prom-client has no untyped metrics, and its histograms cannot take buckets that are already counted.
+      // Format these metrics without prom-client. It has no untyped metrics, and its histograms cannot take buckets
+      // that are already counted.
       others.push(...metricLines(metric));
       continue;
     }

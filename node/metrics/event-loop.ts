@@ -1,6 +1,6 @@
 /**
- * Measures the event loop. Busy time divided by turns is the mean time of a turn. Long turns show in the delay of a
- * timer, which is how long input from a client would have waited at that moment.
+ * Measures the event loop. Busy time divided by turns is the mean time of a turn. Long turns are detected by the delay
+ * of a timer. That delay is how long input from a client would have waited at the same moment.
  */
 import { performance } from 'node:perf_hooks';
 import { Histogram } from '../../proto/base/histogram.ts';

@@ -11,8 +11,8 @@ export interface ObjectMetric<R> extends MetricHead {
   /** Replaces the labels of the row. */
   labels?(row: R): Labels;
   /**
-   * How the metric is aggregated: as the sum or the maximum over the current objects, as a total that includes ended
-   * objects, or not at all.
+   * How the metric is aggregated. `sum` and `max` cover the current objects. A function returns a total that includes
+   * closed or deleted objects. With `none`, the metric is not aggregated.
    */
   readonly aggregate: 'sum' | 'max' | 'none' | ((totals: Totals) => number);
 }
@@ -38,7 +38,10 @@ export function objectCounter<R>(
 /** An object metric together with the list of its objects. */
 export interface ListedMetric extends MetricHead {
   readonly aggregate: ObjectMetric<Row>['aggregate'];
-  /** Yields one line for each object, which is empty if the object has no series. @param name of the series */
+  /**
+   * Yields one line for each object. The line is empty if the object has no series.
+   * @param name the name of the series
+   */
   lines(name: string, sources: MetricSources, selection: Selection): Iterable<string>;
 }
 

@@ -15,9 +15,9 @@ export const WAIT_METRIC: MetricHead = {
 };
 
 export const WINDOW_MS = 60_000;
-/** Measuring a queue ends after this number of windows without a scrape of it. */
+/** A queue is no longer measured after this many windows in which no scrape asked for it. */
 export const IDLE_WINDOWS_MAX = 10;
-/** Each measured queue needs about 2 KB. */
+/** Maximum number of measured queues. Each measured queue needs about 2 KB. */
 export const MEASURED_QUEUES_MAX = 5000;
 
 const QUANTILES = [0.5, 0.9, 0.99];
@@ -60,7 +60,7 @@ export class QueueWaits {
     ];
   }
 
-  /** Call it every `WINDOW_MS`. */
+  /** Starts the next window. Call it every `WINDOW_MS`. */
   nextWindow(): void {
     for (const [counters, queue] of this.measured) {
       queue.previousStart.set(queue.currentStart);
@@ -82,7 +82,7 @@ export class QueueWaits {
   }
 }
 
-/** Interpolates inside the bucket, as Prometheus does. Returns NaN if there are no values. */
+/** Returns a quantile. Interpolates inside the bucket, as Prometheus does. Returns NaN if there are no values. */
 function quantileMs(counts: Float64Array, quantile: number): number {
   let rank = quantile * counts.reduce((total, count) => total + count, 0);
   for (const [index, count] of counts.entries()) {

@@ -2,7 +2,7 @@
  * Lists the objects of this node with their labels. A queue belongs to the node that leads it.
  *
  * The lists read the live collections of the broker, so a paused scrape holds no copy of them. They yield null for an
- * object that is left out, which lets the caller end its slice there.
+ * object that is left out, so that the caller can pause there too.
  */
 
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
@@ -124,7 +124,7 @@ function valuesOf<T>(map: ReadonlyMap<unknown, T>): Iterable<T> {
   return first(map.size, map.values());
 }
 
-/** Ends after `count` items, so that a list ends even if clients add objects faster than it is read. */
+/** Yields at most `count` items, so that a list ends even if clients add objects faster than it is read. */
 function* first<T>(count: number, items: Iterable<T>): Generator<T> {
   let left = count;
   for (const item of items) {

@@ -124,7 +124,10 @@ function detailedName(name: string): string {
   return name.replace('_', '_detailed_');
 }
 
-/** A pattern that only RabbitMQ's engine understands must not fail the start or the scrape. */
+/**
+ * Returns the pattern of the queues that aggregated metrics omit, or null. An unsupported pattern causes only a
+ * warning, so that it fails neither the start nor the scrape.
+ */
 function hiddenQueuesOf({ options }: MetricSources): Pattern | null {
   const text = options.config.values.prometheusQueueFilter;
   if (text === '') return null;

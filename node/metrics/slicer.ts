@@ -5,7 +5,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
 const SLICE_MS = 3;
-/** A piece ends with the line that reaches this length. It limits the memory that a slow client holds. */
+/**
+ * The target length of a piece of the response. The line that reaches it is the last one. This limits the memory that a
+ * slow client holds.
+ */
 export const PIECE_CHARACTERS = 128 * 1024;
 
 export class Slicer {

@@ -1,9 +1,10 @@
 /**
  * Sums up the queues, connections and channels of this node in one pass.
  *
- * A total counter is the sum of the ended objects, read when the pass begins, and of the live ones. An object that ends
- * during the pass can be missed, but is never counted twice. Prometheus takes any decrease for a restart, so a total
- * keeps its previous value in that case, and the next pass corrects it.
+ * A total counter has two parts: the counts of closed or deleted objects, read when the pass begins, and the counts of
+ * the live objects. An object that ends during the pass can be missed, but is never counted twice. Prometheus
+ * interprets any decrease as a restart. A total that would decrease therefore keeps its previous value, and the next
+ * pass corrects it.
  */
 
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
@@ -32,7 +33,7 @@ export interface Totals {
   readonly connections: CounterSums<ConnectionCounters>;
   readonly channels: CounterSums<ChannelCounters>;
   readonly queues: Readonly<Record<QueueDefinition['type'], CounterSums<QueueCounters>>>;
-  /** The same without the queues of MQTT subscriptions. */
+  /** Like `queues`, but without the queues of MQTT subscriptions. */
   readonly amqpQueues: Totals['queues'];
   /** The sum or maximum of each object metric, by its name. Absent means 0. */
   readonly gauges: Map<string, number>;
@@ -59,7 +60,7 @@ export class TotalsReader {
     this.hiddenQueues = hiddenQueues;
   }
 
-  /** Yields after each object. */
+  /** Computes the totals. Yields after each object. */
   *read(): Generator<void, Totals> {
     const { connections, meters } = this.sources.broker;
     const { classic, quorum } = meters.queueTypes;

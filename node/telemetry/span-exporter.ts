@@ -8,7 +8,7 @@ import type { Warnings } from '../alarms/warnings.ts';
 import type { TimerHandle, Timers } from '../protocols/timers.ts';
 import type { Span } from './otlp.ts';
 
-/** Spans in one request. It keeps the encoding of a batch short. */
+/** Maximum number of spans in one request, so that encoding a batch takes little time. */
 export const BATCH_SPANS_MAX = 256;
 const BATCH_DELAY_MS = 1000;
 const RETRY_DELAY_MS_MAX = 30_000;
@@ -18,7 +18,7 @@ const WARNING = 'span-export';
 
 export interface SpanCounts {
   readonly exported: number;
-  /** The buffer was full, or the collector refused them. */
+  /** The number of spans that were dropped because the buffer was full or the collector refused them. */
   readonly dropped: number;
 }
 
@@ -48,7 +48,7 @@ export class SpanExporter implements SpanCounts {
     this.batchSize = Math.min(BATCH_SPANS_MAX, parts.spansMax);
   }
 
-  /** Call it before creating a span. If the buffer is full, it counts the span as dropped and returns false. */
+  /** Returns whether the buffer has room. If not, it counts one span as dropped. Call it before creating a span. */
   admit(): boolean {
     if (this.buffer.length < this.parts.spansMax) return true;
     this.dropped++;

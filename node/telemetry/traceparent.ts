@@ -19,7 +19,10 @@ const NAME = Buffer.from('\x0btraceparent');
 const VALUE_OFFSET = NAME.length + 5;
 const VALUE_BYTES = 55;
 const TRACE_ID_END = 35;
-/** The last digits of a trace id are random, so every node makes the same decision for a trace. */
+/**
+ * The number of trailing digits of a trace id that decide about sampling. They are random, and every node makes the
+ * same decision for a trace.
+ */
 const RANDOM_DIGITS = 7;
 const FORMAT = /^(?!ff)([0-9a-f]{2})-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-|$)/;
 
@@ -45,7 +48,7 @@ export class TraceSampler {
     return false;
   }
 
-  /** Returns null unless the header is valid and sampled. */
+  /** Returns the parent span, or null unless the header is valid and sampled. */
   parentOf(headers: FieldTable): TraceParent | null {
     const field = findField(headers, 'traceparent');
     if (field?.t !== 'S' && field?.t !== 'x') return null;

@@ -9,7 +9,7 @@ import type { NodeConfig } from '../config/config.ts';
 export interface CertificateLogin {
   readonly from: NodeConfig['certificateLoginFrom'];
   readonly sanType: AlternativeNameType;
-  /** Among the alternative names of this type. */
+  /** The index among the alternative names of type `sanType`. */
   readonly sanIndex: number;
 }
 

@@ -11,7 +11,7 @@ export function cipherNames(): readonly string[] {
     .map((name) => name.toUpperCase());
 }
 
-/** Returns OpenSSL's names for the given ones, and those that it does not know. */
+/** Returns OpenSSL's names for the given suites, and a list of the suites that OpenSSL does not know. */
 export function opensslCiphers(given: readonly string[]): {
   readonly names: readonly string[];
   readonly unknown: readonly string[];
@@ -36,7 +36,10 @@ function isKnown(name: string): boolean {
   }
 }
 
-/** TLS_RSA_WITH_AES_128_CBC_SHA is AES128-SHA: without the key exchange RSA, and without CBC. */
+/**
+ * Converts an IANA name to OpenSSL's. OpenSSL omits the key exchange RSA and CBC: TLS_RSA_WITH_AES_128_CBC_SHA becomes
+ * AES128-SHA.
+ */
 function opensslName(iana: string): string {
   return iana
     .toUpperCase()

@@ -55,7 +55,7 @@ export class GrpcTls<Pems extends ListenerTls> implements WatchedTls {
     return this.certificates;
   }
 
-  /** Gives renewed certificates to `user`. */
+  /** Registers `user` to receive renewed certificates. */
   keepCurrent(user: { renewTls(pems: Pems): void }): void {
     this.users.add(user);
   }
@@ -75,7 +75,7 @@ export class GrpcTls<Pems extends ListenerTls> implements WatchedTls {
       if (!new X509Certificate(pems.cert).checkPrivateKey(createPrivateKey(pems.key))) {
         throw new Error(`the key in ${keyFile} does not belong to the certificate in ${certFile}`);
       }
-      createSecureContext(pems); // if this fails inside grpc-js, it refuses all new connections
+      createSecureContext(pems); // check first: a failure inside grpc-js would block all new connections
       return pems;
     } catch (error) {
       throw new TlsFault(`the certificate of ${prefix}.* was not renewed: ${reasonOf(error)}`, error);

@@ -14,7 +14,7 @@ import type { TrustStore } from './trust-store.ts';
 
 /** Time between two checks of the files. */
 export const CHECK_MS = 5000;
-/** An expiring certificate causes a warning this long before. */
+/** A warning is raised this long before a certificate expires. */
 export const EXPIRY_WARNING_MS = 14 * 24 * 3600 * 1000;
 
 /** The certificates of one kind of listener. */

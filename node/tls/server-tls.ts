@@ -17,7 +17,7 @@ export interface CertificateStatus {
   /** The setting that names the file: `ssl_options.certfile`. */
   readonly key: string;
   readonly file: string;
-  /** Subject of the certificate that decides when the file expires. */
+  /** Subject of the certificate that determines the file's expiry time. */
   readonly subject: string;
   readonly issuer: string;
   /** Milliseconds since 1970. */
@@ -75,7 +75,7 @@ export class ServerTls implements WatchedTls {
     return { ...options, SNICallback: (name, done) => done(null, this.contextOf(name)) };
   }
 
-  /** Gives renewed certificates to the server. */
+  /** Registers the server to receive renewed certificates. */
   keepCurrent(server: Server): void {
     this.servers.add(server);
   }
@@ -84,7 +84,7 @@ export class ServerTls implements WatchedTls {
   refusalOf(socket: TLSSocket): string | null {
     const { settings, prefix, trustStore, wallMs } = this.options;
     if (!settings.isPeerVerified) return null;
-    // Must precede getPeerX509Certificate: after that call, Node.js 20 returns no chain.
+    // This call must precede getPeerX509Certificate: after that call, Node.js 20 returns no chain.
     const certificate = socket.getPeerCertificate(true);
     if (certificate?.raw === undefined) return settings.isPeerCertRequired ? 'the client sent no certificate' : null;
     if (trustStore?.has(certificate.fingerprint256) === true) {
@@ -118,7 +118,7 @@ function pathsOf(settings: TlsSettings): readonly (string | null)[] {
   return [...identities, settings.caFile, settings.dhFile];
 }
 
-/** Counts the certificates between the client's and its root, which has issued itself. */
+/** Counts the certificates between the client's certificate and its self-signed root. */
 function intermediateCount(ofClient: DetailedPeerCertificate): number {
   let count = -1;
   let certificate: DetailedPeerCertificate | undefined = ofClient;
@@ -129,14 +129,17 @@ function intermediateCount(ofClient: DetailedPeerCertificate): number {
   return Math.max(0, count);
 }
 
-/** A chain uses its earliest expiry. A CA file uses its latest, because it may contain an old CA and its successor. */
+/**
+ * Returns the status of a file. A chain expires with its earliest certificate. A CA file expires with its latest,
+ * because it may contain an old CA and its successor.
+ */
 export function statusOf({ key, file, use, certificates }: CertificateFile): CertificateStatus {
   const byExpiry = [...certificates].sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
   const { subject, issuer, validTo } = byExpiry.at(use === 'certfile' ? 0 : -1)!;
   return { key, file, subject: oneLine(subject), issuer: oneLine(issuer), expiresAtMs: Date.parse(validTo) };
 }
 
-/** Node.js writes one attribute per line, and returns undefined for an empty name. */
+/** Joins a name into one line. Node.js writes one attribute per line, and returns undefined for an empty name. */
 function oneLine(name = ''): string {
   return name.split('\n').reverse().join(',');
 }

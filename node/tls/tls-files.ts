@@ -114,7 +114,10 @@ async function loadIdentity(
   }
 }
 
-/** OpenSSL keeps one certificate per key type. With two types, it could send the default certificate despite SNI. */
+/**
+ * Checks that both certificates have the same key type. OpenSSL keeps one certificate per type, so with two types it
+ * could send the default certificate despite SNI.
+ */
 function checkSameKeyType(ofHost: CertificateFile, main: CertificateFile): void {
   const [found, expected] = [ofHost, main].map(({ certificates }) => certificates[0]!.publicKey.asymmetricKeyType);
   if (found !== expected) {
@@ -122,7 +125,7 @@ function checkSameKeyType(ofHost: CertificateFile, main: CertificateFile): void 
   }
 }
 
-/** Returns the options that come from no file. */
+/** Returns the options that do not come from files. */
 function protocolOptions(settings: TlsSettings, cipherNames: readonly string[]): SecureContextOptions {
   const { versions } = settings;
   const oldest = versions[0]!;
@@ -138,7 +141,7 @@ function protocolOptions(settings: TlsSettings, cipherNames: readonly string[]):
     maxVersion: nodeVersions[versions.at(-1)!].name,
     secureOptions,
     honorCipherOrder: settings.isServerOrder,
-    // OpenSSL 3 has the signatures of these versions at its lowest security level only.
+    // OpenSSL 3 allows the signatures of the old TLS versions only at its lowest security level.
     ciphers: isOld ? `${ciphers}:@SECLEVEL=0` : ciphers,
     ...(cipherNames.some((name) => name.startsWith('DHE-')) ? { dhparam: 'auto' } : {}),
   };

@@ -2,7 +2,7 @@
  * A directory of client certificates that are accepted without an authority (`trust_store.directory`).
  *
  * A certificate is identified by its SHA-256 fingerprint, because anyone can create a certificate with the same issuer
- * and serial number. The certificates are not authorities: their owners cannot sign others.
+ * and serial number. The certificates are not authorities: their owners cannot sign other certificates.
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -52,7 +52,7 @@ export class TrustStore {
     else this.warnings.raise(WARNING, `trust_store.directory: ${faults[0]}${others}`);
   }
 
-  /** Returns null for a subdirectory. */
+  /** Reads one file. Returns null for a subdirectory. */
   private async read(name: string): Promise<TrustedFile | null> {
     const path = join(this.directory, name);
     const stamp = await stampOfFile(path);

@@ -12,9 +12,12 @@ export class WatchedFiles<Content> {
   readonly warningName: string;
   private readonly paths: readonly string[];
   private loaded: Content;
-  /** The stamp of the files in use. */
+  /** The stamp of the files in use: a text that changes when one of them changes. */
   private stamp: string;
-  /** The stamp of unusable files. Only a second failure is reported: the first may occur during a replacement. */
+  /**
+   * The stamp of unusable files. Only the second failure with the same stamp is reported, because the first may occur
+   * while the files are being replaced.
+   */
   private failedStamp = '';
 
   private constructor(prefix: string, paths: readonly string[], loaded: Content, stamp: string) {

@@ -72,7 +72,7 @@ function remoteTraces(nodeName: string, ask: (question: Report) => Promise<Repor
   };
   return {
     list: () => call('list'),
-    // Checked here too, so that a huge value is not sent to the other node.
+    // Check the trace here too, so that a huge value is not sent to the other node.
     start: async (trace) => call('start', { ...checkTrace(trace) }),
     stop: (vhost, name) => call('stop', { vhost, name }),
     files: () => call('files'),

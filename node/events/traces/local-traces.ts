@@ -1,6 +1,7 @@
 /**
  * The running traces of this node. Each one is a tap of the firehose on its vhost. It needs no queue and no connection,
- * and does not change the vhost's `tracing` flag. A trace ends with its vhost, with the plugin, and with the node.
+ * and does not change the vhost's `tracing` flag. A trace ends when its vhost is deleted, the plugin is disabled, or
+ * the node stops.
  */
 
 import { join } from 'node:path';
@@ -21,7 +22,7 @@ import {
 import { FILE_SUFFIX, TraceDirectory } from './trace-directory.ts';
 import { formatRecord, matchesTopic } from './trace-record.ts';
 
-/** Each trace formats every matching message on the event loop. */
+/** Maximum number of running traces. Each trace formats every matching message on the event loop. */
 export const TRACES_MAX = 16;
 
 export interface TraceParts {
@@ -41,7 +42,7 @@ interface RunningTrace extends FirehoseTap {
 export class LocalTraces implements NodeTraces {
   private readonly parts: TraceParts;
   private readonly directory: TraceDirectory;
-  /** By file name, so traces of different vhosts never share a file. */
+  /** The running traces by file name, so that traces of different vhosts never share a file. */
   private readonly running = new Map<string, RunningTrace>();
   private readonly unsubscribe: () => void;
 

@@ -18,7 +18,7 @@ const READ_BYTES = 256 * 1024;
 const { O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
 
 export class TraceDirectory {
-  /** True after a record did not fit, until files are deleted. */
+  /** Set when a record exceeds the size limit of the files. Cleared when files are deleted. */
   isFull = false;
   private readonly path: string;
   private readonly bytesMax: number;
@@ -53,7 +53,7 @@ export class TraceDirectory {
     });
   }
 
-  /** Returns false if the record is refused. */
+  /** Appends a record to a file. Returns false if the record is refused. */
   append(name: string, record: Buffer): boolean {
     if (this.storedBytes + this.unwrittenBytes + record.length > this.bytesMax) this.isFull = true;
     if (!this.hasRoom) return false;
@@ -116,7 +116,7 @@ export class TraceDirectory {
     }
   }
 
-  /** O_NONBLOCK makes the call fail instead of wait if the name belongs to a pipe. */
+  /** Writes to a file. If the name belongs to a pipe, O_NONBLOCK makes the call fail instead of blocking. */
   private write(name: string, bytes: Buffer): Promise<void> {
     const flag = O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK;
     return writeFile(join(this.path, name), bytes, { flag, mode: 0o600 });
@@ -140,7 +140,7 @@ export class TraceDirectory {
     return join(this.path, name);
   }
 
-  /** Returns null unless the name is that of a trace file. */
+  /** Returns the size of a trace file, or null if the name does not belong to one. */
   private async sizeOf(name: string): Promise<number | null> {
     if (!name.endsWith(FILE_SUFFIX) || !isSafeName(name.slice(0, -FILE_SUFFIX.length))) return null;
     const found = await lstat(join(this.path, name)).catch(nullIfMissing);

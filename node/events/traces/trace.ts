@@ -1,13 +1,13 @@
 /**
- * Types and limits of traces. A trace writes the messages that the clients of one node publish and receive in one vhost
- * to a file on that node.
+ * Types and limits of traces. A trace records the messages that the clients of one node publish and receive in one
+ * vhost. It writes them to a file on that node.
  *
  * Source: HTTP API of RabbitMQ 3.13.7 with the plugin rabbitmq_tracing.
  */
 import { AdminRefusal } from '../../admin/operations.ts';
 
 export const TRACING_PLUGIN = 'rabbitmq_tracing';
-/** Longer payloads are always cut, because formatting them would block the event loop. */
+/** Longer payloads are always truncated, because formatting them would block the event loop. */
 export const PAYLOAD_BYTES_MAX = 1024 * 1024;
 const NAME_BYTES_MAX = 200;
 const PATTERN_BYTES_MAX = 255;
@@ -22,7 +22,7 @@ export interface Trace {
   readonly payloadBytesMax: number;
 }
 
-/** A trace as an operator or another node sent it. */
+/** An unvalidated trace from an operator or another node. */
 export type UncheckedTrace = { readonly [K in keyof Trace]?: unknown };
 
 export interface TraceStatus extends Trace {
@@ -38,19 +38,19 @@ export interface TraceFile {
 }
 
 /**
- * The traces of one node. Methods reject with an AdminRefusal: `no-trace` for a missing trace or file and while the
- * plugin is disabled, `unavailable` if the node or its disk does not work.
+ * The traces of one node. Methods reject with an AdminRefusal. Its kind is `no-trace` if the trace or file is missing
+ * or the plugin is disabled, and `unavailable` if the node or its disk does not work.
  */
 export interface NodeTraces {
   list(): Promise<readonly TraceStatus[]>;
-  /** Appends to the file if it exists. @throws AdminRefusal invalid, exists, no-vhost */
+  /** Starts a trace. It appends to the file if that exists. @throws AdminRefusal invalid, exists, no-vhost */
   start(trace: UncheckedTrace): Promise<void>;
-  /** Resolves when the file is complete. */
+  /** Stops a trace. Resolves when the file is complete. */
   stop(vhost: string, name: string): Promise<void>;
   files(): Promise<readonly TraceFile[]>;
   /** Returns a part of a file that begins at `offset`. The part is empty at the end of the file. */
   readFile(name: string, offset: number): Promise<Buffer>;
-  /** Deletes a file. If a running trace writes to it, it is emptied instead. */
+  /** Deletes a file. If a running trace writes to the file, the file is emptied instead. */
   deleteFile(name: string): Promise<void>;
 }
 
@@ -77,7 +77,7 @@ export function checkTrace({ vhost, name, format, pattern, payloadBytesMax }: Un
   return { vhost: String(vhost), name, format, pattern, payloadBytesMax: Math.min(bytes, PAYLOAD_BYTES_MAX) };
 }
 
-/** Returns whether a name can be used for a file without leaving the directory. */
+/** Returns whether a name can be used for a file without pointing outside the directory. */
 export function isSafeName(name: string): boolean {
   return Buffer.byteLength(name) <= NAME_BYTES_MAX && /^(?!\.)[\p{L}\p{N} ._@-]+$/u.test(name);
 }

@@ -42,8 +42,8 @@ export const objectFamilies: ReadonlyMap<string, readonly ListedMetric[]> = new 
   ],
   ['channel_queue_metrics', listed(queueRows, deliveryMetrics)],
   ['channel_queue_exchange_metrics', listed(queueRows, [queuePublished])],
-  // This family has only Erlang's reductions, so it is empty here. Its name is accepted so that existing scrape
-  // configurations work.
+  // In RabbitMQ, this family has only Erlang's reduction counts, so it is empty here. Its name is accepted so that
+  // existing scrape configurations work.
   ['channel_process_metrics', []],
 ]);
 

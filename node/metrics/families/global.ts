@@ -61,8 +61,9 @@ function publishMetrics(meters: BrokerMeters, totals: Totals): Metric[] {
 type DeliveryKey = keyof Totals['queues']['classic'] & keyof ProtocolTotals['channels'];
 
 /**
- * A queue does not know the protocol of a consumer on another node. MQTT has its own queues, so its deliveries are
- * counted by connections. Other protocols share queues with AMQP, and their deliveries have its label.
+ * Returns the delivery counters by protocol. A queue does not know the protocol of a consumer on another node. MQTT has
+ * its own queues, so its deliveries are counted by its connections. Other protocols share queues with AMQP, so their
+ * deliveries are labelled as AMQP.
  */
 function deliveryMetrics(
   { queueTypes }: BrokerMeters,
@@ -98,7 +99,10 @@ function deliveryMetrics(
   ];
 }
 
-/** Every queue keeps a dead letter until its targets have it, which RabbitMQ calls `at_least_once`. */
+/**
+ * Returns the counter of dead letters for one reason. Every queue keeps a dead letter until its targets have it.
+ * RabbitMQ calls this strategy `at_least_once`.
+ */
 function deathMetric({ queueTypes }: BrokerMeters, reason: DeathReason): Metric {
   const samples = Object.entries(queueTypes).flatMap(([type, { discarded, deadLettered }]) => [
     { labels: { ...typeLabel(type), dead_letter_strategy: 'disabled' }, value: discarded[reason] },

@@ -3,7 +3,10 @@ import type { AttemptCounts } from '../../access/login-attempts.ts';
 import { counter, type Labels, type Metric } from '../metric.ts';
 import type { MetricSources } from '../sources.ts';
 
-/** Prometheus sees the first failed logins as an increase only if the series existed before. */
+/**
+ * Zero counts to report before the first login. Prometheus sees the first failures as an increase only if the series
+ * already exists.
+ */
 const NO_ATTEMPTS: AttemptCounts = { protocol: 'amqp091', succeeded: 0, failed: 0 };
 
 export function loginMetrics({ operations }: MetricSources): Metric[] {
@@ -13,7 +16,7 @@ export function loginMetrics({ operations }: MetricSources): Metric[] {
   return attemptMetrics('rabbitmq_auth_attempts', rows, ({ protocol }) => ({ protocol }));
 }
 
-/** Has no samples unless `track_auth_attempt_source` is set. */
+/** Returns the login counters by source. They have no samples unless `track_auth_attempt_source` is set. */
 export function loginSourceMetrics({ operations }: MetricSources): Metric[] {
   const { bySource } = operations.logins.attempts();
   return attemptMetrics('rabbitmq_auth_attempts_detailed', bySource, ({ address, user, protocol }) => ({

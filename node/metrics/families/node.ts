@@ -8,10 +8,10 @@ export interface NodeReading extends MetricSources {
   readonly status: NodeStatus;
 }
 
-/** The status has -1 for an unknown or unlimited value. */
+/** Converts -1, which the status uses for an unknown or unlimited value, to null. */
 const known = (value: number): number | null => (value < 0 ? null : value);
 
-/** Dashboards join every other series with these. */
+/** Returns the metrics that identify the build and the node. Dashboards join all other series with them. */
 export function identityMetrics({ status, metadata }: NodeReading): Metric[] {
   const build = {
     rabbitmq_version: status.rabbitmqVersion,
@@ -103,7 +103,7 @@ export function spanMetrics({ spans }: NodeReading): Metric[] {
   ];
 }
 
-/** Only the metadata uses Raft. Queues have the metrics of their replicas instead. */
+/** Returns the Raft metrics. Only the metadata uses Raft. Queues have the metrics of their replicas instead. */
 export function raftMetrics({ metadata }: NodeReading): Metric[] {
   const { status, appliedIndex } = metadata;
   if (status === null) return [];

@@ -94,7 +94,9 @@ export const queuePublished: QueueMetric = {
 const inSyncCount = ({ replicas }: ReplicasStatus): number => replicas.filter(({ isInSync }) => isInSync).length;
 const underReplicated = (status: ReplicasStatus): number => Number(inSyncCount(status) < status.replicas.length);
 
-/** Ignores replicas whose position the leader does not know. */
+/**
+ * Returns how far the slowest replica is behind the leader. Ignores replicas whose position the leader does not know.
+ */
 function lag({ replicas, leader }: ReplicasStatus): number | null {
   const leaderEnd = replicas.find(({ nodeId }) => nodeId === leader)?.end ?? null;
   return leaderEnd === null ? null : leaderEnd - Math.min(...replicas.map(({ end }) => end ?? leaderEnd));

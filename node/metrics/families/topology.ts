@@ -11,7 +11,7 @@ export const exchangePublished = objectCounter<ExchangeRow>(
   ({ channels }) => channels.publish,
 );
 
-/** Leaves out the default exchange, as RabbitMQ does. */
+/** Returns a gauge for each exchange. Leaves out the default exchange, as RabbitMQ does. */
 function namedExchangeGauge(
   name: string,
   help: string,
