@@ -11,7 +11,7 @@ const CONNECTION_CLOSE = (10 << 16) | 50;
 
 export class CloseSearch {
   isFound = false;
-  /** Bytes seen. */
+  /** The number of bytes searched so far. */
   bytes = 0;
   private readonly head = Buffer.alloc(HEAD_BYTES);
   private headBytes = 0;

@@ -61,7 +61,7 @@ function printable(bytes: Buffer, start: number, end: number): string | null {
   return text;
 }
 
-/** Returns `text`, cut at a character so that it has at most `bytesMax` bytes of UTF-8. */
+/** Returns `text`, truncated at a character boundary so that it has at most `bytesMax` bytes of UTF-8. */
 export function truncateUtf8(text: string, bytesMax: number): string {
   if (text.length * 3 <= bytesMax) return text;
   const bytes = Buffer.from(text, 'utf8');

@@ -79,8 +79,8 @@ export class AmqpError extends Error {
 const REPLY_TEXT_BYTES_MAX = 255;
 
 /**
- * Returns the name of the reply code, and the reason if there is one. A text that is too long is cut at a
- * character and ends in three dots.
+ * Returns the name of the reply code, and the reason if there is one. A text that is too long is truncated at a
+ * character boundary and ends in three dots.
  */
 export function replyText(replyCode: ReplyCode, reason: string): string {
   const name = replyCodeNames.get(replyCode) ?? String(replyCode);
@@ -89,12 +89,12 @@ export function replyText(replyCode: ReplyCode, reason: string): string {
   return `${truncateUtf8(text, REPLY_TEXT_BYTES_MAX - 3)}...`;
 }
 
-/** The method frame is valid, but its arguments are not (behaviour 43). */
+/** Returns the error for a valid method frame with invalid arguments (behaviour 43). */
 export function cannotDecode(renderedArguments: string, classId: number, methodId: number): AmqpError {
   return new AmqpError('connection', ReplyCode.frameError, `cannot decode ${renderedArguments}`, classId, methodId);
 }
 
-/** The error of behaviour 44, which names no method. */
+/** Returns the error for text that is not UTF-8. It names no method (behaviour 44). */
 export function malformedUtf8(): AmqpError {
   return new AmqpError('connection', ReplyCode.frameError, 'Malformed UTF-8 in shortstr');
 }

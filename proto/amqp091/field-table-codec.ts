@@ -1,9 +1,9 @@
 /**
  * Converts field tables between bytes and typed values. Supports every type that RabbitMQ knows.
  *
- * Decoding is bounded: nesting depth and number of values have a maximum, and a table with a wrong length is
- * refused. Strings need not be UTF-8; others are decoded as Latin-1 text with `isBinary`. Names must be
- * UTF-8, so that every decoded table can be encoded again. RabbitMQ does not check them.
+ * Decoding is bounded: nesting depth and number of values have a maximum, and a table with a wrong length is refused.
+ * Strings need not be UTF-8; those that are not are decoded as Latin-1 text with `isBinary`. Names must be UTF-8, so
+ * that every decoded table can be encoded again. RabbitMQ does not check the names.
  *
  * Source: AMQP 0-9-1 errata of RabbitMQ (field types), tested type by type.
  */
@@ -83,7 +83,7 @@ function readArray(reader: ByteReader, depth: number, budget: Budget): FieldValu
   return values;
 }
 
-/** Returns a reader for the length-prefixed range that begins here, and moves `reader` behind it. */
+/** Returns a reader for the length-prefixed range that begins here, and moves `reader` past it. */
 function rangeReader(reader: ByteReader, depth: number): ByteReader {
   if (depth > TABLE_DEPTH_MAX) throw new MalformedTable(`nested more than ${TABLE_DEPTH_MAX} deep`);
   const lengthBytes = reader.u32();

@@ -1,6 +1,6 @@
 /**
- * The errors for malformed frames, with RabbitMQ's texts. They are built outside the parser's loop, which keeps it
- * short and easy to optimise.
+ * The errors for malformed frames, with RabbitMQ's texts. They are built outside the parser's loop, which keeps the
+ * loop short and easy to optimise.
  */
 import { formatBytesPretty } from './erlang-term.ts';
 import { AmqpError, ReplyCode } from './errors.ts';

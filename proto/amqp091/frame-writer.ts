@@ -2,8 +2,8 @@
  * Writes AMQP 0-9-1 frames. Methods of the control plane become buffers of their own. Content and
  * acknowledgements (data plane) are written into the connection's output buffer.
  *
- * The `write...` functions take an offset and return the offset behind the written bytes. The caller must
- * have reserved as many bytes as the matching `...Bytes` constant or function says.
+ * The `write...` functions take an offset and return the offset after the written bytes. The caller must have reserved
+ * as many bytes as the matching `...Bytes` constant or function says.
  *
  * Source: AMQP 0-9-1 spec §4.2.3 to §4.2.7; behaviours 35, 36.
  */
@@ -23,7 +23,7 @@ export const ACK_FRAME_BYTES = 21;
 
 /**
  * Returns a method as a complete frame.
- * @throws RangeError if a value does not fit its field, so check texts before.
+ * @throws RangeError if a value does not fit its field, so check the length of texts first.
  */
 export function methodFrame(channel: number, method: Method): Buffer {
   const writer = new ByteWriter();

@@ -46,7 +46,7 @@ export class HeaderWalk {
     else if (bytes[start] === LETTER_B) this.hasBcc = true;
   }
 
-  /** @returns the offset behind the value whose tag is at `at`. */
+  /** @returns the offset after the value whose tag is at `at`. */
   private walkValue(bytes: Buffer, at: number, end: number, depth: number): number {
     if (--this.valuesLeft < 0) throw malformedProperties(`more than ${TABLE_VALUES_MAX} header values`);
     const tag = bytes[at]!;

@@ -1,6 +1,6 @@
 /**
- * Converts method payloads to `Method` values and back, with RabbitMQ's errors for what can't be decoded.
- * This is control plane: frame-parser and frame-writer handle publish, deliver and ack themselves.
+ * Converts method payloads to `Method` values and back, with RabbitMQ's errors for what can't be decoded. This is for
+ * the control plane: frame-parser and frame-writer handle publish, deliver and ack themselves.
  *
  * Source: AMQP 0-9-1 spec §4.2.4 (method payloads); behaviours 31, 43, 44.
  */

@@ -181,7 +181,7 @@ function written<Value>(value: Value | null | undefined, write: (value: Value) =
  * `changes` are copied byte for byte.
  *
  * @returns new bytes: flags and values.
- * @throws AmqpError 501 if the old ones are malformed; RangeError if a value does not fit.
+ * @throws AmqpError 501 if the old bytes are malformed; RangeError if a value does not fit.
  */
 export function rewriteProperties(bytes: Buffer, start: number, end: number, changes: Partial<Properties>): Buffer {
   const { starts, ends } = layoutOf(bytes, start, end);

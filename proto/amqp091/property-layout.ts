@@ -53,7 +53,7 @@ export function readFlags(bytes: Buffer, start: number, end: number): number {
   return flags;
 }
 
-/** Returns the end of the value at `at`. @throws AmqpError 501 if it is behind `end`. */
+/** Returns the end of the value at `at`. @throws AmqpError 501 if it is beyond `end`. */
 export function endOfValue(place: number, bytes: Buffer, at: number, end: number): number {
   let valueEnd: number;
   if (place === PropertyPlace.headers) valueEnd = at + 4 <= end ? at + 4 + bytes.readUInt32BE(at) : end + 1;

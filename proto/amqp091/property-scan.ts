@@ -48,7 +48,7 @@ export class PropertyScan {
   replyToEnd = -1;
   readonly walk: HeaderWalk = new HeaderWalk();
 
-  /** Resets all fields. A common message without properties needs only two writes. */
+  /** Resets all fields. If the previous message had no properties, only the flags are written. */
   reset(flags: number): void {
     if (this.flags !== 0) this.clear();
     this.flags = flags;

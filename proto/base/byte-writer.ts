@@ -2,8 +2,8 @@
  * Writes numbers and strings into a buffer that grows. For encoding in the control plane; the hot path writes
  * into the connection's output buffer.
  *
- * A value that is too large for its field throws a RangeError that contains the value. This is a bug of the
- * caller, who must check values before.
+ * A value that is too large for its field throws a RangeError that contains the value. This is a bug of the caller,
+ * which must check values first.
  */
 const TWO_TO_32 = 4_294_967_296;
 

@@ -3,7 +3,7 @@
 /** Up to this length, a loop copies faster than Buffer.copy. */
 const SHORT_COPY_BYTES = 32;
 
-/** Returns the offset behind the copy. */
+/** Copies a range, and returns the offset after the copy. */
 export function copyBytes(into: Buffer, at: number, from: Buffer, start: number, end: number): number {
   const count = end - start;
   if (count > SHORT_COPY_BYTES) from.copy(into, at, start, end);

@@ -3,7 +3,7 @@
  * Consecutive messages often have the same size and waiting time, so a run of equal values is added in one step.
  */
 
-/** Keeps the length of a run a small integer for V8. */
+/** Maximum length of a run, so that V8 can store it as a small integer. */
 const RUN_LENGTH_MAX = 1_000_000;
 
 export class Histogram {

@@ -1,7 +1,7 @@
 /**
- * A Map and a Set that allocate their hash table with the first entry. They are for collections that most
- * objects never use: an empty Map takes 184 bytes, and a channel with its queue has eleven of them, so
- * opening many channels at once would mostly cause garbage collection.
+ * A Map and a Set that allocate their hash table with the first entry. They are for collections that most objects never
+ * use. An empty Map takes 184 bytes, and a channel with its queue has eleven of them. With ordinary Maps, opening many
+ * channels at once would spend most of its time in garbage collection.
  *
  * An access costs one more branch. `clear` releases the table.
  */

@@ -178,8 +178,8 @@ function parseDigitsOf(context: EscapeContext, digit: RegExp, digitsMax: number,
 }
 
 /**
- * Parses a number. It is a reference if it is below 8, or if there are that many groups so far. Other numbers
- * are octal; \8 and \9 can also be these digits.
+ * Parses a number. It is a reference if it is below 8, or if there are that many groups so far. Other numbers are
+ * octal, except that \8 and \9 then stand for the digits 8 and 9.
  */
 function parseDigits(context: EscapeContext): PatternNode {
   const start = --context.at;

@@ -1,10 +1,10 @@
 /**
  * Runs the program of a pattern over one subject, by backtracking, with a limited number of steps.
  *
- * Without back-references, the rest of a match depends only on (instruction, offset). A pair that failed once
- * is never tried again, so their number limits the work, even for ^(a+)+$. A part (look-around, atomic group)
- * is a match of its own, whose result is remembered by the offset where it began. With back-references, only
- * the number of steps limits the work.
+ * Without back-references, the rest of a match depends only on (instruction, offset). A pair that failed once is never
+ * tried again, so the number of pairs limits the work, even for ^(a+)+$. A part (look-around, atomic group) is matched
+ * separately, and its result is cached by the offset at which it began. With back-references, only the number of steps
+ * limits the work.
  *
  * Deterministic: the same pattern and subject take the same steps on every node.
  */
@@ -131,7 +131,7 @@ export class Matcher {
 
   /**
    * Matches a run with its preferred length, and pushes an entry for the other lengths.
-   * @returns the offset behind it, or FAILED.
+   * @returns the offset after the run, or FAILED.
    */
   private startRun(instruction: Instruction & { op: 'run' }, pc: number, start: number, stack: number[]): number {
     const { set, min, max, isLazy } = instruction;

@@ -13,7 +13,7 @@ export type Assertion =
   | 'word-boundary'
   | 'no-word-boundary';
 
-/** `possessive` never gives back what it has matched. */
+/** `possessive` never backtracks. */
 export type Greed = 'greedy' | 'lazy' | 'possessive';
 
 /** `max` of a repetition without an upper limit. */

@@ -1,7 +1,7 @@
 /**
- * Compiles the tree of a pattern into a program for the matcher: a list of instructions, each with the index
- * of the next one. Counted repetitions are written out, so limiting the program's length also limits the work
- * and memory of a match.
+ * Compiles the tree of a pattern into a program for the matcher: a list of instructions, each with the index of the
+ * next one. Counted repetitions are unrolled, so limiting the program's length also limits the work and memory of a
+ * match.
  */
 import type { ByteSet } from './pattern-classes.ts';
 import { type Assertion, NO_MAXIMUM, type PatternNode, PatternSyntaxError } from './pattern-nodes.ts';
@@ -36,7 +36,7 @@ export interface Program {
   readonly slots: number;
 }
 
-/** @throws PatternSyntaxError if the written-out program is too long. */
+/** @throws PatternSyntaxError if the unrolled program is too long. */
 export function compileProgram(
   node: PatternNode,
   groups: number,
@@ -80,7 +80,7 @@ class ProgramWriter {
   }
 
   private write(node: PatternNode): void {
-    // Count nodes that write nothing, too. Otherwise nested repetitions such as (){65535} would run for
+    // Also count nodes that produce no instructions. Otherwise nested repetitions such as (){65535} would run for
     // hours.
     if (++this.writtenNodes > 2 * PROGRAM_LENGTH_MAX) throw this.tooLarge();
     switch (node.type) {

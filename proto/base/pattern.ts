@@ -1,7 +1,6 @@
 /**
- * Regular expressions of users (permissions, policies, filters), with RabbitMQ's syntax and meaning. A match
- * takes a limited number of steps. It is not limited by time, so that every node of a cluster gets the same
- * result.
+ * Regular expressions that users supply (permissions, policies, filters), with RabbitMQ's syntax and meaning. A match
+ * takes a limited number of steps. It is not limited by time, so that every node of a cluster gets the same result.
  *
  * As in RabbitMQ, patterns and subjects are matched as UTF-8 bytes and are not anchored. Memory: a program of
  * limited length, and at most one entry per step.
@@ -18,7 +17,7 @@ export type { MatchOutcome } from './pattern-matcher.ts';
 
 export const PATTERN_BYTES_MAX = 4096;
 export const STEPS_MAX_DEFAULT = 100_000;
-/** Steps of `.*` in addition to one per byte. */
+/** The steps that matching `.*` takes in addition to one step per byte. */
 const STEPS_OF_ALL = 2;
 /** Maximum number of UTF-8 bytes for one UTF-16 unit. */
 const UTF8_BYTES_MAX = 3;

@@ -1,7 +1,7 @@
 /**
- * A set of positions, stored as sorted ranges that do not touch. Used for the holes of a log, the messages
- * that a diff sync still needs, and the positions that an operation settles. Memory depends on the number of
- * ranges. A change costs time in proportion to the number of ranges behind it.
+ * A set of positions, stored as sorted ranges that do not touch. Used for the gaps in a log, the messages that a
+ * synchronising replica still needs, and the positions that an operation settles. Memory depends on the number of
+ * ranges. A change costs time in proportion to the number of ranges after it.
  *
  * Pure. Ranges are (first, last), both inclusive.
  */

@@ -1,5 +1,5 @@
 /**
- * Short random byte sequences from a pool. Getting 16 bytes from the system takes as long as getting 4096, which
+ * Short random byte sequences from a pool. Getting 16 bytes from the system takes as long as getting 4096 bytes, which
  * matters for short-lived connections that each declare a queue. No byte is used twice.
  */
 const POOL_BYTES = 4096;

@@ -8,13 +8,13 @@
  * 3. confirms are written
  * 4. sockets are flushed
  * 5. the disk gets its next commit
- * 6. connections whose input exceeded its share continue
+ * 6. connections that exceeded their share of input continue to read
  *
  * So answers are sent before a busy connection gets its next share, and deliveries before a commit is put
  * together. A stage may mark items of a later stage dirty; they are flushed in the same turn. Items of the
  * same or an earlier stage wait for the next turn, so a turn always ends.
  *
- * In production `schedule` is `setImmediate`; in the simulator it is the world's event list.
+ * In production `schedule` is `setImmediate`; in the simulator it adds to the simulated event list.
  */
 export const TurnStage = { queues: 0, stores: 1, confirms: 2, sockets: 3, disk: 4, input: 5 } as const;
 export type TurnStage = (typeof TurnStage)[keyof typeof TurnStage];

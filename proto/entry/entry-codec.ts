@@ -93,7 +93,7 @@ export function recordCount(record: Buffer): number {
 }
 
 /**
- * Writes one entry at `at` and returns the offset behind it: `at + entryBytes(item, message)`.
+ * Writes one entry at `at` and returns the offset after it: `at + entryBytes(item, message)`.
  *
  * @param previousGap distance to the previous entry of the lane, in a chain that the caller maintains.
  */

@@ -38,7 +38,10 @@ export class LastSequences implements KeyRemoval {
     return oldest;
   }
 
-  /** Records a stored publish, oldest first. Forgets no key, because its row would stay on disk. */
+  /**
+   * Records a stored publish. Call it for the oldest publish first. It never drops an idempotency key, because the
+   * key's row would stay on disk.
+   */
   restore(publisherId: number, sequence: number): void {
     if (publisherId < KEYED_ID_MIN) {
       this.add(publisherId, sequence);

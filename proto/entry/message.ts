@@ -27,11 +27,14 @@ export const NO_KEYS: readonly string[] = Object.freeze([]);
 export const HEADER_FRAME_PREFIX_BYTES = 19;
 /** Estimated memory of a message in addition to its bytes. Limits use it; it is not exact. */
 export const MESSAGE_OVERHEAD_BYTES = 400;
-/** Publisher ids from here on, up to 48 bits, are those of idempotent publishers. */
+/** The lowest id of an idempotent publisher. Ids have at most 48 bits. */
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
 /** The upper half of these ids stands for idempotency keys, see recent-keys.ts. */
 export const KEYED_ID_MIN = IDEMPOTENT_ID_MIN + 2 ** 46;
-/** Content that fills most of its buffer is not copied, because copying a large one would need twice the memory. */
+/**
+ * Content is not copied if its buffer is at most this many times as large. Copying large content would need twice the
+ * memory.
+ */
 const WASTE_FACTOR_MAX = 1.25;
 
 export class Message {
@@ -70,8 +73,8 @@ export class Message {
    */
   isRepeated: boolean;
   /**
-   * The number of entries at the head of `x-death` that the broker has written since a client published the
-   * message, 0 to 255. The other entries came with the publish and prove nothing.
+   * The number of entries at the head of `x-death` that the broker has written since a client published the message, 0
+   * to 255. The other entries came from the publisher and can't be trusted.
    */
   deaths: number;
   /** False while `bytes` is part of a larger buffer that this message would keep in memory. */
@@ -114,9 +117,9 @@ export class Message {
   }
 
   /**
-   * True if the front end has set publisher id and sequence itself. They stay the same on the way to every queue, and a
-   * queue confirms the message without adding it if it has accepted this or a higher sequence of the publisher. So a
-   * publisher may go on to its next sequence only when it will never repeat the previous one. An idempotency key
+   * True if the front end has set publisher id and sequence itself. Both stay the same on the way to every queue. If a
+   * queue has already accepted this or a higher sequence from the publisher, it confirms the message without adding it.
+   * A publisher may therefore use its next sequence only when it will never repeat the previous one. An idempotency key
    * (`KEYED_ID_MIN`) is compared for equality instead. Needs feature level 3.
    */
   get isIdempotent(): boolean {
@@ -171,9 +174,9 @@ export class Message {
   }
 
   /**
-   * Makes the message point to a copy of its content, with the body directly behind the properties, so that
-   * the original buffer can be freed. The copy is part of a larger buffer, so `own` will copy it again if the
-   * message is kept. Not for a body with a tail.
+   * Makes the message point to a copy of its content, with the body directly after the properties, so that the original
+   * buffer can be freed. The copy is part of a larger buffer, so `own` will copy it again if the message is kept. Not
+   * for a body with a tail.
    */
   pointTo(bytes: Buffer, propertiesStart: number, bodyStart: number): void {
     if (this.isOwned) return;

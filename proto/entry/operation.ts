@@ -58,11 +58,11 @@ export class Operation {
   readonly epoch: number;
   readonly position: number;
   /**
-   * True for the publish of a persistent message, for a settle, purge or requeue that affects one, and for
-   * every forget (rule 5).
+   * True if the operation publishes, settles, purges or requeues a persistent message. It is always true for the
+   * operation `forget` (rule 5).
    */
   readonly isPersistent: boolean;
-  /** 0 and 0 for none. */
+  /** The publisher id and the sequence are both 0 if there is no publisher. */
   readonly publisherId: number;
   readonly sequence: number;
   /** The entry of a publish. It may be a view into a larger buffer, so copy it before keeping it for long. */

@@ -29,14 +29,14 @@ export class QueuedMessage {
   message: Message | null;
   /** The priority, limited to the queue's maximum; 0 in queues without priorities. The log has one lane for each. */
   readonly lane: number;
-  /** Survives a restart: the message is persistent and the queue is durable. */
+  /** True if the message survives a restart: the message is persistent and the queue is durable. */
   readonly isPersistent: boolean;
   readonly bodyBytes: number;
   /** Time of arrival in this queue, in milliseconds of `MessageTime`. */
   readonly arrivedAtMs: number;
   /** Time of expiry, in milliseconds of `MessageTime`; 0 for none. */
   expiresAtMs: number;
-  /** How often it was returned. Quorum queues show this as x-delivery-count. */
+  /** How often the message was requeued. Quorum queues show this as x-delivery-count. */
   deliveryCount: number;
   isRedelivered: boolean;
   /**
@@ -49,7 +49,7 @@ export class QueuedMessage {
   storeState: StoreState;
   /** Owned by the log: key of the record that contains this message, -1 before it is written. */
   recordPosition: number;
-  /** Owned by the log: which of its chains contains that record. */
+  /** Owned by the log: which of the log's chains contains that record. */
   recordChain: number;
   /** Owned by the log: number of messages in that record when this one was written or read; 0 if it is in none. */
   recordCount: number;

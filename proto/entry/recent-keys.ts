@@ -6,14 +6,15 @@
  *   sequence       [26 more bits of the hash][22 bits: minute of the request]
  *
  * The keys are in a ring in the order of their arrival, with a chained hash index: 32 bytes per slot, and no objects.
- * Only adding a key removes others, so all replicas of a log hold the same keys. The limits are part of the format.
+ * Keys are removed only when another key is added, so all replicas of a log hold the same keys. The limits are part of
+ * the format.
  */
 import { KEYED_ID_MIN } from './message.ts';
 import type { PublisherRow } from './operation.ts';
 
 export const KEYS_MAX = 100_000;
 export const KEY_MINUTES = 60;
-/** Limits the work of one publish after a pause. The remaining expired keys follow with the next ones. */
+/** Maximum number of expired keys that one publish removes. Later publishes remove the rest. */
 const EXPIRED_AT_ONCE = 64;
 const MINUTES = 2 ** 22;
 const SLOTS_MIN = 16;
@@ -141,7 +142,10 @@ export class RecentKeys {
   }
 }
 
-/** The minutes wrap around after eight years. A request that seems older than the key has been delayed. */
+/**
+ * Returns whether the key with sequence `known` has expired at the time in `sequence`. The minutes wrap around after
+ * eight years. A request that seems older than the key was delayed, so the key counts as valid.
+ */
 function isExpired(known: number, sequence: number): boolean {
   const age = ((sequence % MINUTES) - (known % MINUTES) + MINUTES) % MINUTES;
   return age > KEY_MINUTES && age < MINUTES / 2;

@@ -1,6 +1,6 @@
 /**
- * Decodes and checks the packets of the control plane: CONNECT, SUBSCRIBE, UNSUBSCRIBE, DISCONNECT and AUTH.
- * Each function takes a reader that is behind the fixed header, and throws MqttError. Rules that depend on the
+ * Decodes and checks the packets of the control plane: CONNECT, SUBSCRIBE, UNSUBSCRIBE, DISCONNECT and AUTH. Each
+ * function takes a reader that is positioned after the fixed header, and throws MqttError. Rules that depend on the
  * session or on settings belong to the front end.
  *
  * Source: MQTT 5.0 §3.1, §3.8, §3.10, §3.14, §3.15; the same sections of MQTT 3.1.1; MQTT 3.1 §3.1.
@@ -21,7 +21,7 @@ import type {
 import { type MqttProperties, NO_MQTT_PROPERTIES, type PropertyPlace, readProperties } from './properties.ts';
 import { filterProblem, quoted, splitSharedFilter, topicProblem } from './topics.ts';
 
-/** Filters in one packet. This bounds the objects and the time that decoding needs. */
+/** Maximum number of filters in one packet. This bounds the objects and the time that decoding needs. */
 export const FILTERS_MAX = 16_384;
 
 const ConnectFlag = {

@@ -44,7 +44,7 @@ export const ReasonCode = {
 } as const;
 export type ReasonCode = (typeof ReasonCode)[keyof typeof ReasonCode];
 
-/** A refusal of what a client has sent. The message is fit for the log and for a reason string. */
+/** A refusal of what a client has sent. The message is suitable for the log and for a reason string. */
 export class MqttError extends Error {
   readonly reasonCode: number;
 

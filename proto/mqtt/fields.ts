@@ -69,7 +69,9 @@ export class FieldReader {
     return readText(this.bytes, start, this.at, name);
   }
 
-  /** Returns a copy outside of Node's buffer pool, because a will keeps it as long as its connection lasts. */
+  /**
+   * Returns a copy outside of Node's buffer pool, because a will message keeps it for as long as the connection lasts.
+   */
   binary(name: string): Buffer {
     const start = this.take(this.u16(name), name);
     const copy = Buffer.allocUnsafeSlow(this.at - start);
@@ -100,7 +102,7 @@ export function varintBytes(value: number): number {
   return value < 0x20_0000 ? 3 : 4;
 }
 
-/** Writes `varintBytes(value)` bytes and returns the offset behind them. */
+/** Writes `varintBytes(value)` bytes and returns the offset after them. */
 export function writeVarint(into: Buffer, start: number, value: number): number {
   let at = start;
   let rest = value;

@@ -56,7 +56,7 @@ export class PacketDecoder {
     this.sink = sink;
   }
 
-  /** Checks type and flags, so that an invalid packet is refused before its rest arrives. @throws MqttError */
+  /** Checks type and flags, so that an invalid packet is refused before the rest of it arrives. @throws MqttError */
   checkFirstByte(first: number): void {
     const type = first >> 4;
     if (!this.hasConnect && type !== PacketType.connect) {
@@ -154,7 +154,7 @@ export class PacketDecoder {
       this.reader.expectEnd();
       return packet;
     } catch (error) {
-      // A refusal gets the name of its packet.
+      // Add the name of the packet to the text of a refusal.
       throw error instanceof MqttError
         ? new MqttError(error.reasonCode, `${packetName(type)}: ${error.message}`)
         : error;

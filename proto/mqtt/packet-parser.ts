@@ -40,7 +40,7 @@ export class PacketParser {
     this.packetBytesMax = packetBytesMax;
   }
 
-  /** The version that CONNECT has named, even if its rest was invalid; 4 before that. */
+  /** The version in CONNECT, even if the rest of that packet was invalid. Before CONNECT, it is 4. */
   get version(): ProtocolVersion {
     return this.decoder.version;
   }

@@ -1,7 +1,7 @@
 /**
- * Writes the packets that an MQTT server sends. Packets of the control plane become buffers of their own; they
- * take the reason codes of MQTT 5 for all versions. The `write...` functions of the data plane write into room
- * that the caller has reserved, and return the offset behind the written bytes.
+ * Writes the packets that an MQTT server sends. Packets of the control plane become buffers of their own; they take the
+ * reason codes of MQTT 5 for all versions. The `write...` functions of the data plane write into room that the caller
+ * has reserved, and return the offset after the written bytes.
  *
  * Source: MQTT 5.0 §3.2 to §3.7, §3.9, §3.11, §3.13, §3.14.
  */
@@ -13,7 +13,9 @@ import { encodeMqttProperties, type MqttProperties, NO_MQTT_PROPERTIES } from '.
 
 export const PINGRESP_PACKET: Buffer = Buffer.from([PacketType.pingresp << 4, 0]);
 export const ACK_BYTES_MAX = 5;
-/** Characters of a reason string. Longer texts are cut, because they can contain names that the client chose. */
+/**
+ * Maximum length of a reason string. Longer texts are truncated, because they can contain names that the client chose.
+ */
 const REASON_LENGTH_MAX = 1024;
 
 /** @param reasonCode must be 0 before MQTT 5. */

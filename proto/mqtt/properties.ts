@@ -34,7 +34,7 @@ type Definition = readonly [id: number, type: keyof ValueTypes, label: string, .
 
 export const TOPIC_ALIAS_ID = 0x23;
 const USER_PROPERTY_ID = 0x26;
-/** User properties in one packet. Without a limit, a packet could decode into millions of strings. */
+/** Maximum number of user properties in one packet. Without a limit, a packet could decode into millions of strings. */
 export const USER_PROPERTIES_MAX = 1024;
 
 const DEFINITIONS = {

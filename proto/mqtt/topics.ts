@@ -8,7 +8,7 @@ import { readText } from './fields.ts';
 
 const SHARE_PREFIX = '$share/';
 const WILDCARD = /[+#]/;
-/** Characters of a client's text that an error message repeats. */
+/** Maximum number of characters of a client's text that an error message quotes. */
 const QUOTED_LENGTH_MAX = 80;
 
 /** Decodes the topic of a PUBLISH. @throws MqttError if it is invalid. */

@@ -1,6 +1,9 @@
 /** The content of an ERROR frame. Source: STOMP 1.2, "ERROR". */
 export class StompError extends Error {
-  /** The header `message`. Clients compare it, so it is RabbitMQ's text where one exists. `message` is the body. */
+  /**
+   * The value of the frame's header `message`. Clients compare it, so it is RabbitMQ's text where one exists. The
+   * error's own `message` becomes the body of the frame.
+   */
   readonly summary: string;
   /** False if the connection stays open, as it does in RabbitMQ after a frame that was ignored. */
   readonly isFatal: boolean;
@@ -13,7 +16,7 @@ export class StompError extends Error {
   }
 }
 
-/** After this error, the beginning of the next frame is unknown. */
+/** Returns the error for a malformed frame. After this error, the beginning of the next frame is unknown. */
 export function malformed(detail: string): StompError {
   return new StompError('Invalid frame', detail, true);
 }

@@ -17,10 +17,13 @@ export const STOMP_VERSIONS = ['1.0', '1.1', '1.2'] as const;
 export type StompVersion = (typeof STOMP_VERSIONS)[number];
 
 export const HEADER_COUNT_MAX = 1000;
-/** A slice of a string keeps the whole string in memory. The headers of a longer head are therefore copied. */
+/** The headers of a head above this length are copied, because a slice of a string keeps the whole string in memory. */
 const SLICED_LENGTH_MAX = 1024;
 
-/** Immutable. Consecutive frames with the same head share one object, so users can cache by identity. */
+/**
+ * The command and headers of a frame. It is immutable. Consecutive frames with the same head share one object, so users
+ * can cache by identity.
+ */
 export interface FrameHead {
   readonly command: string;
   /** In the order of the frame. If a name is repeated, the first value counts. */

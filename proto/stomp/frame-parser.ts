@@ -16,7 +16,9 @@ import { equalsRange } from '../base/equals-range.ts';
 import { malformed, StompError } from './errors.ts';
 import { decodeHead, type FrameHead, type StompVersion } from './frame-head.ts';
 
-/** Command and headers together. As AMQP properties, they must fit into a frame of the default size. */
+/**
+ * Maximum size of the command and headers together. As AMQP properties, they must fit into a frame of the default size.
+ */
 export const HEAD_BYTES_MAX = 64 * 1024;
 /** A longer head is not remembered for the next frame. */
 const REPEATED_HEAD_BYTES_MAX = 1024;
@@ -62,7 +64,7 @@ export class FrameParser {
     return this.end - this.at;
   }
 
-  /** Sets the terms for the frames after the login. */
+  /** Sets the version and the size limit for the frames after the login. */
   agree(version: StompVersion, frameBytesMax: number): void {
     this.version = version;
     this.frameBytesMax = frameBytesMax;
@@ -99,7 +101,7 @@ export class FrameParser {
         // Each round passes on one frame.
       }
     } catch (error) {
-      // The sink handles the errors that leave the connection open.
+      // Any error here is fatal, because the sink itself handles the errors that leave the connection open.
       this.isBroken = true;
       this.head = null;
       this.at = this.end;
@@ -110,7 +112,7 @@ export class FrameParser {
     }
   }
 
-  /** Returns false if the frame is incomplete. */
+  /** Parses one frame. Returns false if the frame is incomplete. */
   private parseFrame(): boolean {
     this.head ??= this.parseHead();
     const { head, bytes } = this;
@@ -169,7 +171,9 @@ export class FrameParser {
     return found < 0 ? end : found;
   }
 
-  /** Keeps a head that the next frame may repeat. Only a SEND without a receipt is likely to. */
+  /**
+   * Keeps a head that the next frame may repeat. Only the head of a SEND without a receipt is likely to be repeated.
+   */
   private remember(head: FrameHead): void {
     const { at, headBytes } = this;
     if (head.command !== 'SEND' || head.headers.has('receipt') || headBytes > REPEATED_HEAD_BYTES_MAX) return;

@@ -1,6 +1,6 @@
 /**
- * The names in a certificate, written as RabbitMQ writes them. They are user names of clients that log in with
- * their certificate, so two different names never have the same text.
+ * The names in a certificate, written as RabbitMQ writes them. They become the user names of clients that log in with a
+ * certificate, so two different names must never produce the same text.
  *
  * Source: RFC 5280 (certificates), RFC 4514 (distinguished names); RabbitMQ 3.13 for names of attributes and
  * for the characters it escapes.
@@ -18,7 +18,7 @@ export interface CertificateNames {
   /** `CN=client,O=Acme,C=DE`: the last attribute of the certificate comes first. */
   readonly subject: string;
   readonly issuer: string;
-  /** As they are in the subject, not escaped. */
+  /** The common names in the subject, not escaped. */
   readonly commonNames: readonly string[];
   /** In the order of the certificate. */
   readonly alternativeNames: readonly AlternativeName[];
