@@ -133,7 +133,7 @@ async function bundlePage(folder, outDir) {
     build: {
       outDir,
       emptyOutDir: true,
-      // The first versions with the CSS function light-dark() and alternative text for `content`.
+      // The first browser versions that support the CSS function light-dark() and alternative text for `content`.
       target: ['chrome123', 'firefox128', 'safari17.5'],
       modulePreload: false,
       rollupOptions: { output: { entryFileNames: 'assets/[name].js', assetFileNames: 'assets/[name][extname]' } },

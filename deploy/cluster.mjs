@@ -28,8 +28,8 @@ const readyWithinMs = 60_000;
 const pollMs = 50;
 // The prefix of the settings of each HTTP listener, by its name in the ready file.
 const httpServices = { management: 'management', prometheus: 'prometheus', webMqtt: 'web_mqtt', webStomp: 'web_stomp' };
-// Peer ports must stay free while their nodes are down, so they are below the range from which the system assigns
-// ports. The process id separates clusters that start at the same time.
+// Peer ports must stay free while their nodes are down, so they are below the system's range of ephemeral ports. The
+// process id separates clusters that start at the same time.
 const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
 
 const { values } = parseArgs({
@@ -107,7 +107,7 @@ function runningNodes() {
   return currentNodes.filter(({ nodeName }) => children.has(nodeName));
 }
 
-/** A node that was removed from the demo's cluster can join again only without its data. */
+/** Deletes the data of nodes that were removed from the demo's cluster, because they can rejoin only without it. */
 async function clearRemovedNodes(plan) {
   const members = await (await shop.callApi(runningNodes()[0], 'GET', 'nodes?columns=name')).json();
   for (const { name } of plan) {
@@ -131,7 +131,10 @@ async function startAgain(plan, cookieFile) {
   publish(await Promise.all(plan.map(ready)));
 }
 
-/** Returns the previous ports of a node that are free, so that browsers and clients find it again after a restart. */
+/**
+ * Returns those previous ports of a node that are still free, so that browsers and clients find the node again after a
+ * restart.
+ */
 async function reusablePorts({ name }) {
   const { ports } = currentNodes.find(({ nodeName }) => nodeName === name);
   const free = {};
@@ -179,12 +182,12 @@ function start(node, plan, cookieFile, ports = {}) {
       `${prefix}.tcp.port=${ports[service] ?? 0}`,
     ]),
     ...['mqtt', 'stomp'].map((service) => `${service}.listeners.tcp.default=127.0.0.1:${ports[service] ?? 0}`),
-    // Another program may be a former release, which would refuse these keys.
+    // A program given with --program may be an earlier release, which would refuse these keys.
     ...(values.program === ownProgram
       ? ['warren.http_publish.ip=127.0.0.1', `warren.http_publish.port=${ports.httpPublish ?? 0}`]
       : []),
     'log.console.level=warning',
-    // The demo has no node to spare, so it must not mistake a busy machine for a second failure.
+    // The demo has no spare node. The long timeout prevents a busy machine from looking like a second node failure.
     ...(values.demo ? ['cluster.node_timeout=10000', `cluster.start_command=kill -USR2 ${process.pid}`] : []),
     ...values.set,
   ];

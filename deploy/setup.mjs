@@ -55,7 +55,7 @@ function npmCommand() {
   return process.platform === 'win32' ? 'npm.cmd' : 'npm';
 }
 
-// Returns 0 if the file does not exist, so that all others are newer.
+// Returns the modification time, or 0 if the file does not exist, so that every other file is newer.
 function changedAt(path) {
   const full = join(root, path);
   return existsSync(full) ? statSync(full).mtimeMs : 0;
@@ -69,7 +69,8 @@ function newestSource() {
   return Math.max(...times);
 }
 
-// Includes the time of the folder itself, which changes when a file is removed.
+// Returns the latest modification time in a folder. Includes the time of the folder itself, which changes when a file
+// is removed.
 function newestIn(folder) {
   let newest = statSync(folder).mtimeMs;
   for (const entry of readdirSync(folder, { withFileTypes: true })) {

@@ -18,9 +18,10 @@ const concurrency = 2;
 const fileTimeoutMs = 300_000;
 const slowFilesMax = 8;
 const failureLinesMax = 200;
-// They need client libraries from apt, a machine without other load, Chromium, or an older release that is built first.
+// Folders that run only on request. Their tests need client libraries from apt, a machine without other load, Chromium,
+// or an older release that is built first.
 const onRequestFolders = ['clients-apt', 'quiet', 'ui', 'upgrade'];
-// Started first, so that no long file runs alone at the end.
+// These files take long. They are started first, so that no long file runs alone at the end.
 const longFiles = /^(storage\/database\/damage|crash\/|pack\/|deploy\/image|admin\/admin-server)/;
 const isWindows = process.platform === 'win32';
 
@@ -171,7 +172,7 @@ function readArguments() {
   }
 }
 
-// Paths of sources and of built files select the same tests.
+// Converts a source path to the path of the built file, so that both select the same tests.
 function builtPath(part) {
   return part
     .replaceAll('\\', '/')

@@ -14,7 +14,7 @@ END
 }
 read_defaults 'WARREN_RABBITMQ_DIR|RABBITMQ_ENABLED_PLUGINS_FILE|RABBITMQ_CONF_ENV_FILE'
 
-# The files of an installed RabbitMQ have the ports and the cluster of that broker.
+# Ignore the files of an installed RabbitMQ, because they contain the ports and the cluster of that broker.
 if [ -e /usr/sbin/rabbitmq-server ]; then rabbitmq=; else rabbitmq=/etc/rabbitmq; fi
 rabbitmq=${WARREN_RABBITMQ_DIR-$rabbitmq}
 

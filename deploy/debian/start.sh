@@ -4,7 +4,7 @@ set -eu
 . /usr/lib/warren/environment.sh
 read_defaults '[A-Za-z_][A-Za-z0-9_]*'
 
-# Files that root creates in the data directory would keep the service from starting.
+# Run as the user warren. Files that root creates in the data directory would prevent the service from starting.
 if [ "$(id -u)" = 0 ]; then exec setpriv --reuid warren --regid warren --init-groups "$0" "$@"; fi
 umask 027
 export WARREN_JOIN_PORT="${WARREN_JOIN_PORT-25672}"

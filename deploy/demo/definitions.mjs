@@ -11,7 +11,7 @@ const queues = [
   ['analytics', 'classic', 'orders', '#'],
   ['emails', 'classic', 'orders', 'order.*.created'],
   ['accounting', 'quorum', 'payments', 'payment.captured.*'],
-  // The wrong binding: the publisher writes "refunded".
+  // This binding is misspelled on purpose: the publisher writes "refunded".
   ['refunds', 'quorum', 'payments', 'payment.refnuded.*'],
   ['invoices.pdf', 'classic', 'documents', 'invoice'],
 ];

@@ -89,7 +89,10 @@ async function* deliveries(channel, queue, prefetch, signal) {
   }
 }
 
-/** Begins with a burst, so that there are a backlog and dead letters at once. Then the rate rises and falls. */
+/**
+ * Publishes orders. It begins with a burst, so that a backlog and dead letters appear immediately. Then the rate rises
+ * and falls.
+ */
 async function storefront(channel) {
   for (let sent = 0; ; sent++) {
     const region = sent % 3 === 0 ? 'eu' : 'us';
@@ -119,7 +122,10 @@ function worker(queue, accepts = () => true) {
   };
 }
 
-/** Rejects each order with an unverified address once, so that a returned dead letter succeeds. */
+/**
+ * Returns a check that rejects an order with an unverified address only the first time. The order therefore succeeds
+ * when it is moved back from the dead letters.
+ */
 function addressCheck() {
   const rejected = new Set();
   return ({ properties: { headers, messageId } }) => {
@@ -129,7 +135,7 @@ function addressCheck() {
   };
 }
 
-/** The stuck consumer: it acknowledges nothing until its first connection is closed. */
+/** Simulates a stuck consumer. It acknowledges nothing until its first connection is closed. */
 function stuckOnce(queue) {
   let wasStuck = false;
   return async (channel, signal) => {
@@ -142,8 +148,9 @@ function stuckOnce(queue) {
 }
 
 /**
- * The full queue: a billing run has more open invoices than the queue takes, and repeats the rejected ones. The run
- * lasts until the queue has taken all of them. After that, invoices are rendered faster than they are written.
+ * Simulates a full queue. A billing run has more open invoices than the queue accepts, and publishes the rejected ones
+ * again. The run lasts until the queue has taken all of them. After that, invoices are rendered faster than they are
+ * written.
  */
 function invoicing() {
   const progress = new EventEmitter();

@@ -3,8 +3,9 @@
 
 is_mounted() { cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$1"; }
 
-# A node creates `lock` before its other files, and keeps it in a reset. A restored backup may not have it. In a folder
-# of another user, only the number of links shows that there are subfolders.
+# Succeeds if the folder $1 contains the data of a node. A node creates `lock` before its other files and keeps it in a
+# reset, but a restored backup may lack it. If the folder belongs to another user, only its link count shows that it has
+# subfolders.
 has_data() {
   [ -e "$1/lock" ] || [ -e "$1/raft" ] || [ -e "$1/messages" ] ||
     { [ -d "$1" ] && [ ! -x "$1" ] && [ "$(stat -c %h "$1")" -gt 2 ]; }

@@ -24,7 +24,7 @@ fi
 # not open an existing broker.
 set_guest_default() {
   [ -z "${WARREN_REMOTE_GUEST:-}" ] || return 0
-  # The node reports a directory that is not writable.
+  # Ignore errors here: the node itself reports a directory that is not writable.
   has_data "$1" || { mkdir -p -m 700 "$1" && touch "$1/remote-guest"; } 2>/dev/null || true
   if [ -e "$1/remote-guest" ]; then export WARREN_REMOTE_GUEST=true; else export WARREN_REMOTE_GUEST=false; fi
 }

@@ -75,7 +75,8 @@ spec:
                   optional: true
             - name: RABBITMQ_ENABLED_PLUGINS_FILE
               value: /etc/warren/enabled_plugins
-          # The TLS ports are open only if warren.conf configures them, MQTT and STOMP only with their plugins.
+          # The TLS ports are open only if warren.conf configures them. The MQTT and STOMP ports also need their
+          # plugins.
           ports:
             - name: amqp
               containerPort: 5672
