@@ -1,7 +1,7 @@
-// Compares the rate and the processor time of this checkout with those of another built one, or of another Node.js.
-// Both brokers run at the same time and get the load alternately, so that a change of the machine's speed affects both.
-// A result is the median of the ratios of all rounds. Two processes of one build also differ, so the brokers are
-// started several times. The scenarios are those of bench/README.md.
+// Compares the rate and the processor time of this checkout with another built checkout, or with another version of
+// Node.js. Both brokers run at the same time and get the load alternately, so that a change of the machine's speed
+// affects both. A result is the median of the ratios of all rounds. Even two processes of the same build differ in
+// speed, so the brokers are started several times. The scenarios are those of bench/README.md.
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';

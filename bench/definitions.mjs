@@ -49,7 +49,7 @@ try {
   workshop.close();
 }
 
-/** A turn is the time between two calls of a 1 ms timer. */
+/** The length of a turn of the event loop is measured as the time between two calls of a 1 ms timer. */
 async function measure(label, ...args) {
   const common = ['--fail', '--silent', '--show-error', '--user', 'guest:guest', '--output', join(folder, 'response')];
   const curl = promisify(execFile)('curl', [...common, ...args]);

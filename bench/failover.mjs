@@ -1,9 +1,9 @@
-// Measures how the loss of a node affects the clients of the other nodes, and the cost of its return:
-// `node bench/failover.mjs`, after `npm run build`. Queues have a replica on every node (ha-mode all). Prints a
-// Markdown table on standard output, and progress on standard error.
+// Measures how the loss of a node affects the clients of the other nodes, and what the node's return costs: `node
+// bench/failover.mjs`, after `npm run build`. Queues have a replica on every node (ha-mode all). Prints a Markdown
+// table on standard output, and progress on standard error.
 //
 //   killed    kill -9 of the leader's node under load; also for RabbitMQ, if installed
-//   balanced  the same with clients on all nodes, as behind a load balancer; those of the dead node reconnect
+//   balanced  the same with clients on all nodes, as behind a load balancer; the dead node's clients reconnect
 //   silent    the leader's node is suspended (SIGSTOP), as if its network had failed
 //   back      a node returns to a queue that was used without it, while publishers continue
 import { readFileSync } from 'node:fs';
@@ -39,9 +39,9 @@ if (options.help) {
 }
 
 const nodeCount = 3;
-/** Node on which the queue is declared, and which leads it. The clients are on the two others. */
+/** The node on which the queue is declared. It leads the queue, and the clients use the other two nodes. */
 const leader = 0;
-/** The node that is away in `back`. */
+/** The node that is stopped and restarted in the scenario `back`. */
 const away = 2;
 const beforeMs = 4000;
 const runSeconds = 14;
@@ -86,12 +86,15 @@ const heads = [
 ];
 if (rows.length > 0) console.log(markdownTable(heads, rows));
 
-/** Options for one publisher and one consumer on the remaining nodes. */
+/** Returns the options for one publisher and one consumer on the remaining nodes. */
 function placesOfOthers([, publisher, consumer]) {
   return ['--pub-port', publisher, '--con-port', consumer];
 }
 
-/** Options for one publisher and one consumer per node. A client that loses its connection uses the next node. */
+/**
+ * Returns the options for one publisher and one consumer per node. A client that loses its connection uses the next
+ * node.
+ */
 function placesOfAll(ports) {
   const clients = ['--publishers', ports.length, '--consumers', ports.length, '--reconnect'];
   return [...clients, '--pub-port', ports.join(), '--con-port', ports.join()];
@@ -174,7 +177,10 @@ async function publishRate(node) {
   return figures.confirmed_per_s;
 }
 
-/** Bytes that the process has read from disk and network. LevelDB's tables are memory-mapped and not included. */
+/**
+ * Returns the bytes that the process has read from disk and network. LevelDB's tables are memory-mapped and not
+ * included.
+ */
 function bytesRead(pid) {
   return Number(/^rchar: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1]);
 }

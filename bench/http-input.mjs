@@ -65,10 +65,10 @@ async function measure(clients, request) {
   return [statuses, number(ms), number(mib), ms <= TARGET.ms && mib <= TARGET.mib ? 'met' : 'MISSED'];
 }
 
-/** Sends the whole request, also after an early response. */
+/** Sends the whole request, even after an early response. */
 async function send(port, request) {
   const startedAtMs = performance.now();
-  const socket = connect(port, '127.0.0.1').on('error', () => {}); // a reset, which 'close' follows
+  const socket = connect(port, '127.0.0.1').on('error', () => {}); // expected: a reset, followed by the event 'close'
   const response = new Promise((resolve) => {
     const answer = (status) => resolve({ status, ms: performance.now() - startedAtMs });
     socket.once('data', (bytes) => answer(bytes.toString('latin1', 9, 12))).once('close', () => answer('closed'));

@@ -35,7 +35,10 @@ if (options.help) {
 }
 
 const refreshMs = 5000;
-/** As many as 100 dashboards make in five minutes. Without them, the result would include V8's compiler. */
+/**
+ * The number of refreshes before the measurement: as many as 100 dashboards make in five minutes. Without this warm-up,
+ * the result would include the work of V8's compiler.
+ */
 const warmupRefreshes = 6000;
 /** Time for the probe to handle a signal. */
 const signalMs = 200;
@@ -94,7 +97,7 @@ class ManagedNode extends WarrenNode {
     return Number(readFileSync(this.#probeFile, 'utf8'));
   }
 
-  /** User and system time of all threads; Linux counts them in ticks of 10 ms. */
+  /** Returns the user and system time of all threads. Linux counts the time in ticks of 10 ms. */
   processorMs() {
     const fields = readFileSync(`/proc/${this.pid}/stat`, 'utf8').split(') ')[1].split(' ');
     return (Number(fields[11]) + Number(fields[12])) * 10;

@@ -1,9 +1,9 @@
 // Measures a cluster with many replicated queues that are all led by one node: `node bench/many-queues.mjs`, after `npm
 // run build`. That node is killed, comes back, and then all nodes are stopped normally one after the other. During each
 // event, clients of the remaining nodes visit every queue: a queue is available when it has confirmed a message and
-// delivered one. The queues are visited in two ways. A visit of all at once takes several seconds even without a fault.
-// Visits of one after the other show when the waiting ends. Finally every confirmed message must be delivered. Prints a
-// Markdown table on standard output, and progress on standard error.
+// delivered one. The queues are visited in two ways. Visiting all queues at once takes several seconds even without a
+// fault. Visiting them one after the other shows when clients stop having to wait. Finally every confirmed message must
+// be delivered. Prints a Markdown table on standard output, and progress on standard error.
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -126,7 +126,7 @@ async function fill() {
   for (const { client } of visitors) client.close();
 }
 
-/** Measures what clients of all nodes but `index` notice during `work`. */
+/** Measures what clients of all nodes except node `index` notice during `work`. */
 async function measure(what, index, work) {
   const visitors = await openVisitors(cluster.ports.filter((_, i) => i !== index));
   const visits = await work(visitors);

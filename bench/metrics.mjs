@@ -22,7 +22,9 @@ const [scrapeRuns, messagesInFlight] = [7, 500];
 if (options.serve !== undefined) await serve(JSON.parse(options.serve));
 else console.log(`${describeMachine()}\n\n${await measureScrapes()}\n\n${await measureSpans()}`);
 
-/** The child process. It answers each message of the parent with its cost since the previous one. */
+/**
+ * Runs the child process. It answers each message from the parent with the broker's cost since the previous message.
+ */
 async function serve(config) {
   const { startNode } = await import('../dist/lib/index.js');
   const node = await startNode({

@@ -20,7 +20,10 @@ const usage = `node bench/stomp.mjs [options]
 const kinds = { warren: WarrenNode, rabbitmq: RabbitNode };
 const targetRatio = 5;
 
-/** With `prefetch`, each message gets its own ACK. `receipts` is the number of SEND frames that may wait for one. */
+/**
+ * With `prefetch`, each message gets its own ACK. `receipts` is the number of SEND frames that may be waiting for a
+ * receipt.
+ */
 const scenarios = [
   { name: 'auto 64B', size: 64 },
   { name: 'auto 1024B', size: 1024 },

@@ -82,7 +82,10 @@ async function start(name, { certFile, keyFile }) {
   return node;
 }
 
-/** Must run first: after a load, new connections would reuse its memory. */
+/**
+ * Measures the memory of idle connections. It must run first, because new connections would reuse the memory of an
+ * earlier load.
+ */
 async function measureIdle(nodes) {
   const cells = [];
   for (const node of nodes) {

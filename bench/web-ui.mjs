@@ -29,7 +29,9 @@ if (options.help || kinds.includes(undefined)) {
   process.exit(options.help ? 0 : 2);
 }
 
-/** Longer than both brokers keep a response, and than their interval of statistics. */
+/**
+ * The pause is longer than the time for which either broker caches a response, and longer than its statistics interval.
+ */
 const pauseMs = 6000;
 const queueAddress = '#/queues/%2F/q0';
 /** Both UIs offer to purge a queue only after they have loaded it. */

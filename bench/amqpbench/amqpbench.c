@@ -196,7 +196,7 @@ static u8 *wroom(conn *c, size_t n) {
 }
 static void wput(conn *c, const void *p, size_t n) { memcpy(wroom(c, n), p, n); c->wlen += n; }
 static void conn_lost(conn *c, const char *why);
-static bool flush_conn(conn *c) { // true: all written
+static bool flush_conn(conn *c) { // returns true if everything is written
   if (c->fd < 0) return false;
   while (c->wpos < c->wlen) {
     ssize_t n = transport_send(c->fd, c->tls, c->w + c->wpos, c->wlen - c->wpos);
@@ -303,7 +303,7 @@ static void on_confirm(conn *c, u64 tag, bool multiple, bool ok) {
   c->pump = true;
 }
 static const double TS_SLACK = 2.0;
-static void pump(conn *c) { // publish what window, rate and buffer allow
+static void pump(conn *c) { // publishes as many messages as window, rate and buffer allow
   c->pump = false;
   if (c->state != S_READY || c->role != R_PUB) return;
   pubinfo *pi = &P[c->idx];
@@ -499,7 +499,7 @@ static void loop_once(u64 deadline) {
   if (O.ping) for (int i = 0; i < O.pubs; i++) if (pubc[i] && pubc[i]->pump) pump(pubc[i]);
   if (t >= next_slow) { slow_tick(t); next_slow = now_ns() + 50000000ull; }
 }
-static void run_script_on(conn *c) { // synchronous use of the admin connection
+static void run_script_on(conn *c) { // runs the requests of the admin connection synchronously
   if (c->state == S_READY) { ready_count--; next_step(c); flush_conn(c); }
   u64 dl = now_ns() + 120000000000ull; while (c->state != S_READY) { loop_once(dl); if (now_ns() > dl) die(2, "admin connection timed out"); if (c->state == S_DEAD && !O.reconnect) die(2, "admin connection lost"); }
 }
@@ -579,7 +579,7 @@ static void connect_all(conn **v, int n, double limit) {
     if (interrupted) exit(130);
   }
 }
-static void shutdown_conns(conn **v, int n) { // polite close, at most 5 s
+static void shutdown_conns(conn **v, int n) { // closes normally, waiting at most 5 s
   for (int i = 0; i < n; i++) { conn *c = v[i]; if (c->fd < 0) continue; if (c->state == S_READY || c->state == S_SCRIPT) { if (c->role == R_CON && c->unacked) put_ack(c, c->last_tag, true); if (c->state == S_READY) ready_count--; send_close(c); } else { drop_fd(c); c->state = S_DEAD; } }
   u64 dl = now_ns() + 5000000000ull; for (;;) { int open = 0; for (int i = 0; i < n; i++) if (v[i]->fd >= 0) open++; if (!open || now_ns() > dl) break; loop_once(now_ns() + 50000000ull); }
   for (int i = 0; i < n; i++) drop_fd(v[i]);
@@ -757,7 +757,7 @@ int main(int argc, char **argv) {
   for (int i = 0; i < O.pubs; i++) if (pubc[i]->blocked) { K.blocked_ns += t1 - pubc[i]->blocked_since; }
   // drain
   u64 lastp = 0, lastt = now_ns(), expect = expected_total();
-  for (;;) { // also after an interrupt: what is under way arrives and is checked; a second one ends at once
+  for (;;) { // wait for messages in transit, even after an interrupt; a second interrupt ends the wait
     bool all = (!O.cons || O.no_check || got_total() >= expect) && outstanding_total() == 0; if (all) { bool un = false; for (int i = 0; i < O.pubs; i++) if (pubc[i]->wlen > pubc[i]->wpos) un = true; if (!un) break; }
     u64 pr = K.consumed + K.confirmed + K.nacked; if (pr != lastp) { lastp = pr; lastt = now_ns(); } else if (now_ns() - lastt > (u64)(O.drain_timeout * 1e9)) break;
     loop_once(now_ns() + 20000000ull);

@@ -155,7 +155,7 @@ class SteadyPublisher {
     await client.until(id.selectOk);
     client.onMethod = (methodId, _channel, payload) => publisher.#onMethod(methodId, payload);
     publisher.#running = publisher.#run();
-    publisher.#running.catch(() => {}); // reported by `end`
+    publisher.#running.catch(() => {}); // `end` reports the error
     return publisher;
   }
 

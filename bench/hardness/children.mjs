@@ -1,5 +1,5 @@
-// Starts witness and offender as separate processes with suitable priorities, and measures the broker
-// meanwhile.
+// Starts the witness (a well-behaved client) and the offender (a misbehaving client) as separate processes with
+// suitable priorities, and measures the broker meanwhile.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { readMemory } from '../support/memory.mjs';
 
 const witnessPriority = '7';
-/** Gives the offender precedence over other programs on the machine. */
+/** A nice value that gives the offender (the misbehaving client) precedence over other programs on the machine. */
 const offenderNiceness = '-15';
 const sampleMs = 20;
 
@@ -27,8 +27,8 @@ async function answerOf(child, who) {
 }
 
 /**
- * Starts a witness. With `isPublishing` false it asks for the length of its queue instead, so that an alarm
- * does not block it.
+ * Starts a witness. If `isPublishing` is false, the witness asks for the length of its queue instead of publishing, so
+ * that an alarm does not block it.
  */
 export async function startWitness({ address, isRealTime, isPublishing = true }) {
   const child = start(
@@ -92,8 +92,7 @@ export class MemoryWatch {
 }
 
 /**
- * Returns for how many seconds the main thread of a process ran, and for how many it was ready but had to
- * wait for a processor.
+ * Returns how many seconds the main thread of a process has run, and how many seconds it has waited for a processor.
  */
 export function processorTime(pid) {
   if (pid === null) return { ran: Number.NaN, waited: Number.NaN };

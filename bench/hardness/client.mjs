@@ -1,12 +1,12 @@
-// The connection of an offender. It performs the handshake, then sends arbitrary bytes. In: an address and
-// client properties. Out: the number of methods received, by id, and all error texts of the broker. Keeps no
-// messages.
+// The connection of an offender (a misbehaving client). It performs the handshake, then sends arbitrary bytes. In: an
+// address and client properties. Out: the number of methods received, by id, and all error texts of the broker. Keeps
+// no messages.
 import { Socket } from 'node:net';
 import * as frames from './frames.mjs';
 
 const { id } = frames;
 const openWithinMs = 20_000;
-/** Maximum duration of one wait in `send` without a deadline. */
+/** Maximum duration of one wait in `send` if the caller gives no deadline. */
 const waitMsMax = 60_000;
 /** Maximum number of different error texts that are kept. */
 const sentencesMax = 20;

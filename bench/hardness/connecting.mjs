@@ -1,4 +1,4 @@
-// Offenders that open connections or channels without using them.
+// Offenders (misbehaving clients) that open connections or channels without using them.
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, flood } from './client.mjs';
 import * as frames from './frames.mjs';

@@ -1,4 +1,4 @@
-// Offenders that consume messages and do not settle them, or settle them wrongly.
+// Offenders (misbehaving clients) that consume messages and do not settle them, or settle them wrongly.
 import { setTimeout as delay } from 'node:timers/promises';
 import { flood } from './client.mjs';
 import * as frames from './frames.mjs';

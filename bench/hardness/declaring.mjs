@@ -1,4 +1,4 @@
-// Offenders that change declarations, or ask for missing objects, without end.
+// Offenders (misbehaving clients) that endlessly change declarations or ask for missing objects.
 import { flood } from './client.mjs';
 import * as frames from './frames.mjs';
 import { counted, heldText } from './words.mjs';
@@ -79,7 +79,7 @@ export const declaring = {
     what: 'declares missing queues passively, opens the channel again each time',
     async run(world) {
       const client = await world.open();
-      client.answersChannelClose = false; // it sends close-ok itself
+      client.answersChannelClose = false; // the loop below sends close-ok itself
       await world.begin();
       let asked = 0;
       await flood(client, world.untilMs, () => {

@@ -1,4 +1,4 @@
-// Offenders that consume over HTTP.
+// Offenders (misbehaving clients) that consume over HTTP.
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -61,7 +61,7 @@ class Statuses {
   }
 }
 
-/** The first request loads the code of the API, which is not measured. */
+/** Prepares the queue, and sends a first request. That request loads the code of the API and is not measured. */
 async function prepare(world, count, bodyBytes) {
   await fill(world, 'http', count, bodyBytes);
   await send(world, '?ack_timeout=0.1');

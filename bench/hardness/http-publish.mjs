@@ -1,4 +1,4 @@
-// Offenders that use HTTP publishing.
+// Offenders (misbehaving clients) that use HTTP publishing.
 import { randomInt } from 'node:crypto';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -32,7 +32,7 @@ function send({ address }, bytes) {
   return { socket, answer };
 }
 
-/** Repeats one request on new connections, and drops each one after its answer or after `patienceMs`. */
+/** Repeats one request on new connections, and drops each connection after its response or after `patienceMs`. */
 function repeated(what, bytesOf, patienceMs = 5000) {
   const run = (world) =>
     openWithoutEnd(world, async (tell) => {

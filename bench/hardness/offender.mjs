@@ -1,5 +1,5 @@
-// The process of one offender. It runs for some seconds, reports what it did, and ends without closing its
-// connections.
+// The process of one offender (a misbehaving client). It runs for some seconds, reports what it did, and ends without
+// closing its connections.
 //
 // In: {name, address, seconds} as JSON, then 'go' over the channel of `fork` when it is ready. Out:
 // {isReady}, then {did, told}.
@@ -13,7 +13,7 @@ const { name, address, seconds } = JSON.parse(process.argv[2]);
 const world = {
   address,
   seconds,
-  /** The time (performance.now()) at which it must stop. */
+  /** The time (performance.now()) at which the offender must stop. */
   untilMs: Number.POSITIVE_INFINITY,
   open: (options) => Client.open(address, options),
   /** Ends the preparations. The measurement begins. */

@@ -1,4 +1,4 @@
-// All offenders by name, in the order in which they run.
+// All offenders (misbehaving clients) by name, in the order in which they run.
 import { connecting } from './connecting.mjs';
 import { consuming } from './consuming.mjs';
 import { declaring } from './declaring.mjs';
@@ -10,7 +10,10 @@ import { reading } from './reading.mjs';
 import { shapes } from './shapes.mjs';
 import { stomp } from './stomp/offenders.mjs';
 
-/** Name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt, needsOwnBroker}. */
+/**
+ * Maps each name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt,
+ * needsOwnBroker}.
+ */
 export const offenders = {
   ...connecting,
   ...reading,

@@ -1,4 +1,4 @@
-// Offenders that publish more than anyone consumes.
+// Offenders (misbehaving clients) that publish more than anyone consumes.
 import { flood } from './client.mjs';
 import * as frames from './frames.mjs';
 import { counted, heldText, megabytes } from './words.mjs';
@@ -82,7 +82,7 @@ export const publishing = {
       await client.until(id.txSelectOk);
       await world.begin();
       const batch = frames.repeat(frames.publish(1, { routingKey: 'nowhere', body: Buffer.alloc(2048) }), 100);
-      // It begins again after each channel.close.
+      // After each channel.close, the offender reopens the channel and starts a new transaction.
       let closes = 0;
       const taken = await flood(client, world.untilMs, () => {
         if (client.count(id.channelClose) === closes) return batch;

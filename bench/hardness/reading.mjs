@@ -1,4 +1,4 @@
-// Offenders that do not read what is sent to them.
+// Offenders (misbehaving clients) that do not read what is sent to them.
 import { flood } from './client.mjs';
 import * as frames from './frames.mjs';
 import { counted, heldText, megabytes } from './words.mjs';

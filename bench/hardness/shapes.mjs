@@ -1,4 +1,4 @@
-// Offenders whose frames are as large, as deeply nested, or as hard to match as allowed.
+// Offenders (misbehaving clients) whose frames are as large, as deeply nested, or as hard to match as allowed.
 import { Client, flood } from './client.mjs';
 import * as frames from './frames.mjs';
 import { counted, heldText, megabytes } from './words.mjs';

@@ -10,7 +10,7 @@ import * as frames from './frames.mjs';
 
 const perSecond = 200;
 const bodyBytes = 64;
-/** Delay of a timer that is not caused by the broker. */
+/** A timer can be this late without any delay in the broker. */
 const timerLateMs = 2;
 
 const { isPublishing, ...address } = JSON.parse(process.argv[2]);

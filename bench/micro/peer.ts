@@ -101,7 +101,7 @@ class Parent {
     return this.links.stop();
   }
 
-  /** Sends frames up to the high mark, then the others as the link accepts them. */
+  /** Sends frames up to the high mark, then the remaining frames as the link accepts them. */
   private pump(frame: Buffer, totalBytes: number): Promise<void> {
     return new Promise((resolve) => {
       let left = Math.ceil(totalBytes / frame.length);

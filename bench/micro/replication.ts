@@ -18,7 +18,7 @@ import type { RecoveredReplica, ReplicaLog, ReplicaLogListener } from '../../sto
 const [messages = 1_000_000, entryBytes = 128, perTurn = 64] = process.argv.slice(2).map(Number);
 const TAIL_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Reports that everything is stored when it is asked to. */
+/** A log that stores nothing. On request, it reports that all entries are stored. */
 class NoStore implements ReplicaLog {
   readonly hasOwnParts = false;
   readonly hasKnownLanes = true;

@@ -1,7 +1,7 @@
 /**
- * Measures a pass of the sampler over 10,000 queues: never used, in use, and idle. Prints the processor time of a pass,
- * the time of one of its slices, which is how long it keeps the event loop busy, and the memory of the samples. Run the
- * built file: `node dist/bench/micro/statistics.js`.
+ * Measures one pass of the sampler over 10,000 queues that are never used, in use, or idle. Prints the processor time
+ * of a pass, the duration of one slice, and the memory of the samples. A slice is the part of a pass that runs without
+ * yielding to the event loop. Run the built file: `node dist/bench/micro/statistics.js`.
  */
 import { performance } from 'node:perf_hooks';
 import { Sampler } from '../../node/management/statistics/sampler.ts';

@@ -22,7 +22,8 @@ export const mqttBrokers = {
   rabbitmq: {
     missing: RabbitNode.missing,
     qosMax: 1,
-    // With the default backlog of mqttbench for a single subscriber, RabbitMQ 3.13 has less than half of its best rate.
+    // With one subscriber, RabbitMQ 3.13 needs a different backlog. With the default of mqttbench, it reaches less than
+    // half of its best rate.
     options: ({ subscribers }) => (subscribers === 1 ? ['--backlog', 1000] : []),
     node: (workshop, settings) => startNode(Object.assign(new RabbitNode(workshop), { plugins }), settings),
     cluster: startRabbitCluster,

@@ -21,8 +21,8 @@ const rates = [0, 1, 2].flatMap((qos) =>
 );
 
 /**
- * `isLocal`: a second node would play no part. `needsNewBroker`: runs first and only once, because the broker would
- * reuse the memory of earlier runs.
+ * `isLocal`: the scenario is not run in a cluster, because it would use only one node. `needsNewBroker`: the scenario
+ * runs first and only once, because the broker would reuse the memory of earlier runs.
  */
 export const scenarios = [
   {

@@ -458,19 +458,19 @@ static double own_cpu(void) { struct rusage r; getrusage(RUSAGE_SELF, &r); retur
 
 static void housekeeping(u64 t) { // every 50 ms
   if (O.nbroker) broker_usage();
-  if (held && t > deliver_gap.last + SECOND) undelivered = 0; // all lost
+  if (held && t > deliver_gap.last + SECOND) undelivered = 0; // no delivery for 1 s: consider them all lost
   for (int i = 0; i < nconns; i++) {
     conn *c = &conns[i]; u64 alive = (u64)O.keepalive * SECOND;
     if (c->state == CLOSED) { if (c->retry_at && c->retry_at <= t && !closing_down) start_connect(c); continue; }
     if (c->state == CLOSING && c->role == CHURN && t - c->last_sent > SECOND && t > c->last_sent) { conn_lost(c, ""); start_connect(c); continue; }
-    if (c->ping_left && t > c->ping_since + SECOND) { c->ping_left = 0; c->wake = true; } // lost: --ping sends the next message after 1 s
+    if (c->ping_left && t > c->ping_since + SECOND) { c->ping_left = 0; c->wake = true; } // the ping is lost: --ping sends the next message after 1 s
     if (c->state != READY || !alive) continue;
     if (c->ping_sent && t > c->ping_sent + alive) conn_lost(c, "no answer to PINGREQ");
     else if (!c->ping_sent && t > c->last_sent + alive / 2) { c->ping_sent = t; add(&c->out, (u8[]){PINGREQ << 4, 0}, 2); flush(c); }
   }
 }
-// At full speed, wait a little so that several packets arrive for each read. Otherwise a broker that writes every message on its
-// own costs this process a system call per message, and gets single messages and acknowledgements back, which slows it down.
+// At full speed, wait a little so that several packets arrive for each read. Otherwise, if a broker writes each message
+// separately, this process needs a system call per message. It also sends single messages and acknowledgements, which slows the broker down.
 // With QoS 1 and 2 the wait is short, and shorter still if it empties a publisher's window.
 static void let_packets_accumulate(void) {
   static u64 pause; u64 max = O.qos ? MS / 5 : MS;

@@ -1,6 +1,6 @@
-// The sweeps of scale.mjs. `steps` are the sizes, `run({ node, load, seconds, size })` measures one of them
-// on its own node, which is not started yet, and `figures` are the columns. A figure with `isMoreBetter`
-// (true or false) is checked for cliffs; one with null is only shown.
+// The sweeps of scale.mjs. `steps` are the sizes, and `figures` are the columns. `run({ node, load, seconds, size })`
+// measures one size on a new node that is not started yet. A figure with `isMoreBetter` (true or false) is checked for
+// cliffs; one with null is only shown.
 import { declareQueues } from '../support/declarer.mjs';
 import { withPeakMemory } from '../support/memory.mjs';
 import { keepBacklog } from '../table/lifecycles.mjs';

@@ -42,12 +42,12 @@ class Load {
   #fail;
   #destination;
   #publisher = null;
-  /** Equal SEND frames, in which only the numbers have to be written. */
+  /** Identical SEND frames. Only the message numbers are rewritten before each send. */
   #batch;
   #frameBytes;
   #sent = 0;
   #confirmed = 0;
-  /** The count of each subscriber. */
+  /** The number of messages that each subscriber has received. */
   #received = [];
   /** Set when the publisher has stopped. */
   #onComplete = null;
@@ -137,7 +137,8 @@ class Load {
       if (received === this.#sent && (receipts === undefined || this.#confirmed === this.#sent)) this.#onComplete();
       return;
     }
-    // A WebSocket reports each message separately, which must not make the batches small.
+    // Wait until a tenth of the backlog is free. A WebSocket reports each message separately, so the batches would
+    // otherwise be small.
     if (this.#sent - received > this.#backlog * 0.9) return;
     const end = Math.min(received + this.#backlog, this.#confirmed + (receipts ?? Number.POSITIVE_INFINITY));
     while (this.#sent < end) this.#send(Math.min(end - this.#sent, this.#batch.length / this.#frameBytes));

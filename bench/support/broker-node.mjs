@@ -57,7 +57,7 @@ class BrokerNode {
     try {
       return this.findPid(childPid);
     } catch {
-      return childPid; // expected: it did not get that far
+      return childPid; // expected: the broker has not got that far
     }
   }
 
@@ -169,7 +169,7 @@ export class RabbitNode extends BrokerNode {
     return { command: findRabbitServer(), args: [], environment: this.#environment };
   }
 
-  /** The start script remains the parent process of the Erlang machine. */
+  /** Returns the pid of the Erlang machine, which runs as a descendant of the start script. */
   findPid(pid) {
     const found = findDescendant(pid, 'beam.smp');
     if (found === null) throw new Error(`no process beam.smp below ${pid}, the start script`);
@@ -182,8 +182,8 @@ export class RabbitNode extends BrokerNode {
 }
 
 /**
- * Returns the start script of the first RabbitMQ on the path, or else that of Debian's package. The path itself may have
- * a wrapper that changes the user and drops the environment.
+ * Returns the start script of the first RabbitMQ on the path, or else that of Debian's package. The command on the path
+ * may be only a wrapper that changes the user and drops the environment.
  */
 export function findRabbitServer() {
   const debian = '/usr/lib/rabbitmq/bin/rabbitmq-server';

@@ -119,7 +119,7 @@ class RabbitCluster {
     const epmdPort = String(await findFreePort());
     this.#nameServer = this.workshop.start('epmd', ['-port', epmdPort, '-address', '127.0.0.1']);
     for (let i = 0; i < this.count; i++) this.ports.push(await findFreePort());
-    // One after the other: the first founds the cluster, the others join it.
+    // Start the nodes one after the other: the first founds the cluster, the others join it.
     for (const port of this.ports) await this.#startNode(port, epmdPort);
   }
 

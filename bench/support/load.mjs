@@ -47,7 +47,7 @@ export class LoadGenerator {
     return { perSecond: figures.confirmed / figures.elapsed_s, cpuSeconds: figures.broker_cpu_s };
   }
 
-  /** Consumes these messages. */
+  /** Consumes the messages that `fill` has added. */
   async drain(node, { count, withinMs }) {
     const what = ['--durable', '--ack-every', 50, '--prefetch', 500, '--queue-prefix', backlogPrefix];
     const how = this.#isAmqpbench

@@ -1,4 +1,4 @@
-// Reads the memory of a process from /proc/PID/status: RSS and its part that does not belong to files
+// Reads the memory of a process from /proc/PID/status: RSS, and the part of RSS that is not mapped from files
 // (RssAnon), in KiB. The figures are null on other systems than Linux.
 import { readFileSync } from 'node:fs';
 
@@ -13,7 +13,7 @@ export function readMemory(pid) {
   return { rssKib: read('VmRSS'), anonKib: read('RssAnon') };
 }
 
-/** Runs `work` and returns the largest memory of the process meanwhile. */
+/** Runs `work` and returns the peak memory of the process during that time. */
 export async function withPeakMemory(pid, work) {
   const peak = readMemory(pid);
   const look = () => {

@@ -39,8 +39,8 @@ export class Ledger {
   }
 
   /**
-   * Number of confirmed messages that were not delivered. Until the queues are empty, this includes the
-   * waiting ones.
+   * Number of confirmed messages that were not delivered. Until the queues are empty, this includes the messages that
+   * are still queued.
    */
   get lost() {
     let count = 0;

@@ -1,6 +1,6 @@
-// Manages the processes and temporary folders of a benchmark, so that nothing remains. In: commands and
-// folder names. Out: children and exit codes. `close()` ends and deletes everything, as do SIGINT, SIGTERM
-// and an uncaught error. Knows no brokers.
+// Manages the processes and temporary folders of a benchmark, so that nothing is left behind. In: commands and folder
+// names. Out: children and exit codes. `close()` ends and deletes everything, as do SIGINT, SIGTERM and an uncaught
+// error. Knows no brokers.
 import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -56,7 +56,9 @@ export class Workshop {
     this.#pids.add(pid);
   }
 
-  /** Ends a child, and the process that does the work, if that is another one. */
+  /**
+   * Stops a child process. `pid` receives the signal; it differs from the child's pid if a descendant does the work.
+   */
   async stop(child, signal, pid = child.pid) {
     killPid(pid, signal);
     const impatience = setTimeout(() => {

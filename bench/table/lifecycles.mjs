@@ -1,6 +1,6 @@
-// Scenarios that need the whole life of a broker: new folders, restarts, kills. They are like those in
-// scenarios.mjs, but `node` is not started yet and is used for one run only. `scale` (1 for the real table)
-// reduces the counts for a trial.
+// Scenarios that control the whole lifecycle of a broker: new folders, restarts, kills. They are like those in
+// scenarios.mjs, but `node` is not started yet and is used for one run only. `scale` (1 for the real table) reduces the
+// counts for a trial.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { countReady, declareQueues } from '../support/declarer.mjs';
 import { backlogQueue } from '../support/load.mjs';
@@ -73,7 +73,7 @@ async function holdIdleConnections({ node, load, scale }) {
     const figures = await load.run(node, options, { withinMs: 300_000 });
     return {
       connects_per_s: figures.connects_per_s,
-      broker_cpu_us_per_msg: (figures.broker_cpu_connect_s * 1e6) / count, // each connection counts as a message
+      broker_cpu_us_per_msg: (figures.broker_cpu_connect_s * 1e6) / count, // each connection counts as one message
       rss_per_connection_kib: figures.rss_per_connection_kb,
       anon_per_connection_kib: (held.anonKib - before.anonKib) / count,
       peak_rss_kib: held.rssKib,

@@ -1,6 +1,7 @@
-// The rows of the table: which figure of which scenario, its unit and its targets. `ratio` targets say how
-// many times better than RabbitMQ, `value` targets are absolute, in the unit of the row. The first number is
-// "at least", the second is the aim (null if there is none). Rows without targets are for information only.
+// The rows of the table: which figure of which scenario, its unit and its targets. A `ratio` target says how many times
+// better than RabbitMQ Warren must be. A `value` target is absolute, in the unit of the row. The first number of a
+// target is the requirement, and the second is the goal (null if there is none). Rows without targets are for
+// information only.
 const thousandth = (name) => (figures) => figures[name] / 1000;
 const plain = (name) => (figures) => figures[name];
 const megabytes = (name) => (figures) => (figures[name] * 1024) / 1e6;

@@ -20,7 +20,7 @@ const steady = (key, title, options, more = {}) => ({
     const work = () =>
       load.run(node, [...times, ...patience, ...options.split(' ')], { withinMs: seconds * 2000 + marginMs });
     const { result, peak } = await withPeakMemory(node.pid, work);
-    // In K, a cycle counts as a message.
+    // In scenario K, a cycle counts as a message.
     const cost = result.cycles > 0 ? { broker_cpu_us_per_msg: (result.broker_cpu_s * 1e6) / result.cycles } : {};
     return { ...result, ...cost, peak_rss_kib: peak.rssKib, peak_anon_kib: peak.anonKib };
   },

@@ -1,5 +1,5 @@
-// The MQTT 5 connection of an offender. It sends arbitrary bytes and acknowledges nothing. Out: the number of packets
-// received, by type, and the error codes and texts of the broker. Keeps no messages.
+// The MQTT 5 connection of an offender (a misbehaving client). It sends arbitrary bytes and acknowledges nothing. Out:
+// the number of packets received, by type, and the error codes and texts of the broker. Keeps no messages.
 import mqttPacket from 'mqtt-packet';
 import { Client } from '../client.mjs';
 import { CountingClient } from '../counting-client.mjs';

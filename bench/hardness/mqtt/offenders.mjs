@@ -1,4 +1,4 @@
-// Offenders that use MQTT. They use version 5, in which the broker can say what is wrong.
+// Offenders (misbehaving clients) that use MQTT. They use version 5, in which the broker can say what is wrong.
 import { randomInt } from 'node:crypto';
 import { flood } from '../client.mjs';
 import { openWithoutEnd } from '../connecting.mjs';

@@ -1,4 +1,4 @@
-// Offenders that use STOMP. A row fails if the broker's answer is not the expected one.
+// Offenders (misbehaving clients) that use STOMP. A row fails if the broker's answer is not the expected one.
 import { frame } from '../../stomp/client.mjs';
 import { flood } from '../client.mjs';
 import { openWithoutEnd } from '../connecting.mjs';
@@ -117,7 +117,10 @@ function refused(what, connect, error, makeBytes) {
   return { what, run };
 }
 
-/** Returns an offender that sends the same bytes on one connection. If it does not read, it must be held back. */
+/**
+ * Returns an offender that sends the same bytes on one connection. If the offender does not read, the broker must apply
+ * back-pressure.
+ */
 function flooding(what, bytes, { isReading = true, told = /^held back/ }) {
   const run = async (world) => {
     const client = await open(world.address);
