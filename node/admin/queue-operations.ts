@@ -2,6 +2,7 @@
  * Purges and deletes queues for operators. Makes the same calls on the queue as a channel does, wrapped in promises.
  */
 import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
+import type { Refusal } from '../broker/refusal.ts';
 import { AdminRefusal, type QueueOperations } from './operations.ts';
 
 /** Where live queues are found. */
@@ -48,7 +49,7 @@ export class LiveQueueOperations implements QueueOperations {
       if (queue === null) throw new AdminRefusal('no-queue', missing);
       const reply = await answer(queue, put);
       if (reply.type === 'gone') throw new AdminRefusal('no-queue', missing);
-      if (reply.type === 'refused') throw refusalOf(reply.refusal.message);
+      if (reply.type === 'refused') throw refusalOf(reply.refusal);
       if (reply.type !== 'moved') return reply;
       await new Promise((resolve) => setTimeout(resolve, retryMs));
     }
@@ -71,9 +72,9 @@ function answer(queue: Queue, put: (queue: Queue, sink: QueueReplySink) => void)
   });
 }
 
-/** Converts the queue's error text to a refusal. The text ends with `in use` or `not empty`. */
-function refusalOf(text: string): AdminRefusal {
-  if (text.endsWith('in use')) return new AdminRefusal('in-use', 'Queue is in use');
-  if (text.endsWith('not empty')) return new AdminRefusal('not-empty', 'Queue is not empty');
-  return new AdminRefusal('invalid', text);
+/** Converts a refusal of the queue. The text of a failed condition ends with `in use` or `not empty`. */
+function refusalOf({ kind, message }: Refusal): AdminRefusal {
+  if (message.endsWith('in use')) return new AdminRefusal('in-use', 'Queue is in use');
+  if (message.endsWith('not empty')) return new AdminRefusal('not-empty', 'Queue is not empty');
+  return new AdminRefusal(kind === 'unavailable' ? 'unavailable' : 'invalid', message);
 }

@@ -1,9 +1,10 @@
-/** An operator's purge waits for a failover, like a purge by an AMQP client. */
+/** An operator's purge or deletion of a queue while its leader or a majority of the nodes is missing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LiveQueueOperations } from '../../node/admin/queue-operations.ts';
 import type { Queue, QueueReplySink } from '../../node/broker/queue/queue.ts';
+import { Refusal } from '../../node/broker/refusal.ts';
 
 test('a purge waits up to 5 s for a new leader', async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
@@ -24,4 +25,14 @@ test('a purge waits up to 5 s for a new leader', async (context) => {
     }
     assert.equal(await outcome, expected);
   }
+});
+
+test('a deletion without a majority is reported as unavailable, not as an invalid request', async () => {
+  const queue = {
+    remove(_conditions: unknown, sink: QueueReplySink, token: number): void {
+      sink.onQueueReply(queue, token, { type: 'refused', refusal: new Refusal('unavailable', 'no majority') });
+    },
+  } as Queue; // a deletion uses nothing else
+  const deletion = new LiveQueueOperations({ find: () => queue }).delete('/', 'q', { ifEmpty: false, ifUnused: false });
+  await assert.rejects(deletion, { kind: 'unavailable', message: 'no majority' });
 });
