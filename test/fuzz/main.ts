@@ -1,10 +1,11 @@
 /**
  * Runs fuzz targets from the command line:
  *
- *   node dist/test/fuzz/main.js [--target NAME] [--cases N] [--seed S] [--first N] [--hex HEX]
+ *   node dist/test/fuzz/main.js [--target NAME] [--cases N | --times N] [--seed S] [--first N] [--hex HEX]
  *
- * Without `--target`, it runs all parsers. The targets whose names end in `sessions` start a node. `--hex` replays
- * one input. With `node --expose-gc`, it prints the memory in use after each target.
+ * Without `--target`, it runs all parsers. The targets whose names end in `sessions` start a node. `--times`
+ * multiplies the number of cases that each target has in `npm test`. `--hex` replays one input. With `node --expose-gc`,
+ * it prints the memory in use after each target.
  */
 import { parseArgs } from 'node:util';
 import { FuzzFailure, playInput, runTarget } from './core/run.ts';
@@ -23,6 +24,7 @@ const { values } = parseArgs({
   options: {
     target: { type: 'string' },
     cases: { type: 'string', default: '100000' },
+    times: { type: 'string' },
     seed: { type: 'string', default: '1' },
     first: { type: 'string', default: '0' },
     hex: { type: 'string' },
@@ -47,7 +49,9 @@ if (node !== null) {
 
 async function fuzz(target: Target): Promise<void> {
   const { name } = target;
-  const [seed, first, cases] = [Number(values.seed), Number(values.first), Number(values.cases)];
+  const [seed, first] = [Number(values.seed), Number(values.first)];
+  const cases =
+    values.times === undefined ? Number(values.cases) : Math.ceil(target.casesInTests * Number(values.times));
   let done = 0;
   let accepted = 0;
   let seconds = 0;

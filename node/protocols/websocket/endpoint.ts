@@ -26,7 +26,10 @@ export interface HttpRefusal {
 }
 
 /** Returns null if the request may open a WebSocket. */
-export function refusalOf({ url = '', headers }: IncomingMessage, endpoint: WebSocketEndpoint): HttpRefusal | null {
+export function refusalOf(
+  { url = '', headers }: Pick<IncomingMessage, 'url' | 'headers'>,
+  endpoint: WebSocketEndpoint,
+): HttpRefusal | null {
   const { prefix, path, origins, subProtocols } = endpoint;
   if (![path, `${path}/`].includes(url.split('?', 1)[0]!)) return { status: 404, reason: `expected the path ${path}` };
   // Version 8 of the protocol has its own name for the header.

@@ -11,6 +11,8 @@ import { consumeTokens } from './http-consume.ts';
 import { httpBodies, httpForms, httpUrls } from './http-publish.ts';
 import { levelBlocks, levelFiles } from './level-files.ts';
 import { levelTables } from './level-tables.ts';
+import { authorizations, sessionCookies, tokenClaims, webSocketRequests } from './logins.ts';
+import { apiBodies, apiLists, apiProperties, apiUploads } from './management.ts';
 import { messageRows } from './message-rows.ts';
 import { commands, snapshots } from './metadata.ts';
 import { methods } from './methods.ts';
@@ -21,7 +23,7 @@ import { properties } from './properties.ts';
 import { proxyHeaders } from './proxy-headers.ts';
 import { queueRequests } from './queue-frames.ts';
 import { replicaReports, replicationFrames } from './replication.ts';
-import { stompFrames, stompMapping } from './stomp.ts';
+import { stompDestinations, stompFrames, stompMapping } from './stomp.ts';
 import { numbers, pages, queueStates, raftRows } from './storage.ts';
 import { tables } from './tables.ts';
 
@@ -35,6 +37,8 @@ export const targets: readonly Target[] = [
   mqttMapping,
   stompFrames,
   stompMapping,
+  stompDestinations,
+  webSocketRequests,
   httpUrls,
   httpForms,
   httpBodies,
@@ -53,6 +57,13 @@ export const targets: readonly Target[] = [
   certificates,
   proxyHeaders,
   consumeTokens,
+  authorizations,
+  sessionCookies,
+  tokenClaims,
+  apiBodies,
+  apiProperties,
+  apiUploads,
+  apiLists,
   conf,
   settings,
   classic,

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { MessageValidator } from '../../../node/broker/message-validator.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
+import { parseDestination } from '../../../node/protocols/stomp/mapping/destination.ts';
 import { headerLinesOf } from '../../../node/protocols/stomp/mapping/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { NO_PARTS } from '../../../proto/entry/message.ts';
@@ -93,5 +94,27 @@ export const stompMapping: Target = {
     const { headers, contentLength } = decodeHead(head, 0, head.length, version);
     assert.deepEqual([head.includes(0), headers.has('ack'), contentLength], [false, false, -1]);
     return lines.length;
+  },
+};
+
+export const stompDestinations: Target = {
+  name: 'stomp-destinations',
+  claim: 'a destination gives names that fit into AMQP, or it is refused',
+  casesInTests: 10_000,
+  corpus: words('/queue/a%2Fb', '/amq/queue/q', '/topic/a.#', '/exchange/x/k', `/reply-queue/${'ü'.repeat(127)}`, 'q'),
+  dictionary: words('/', '%2F', '%', 'ü', '/temp-queue/'),
+  bytesMax: 1000,
+  generate: null,
+  growth: { factor: 1, constant: 1 },
+  check: (input) => {
+    const destination = refusedOr(
+      () => parseDestination(input.toString(), 't'),
+      (error) => error instanceof StompError,
+    );
+    if (destination === null) return REFUSED;
+    const { exchange, key } = destination;
+    assert.ok(Buffer.byteLength(exchange) <= 255 && Buffer.byteLength(key) <= 255);
+    assert.notEqual(exchange + key, '');
+    return exchange.length + key.length;
   },
 };

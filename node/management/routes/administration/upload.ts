@@ -8,7 +8,7 @@ import { type ApiRequest, badRequest } from '../../route.ts';
 export const PARTS_MAX = 16;
 
 /** @throws ApiError 400 for an invalid form or encoding */
-export async function uploadedText({ headers, rawBody }: ApiRequest): Promise<string> {
+export async function uploadedText({ headers, rawBody }: Pick<ApiRequest, 'headers' | 'rawBody'>): Promise<string> {
   const contentType = String(headers['content-type'] ?? '');
   const isForm = /^multipart\/form-data/i.test(contentType);
   const file = isForm ? await fileOfForm(contentType, rawBody).catch(refuseForm) : rawBody;
