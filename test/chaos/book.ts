@@ -9,12 +9,13 @@
  * - out of order: the first deliveries of a publisher's messages from a queue have another order than the
  *   publishes
  * - unknown: a message was never published to that queue, or its body has changed
+ * - wrong answer: an answer that its protocol does not allow, such as status 500 or the loss of an MQTT session
  *
- * A publish without an answer may have been accepted or not. The program publishes the message again with a
- * new number.
+ * A publish without an answer may have been accepted or not. A client repeats its number only if the
+ * protocol promises to store the message once.
  */
 
-export type Flaw = 'lost' | 'delivered twice' | 'delivered after its ack' | 'out of order' | 'unknown';
+export type Flaw = 'lost' | 'delivered twice' | 'delivered after its ack' | 'out of order' | 'unknown' | 'wrong answer';
 
 /** Acknowledgements have no answer. So those shortly before and after a fault do not count as safe. */
 const UNSURE_MS = 3000;
@@ -105,6 +106,10 @@ export class Book {
   onAck(number: number): void {
     const entry = this.entries[number];
     if (entry !== undefined) entry.ackedAtMs = performance.now();
+  }
+
+  onWrongAnswer(text: string): void {
+    this.tell('wrong answer', text);
   }
 
   /** @returns a function that ends the fault */

@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ChannelModel, type ConfirmChannel, type ConsumeMessage, connect } from 'amqplib';
+import { bodyOf, recordDelivery } from './bodies.ts';
 import type { Book } from './book.ts';
 
 const CONNECT_MS = 3000;
@@ -15,9 +16,6 @@ const WINDOW = 30;
 const LOOK_MS = 20;
 /** Longer than a run. Shorter than a day, by which some clocks are wrong. */
 const TTL_MS = 12 * 3_600_000;
-const BODY_BYTES = [0, 50, 1000, 20_000] as const;
-const LARGE_ONE_IN = 200;
-const LARGE_BYTES = 300_000;
 /** How long a stopping publisher waits for its confirms. A cluster without a majority never sends them. */
 const LAST_CONFIRMS_MS = 60_000;
 
@@ -153,17 +151,8 @@ export class Consumer extends Client {
   }
 
   private take(channel: ConfirmChannel, message: ConsumeMessage): void {
-    const number = Number.parseInt(message.content.toString('latin1', 0, 20), 10);
-    const isWhole = message.content.equals(bodyOf(number));
-    this.book.onDelivery(number, this.plan.name, message.fields.redelivered, isWhole);
+    const number = recordDelivery(this.book, this.plan.name, message.content, message.fields.redelivered);
     channel.ack(message);
     this.book.onAck(number);
   }
-}
-
-/** Returns the number, followed by bytes whose count depends on the number. */
-function bodyOf(number: number): Buffer {
-  const bytes = number % LARGE_ONE_IN === 0 ? LARGE_BYTES : BODY_BYTES[number % BODY_BYTES.length]!;
-  const text = `${number} `;
-  return Buffer.alloc(text.length + bytes, text);
 }

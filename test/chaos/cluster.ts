@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { type Endpoint, type ProtocolPorts, settingsOf } from './protocols/endpoint.ts';
 import type { NodePlace, Wires } from './wires.ts';
 
 const SURROUNDINGS = fileURLToPath(new URL('./surroundings.js', import.meta.url));
@@ -36,6 +37,7 @@ export class ChaosNode {
   private readonly words: readonly string[];
   private readonly settings: Readonly<Record<string, string | number>>;
   private readonly peers: Readonly<Record<string, string>>;
+  private protocolSettings: Readonly<Record<string, string | number>> = {};
   private child: ChildProcess | null = null;
   private isClosed = false;
 
@@ -101,8 +103,15 @@ export class ChaosNode {
     return this.isRunning && existsSync(this.readyFile);
   }
 
+  /** Adds the listeners of the other protocols to each later `start`. */
+  serveProtocols(ports: ProtocolPorts): Endpoint {
+    const endpoint = { host: this.place.address, ports };
+    this.protocolSettings = settingsOf(endpoint);
+    return endpoint;
+  }
+
   start(): void {
-    this.run({ ...this.settings, ...this.peers });
+    this.run({ ...this.settings, ...this.protocolSettings, ...this.peers });
   }
 
   /** Starts the node as it was before the cluster existed: it knows no other node, and clients do not use it. */

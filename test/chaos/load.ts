@@ -2,16 +2,12 @@
  * The load of a cluster during faults: publishers and a consumer for each kind of replicated queue. It checks
  * whether all queues work, and at the end whether all confirmed messages are delivered.
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import { Book } from './book.ts';
 import { Consumer, Publisher, type QueuePlan } from './clients.ts';
+import { untilDelivered, untilServing } from './progress.ts';
 
-const SERVING_MS_MAX = 60_000;
-const CALM_MS = 2000;
-const LOOK_MS = 20;
 /** Publishers of each queue, on different nodes. A queue counts as paused if none of them gets a confirm. */
 const PUBLISHERS = 2;
-const DRAIN_MS_MAX = 600_000;
 
 const QUEUES: readonly QueuePlan[] = [
   { name: 'all.1', arguments: {} },
@@ -60,36 +56,16 @@ export class Load {
    * Resolves when each queue has confirmed and delivered something new.
    * @throws Error with the names of the queues that have not
    */
-  async serving(): Promise<void> {
-    const sinceMs = performance.now();
-    const { confirmedAtMs, deliveredAtMs } = this.book;
-    const servesNot = (): readonly string[] =>
-      QUEUES.map(({ name }) => name).filter(
-        (name) =>
-          (confirmedAtMs.get(name) ?? 0) <= sinceMs ||
-          (!this.options.consumesLast && (deliveredAtMs.get(name) ?? 0) <= sinceMs),
-      );
-    while (servesNot().length > 0) {
-      if (performance.now() > sinceMs + SERVING_MS_MAX) {
-        throw new Error(`${servesNot().join(', ')} did not serve within ${SERVING_MS_MAX / 1000} s`);
-      }
-      await delay(LOOK_MS);
-    }
+  serving(): Promise<void> {
+    const names = QUEUES.map(({ name }) => name);
+    return untilServing(this.book, names, !this.options.consumesLast);
   }
 
   /** Empties the queues, and records in `book` the confirmed messages that were never delivered. */
   async drain(): Promise<void> {
     if (this.consumers.length === 0) this.startConsumers(); // first, because full disks may block the publishers
     await Promise.all(this.publishers.map((publisher) => publisher.stop()));
-    const startedMs = performance.now();
-    let [before, after] = [-1, this.book.waiting];
-    // Continue while the number of undelivered messages changes, or deliveries still arrive.
-    while (after > 0 && (after !== before || this.deliversStill(startedMs))) {
-      if (performance.now() > startedMs + DRAIN_MS_MAX) break;
-      await delay(CALM_MS);
-      [before, after] = [after, this.book.waiting];
-    }
-    await delay(CALM_MS); // time for redeliveries
+    await untilDelivered(this.book);
     await Promise.all(this.consumers.map((consumer) => consumer.stop()));
     this.book.checkEnd();
   }
@@ -102,9 +78,5 @@ export class Load {
   private startConsumers(): void {
     const { urls } = this.options;
     this.consumers = QUEUES.map((plan, i) => new Consumer(`consumer ${i + 1}`, plan, urls, i + 1, this.book));
-  }
-
-  private deliversStill(sinceMs: number): boolean {
-    return Math.max(sinceMs, ...this.book.deliveredAtMs.values()) > performance.now() - 5 * CALM_MS;
   }
 }

@@ -3,6 +3,7 @@
  * disks and sockets, and prints the faults, how long queues paused, and whether anything was lost.
  */
 import { argument } from '../sim/arguments.ts';
+import type { Book } from './book.ts';
 import { Interrupted } from './interruption.ts';
 import { run } from './run.ts';
 
@@ -20,6 +21,7 @@ if (process.argv.includes('--help')) {
   --rate N         messages a second to each queue (100)
   --wires KIND     namespaces (root, Linux) or relay; by default what is possible
   --consume last   publish only, and take everything out at the end
+  --protocols      add clients of MQTT, STOMP, WebSocket, HTTP and the management API
   --keep           leave the nodes' logs there`);
   process.exit(0);
 }
@@ -30,7 +32,7 @@ process.stdout.on('error', () => {
   isRead = false;
 });
 const minutes = Number(argument('--minutes', '10'));
-const { book, pauses, failures } = await run({
+const { book, protocolBook, pauses, failures } = await run({
   seed: Number(argument('--seed', String(Date.now() % 1_000_000))),
   seconds: minutes * 60,
   nodes: Number(argument('--nodes', '3')),
@@ -40,6 +42,7 @@ const { book, pauses, failures } = await run({
   longestMs: Number(argument('--longest', '8')) * 1000,
   pauseMsMax: Number(argument('--pause-max', 'Infinity')) * 1000,
   consumesLast: argument('--consume', '') === 'last',
+  hasProtocols: process.argv.includes('--protocols'),
   keepsLogs: process.argv.includes('--keep'),
   say: (text) => console.log(`${new Date().toISOString().slice(11, 19)} ${text}`),
 }).catch((error: unknown) => {
@@ -48,8 +51,8 @@ const { book, pauses, failures } = await run({
   process.exit(1);
 });
 
-console.log('');
-for (const [what, count] of [...book.counts].sort()) console.log(`${String(count).padStart(9)}  ${what}`);
+printCounts('AMQP', book);
+if (protocolBook !== null) printCounts('Other protocols', protocolBook);
 console.log('\nThe longest time that a queue confirmed nothing, in seconds, median and worst:');
 let passed = 0;
 for (const [fault, times] of pauses) {
@@ -59,7 +62,12 @@ for (const [fault, times] of pauses) {
   console.log(`${seconds(sorted[sorted.length >> 1]!)}${seconds(sorted.at(-1)!)}  ${fault}, ${times.length} times`);
 }
 for (const failure of failures) console.log(failure);
-const flaws = [...book.flaws].map(([flaw, count]) => `${count} ${flaw}`).join(', ');
+const flaws = [...book.flaws, ...(protocolBook?.flaws ?? [])].map(([flaw, count]) => `${count} ${flaw}`).join(', ');
 console.log(flaws === '' ? 'nothing lost, nothing twice without a word, nothing risen' : flaws);
 console.log(`${passed} passed, ${failures.length} failed`);
 process.exitCode = failures.length === 0 ? 0 : 1;
+
+function printCounts(title: string, { counts }: Book): void {
+  console.log(`\n${title}:`);
+  for (const [what, count] of [...counts].sort()) console.log(`${String(count).padStart(9)}  ${what}`);
+}

@@ -15,6 +15,8 @@ import { faultsFor } from './faults.ts';
 import { interruptible } from './interruption.ts';
 import { Load, POLICIES } from './load.ts';
 import { NamespaceWires } from './namespaces.ts';
+import { freeProtocolPorts } from './protocols/endpoint.ts';
+import { ProtocolLoad } from './protocols/protocol-load.ts';
 import { RelayWires } from './relay.ts';
 import type { Wires } from './wires.ts';
 import { type Fault, shuffled, type World } from './world.ts';
@@ -33,6 +35,8 @@ export interface RunOptions {
   readonly pauseMsMax: number;
   /** Whether the consumers start only at the end. */
   readonly consumesLast: boolean;
+  /** Whether there are also clients of MQTT, STOMP, WebSocket, HTTP and the management API. */
+  readonly hasProtocols: boolean;
   /** Null: namespaces if possible, otherwise the relay. */
   readonly wires: 'namespaces' | 'relay' | null;
   /** Whether to keep the logs of the nodes after a run without failures. */
@@ -42,6 +46,8 @@ export interface RunOptions {
 
 export interface Outcome {
   readonly book: Book;
+  /** Null without `hasProtocols`. */
+  readonly protocolBook: Book | null;
   /** For each run of each fault: the longest time without a confirm from a queue, in ms. */
   readonly pauses: ReadonlyMap<string, readonly number[]>;
   /** Empty if there were no failures. */
@@ -53,6 +59,9 @@ const CALM_MS = 2000;
 const DISK_MIB = 700;
 /** Number of nodes that join and leave. */
 const SPARES = 2;
+/** The rate of each other protocol, as a share of that of an AMQP queue. */
+const PROTOCOL_RATE_SHARE = 0.25;
+const PROTOCOL_PATIENCE_MS = 4000;
 
 export async function run(options: RunOptions): Promise<Outcome> {
   const folder = mkdtempSync(join(tmpdir(), 'warren-chaos-'));
@@ -97,6 +106,8 @@ class Run {
   private readonly failures: string[] = [];
   /** They are failures too, but do not end the run. */
   private readonly longPauses: string[] = [];
+  /** It has its own book, because most of its queues have one publisher, whose pauses are not those of the queue. */
+  private protocols: ProtocolLoad | null = null;
 
   constructor(world: World, options: RunOptions) {
     this.world = world;
@@ -106,6 +117,7 @@ class Run {
   async play(): Promise<Outcome> {
     const { say, seconds } = this.options;
     const { nodes, wires } = this.world;
+    if (this.options.hasProtocols) this.protocols = await this.protocolLoad();
     for (const node of nodes) node.start();
     await Promise.all(nodes.map((node) => node.ready(READY_MS)));
     for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
@@ -113,15 +125,27 @@ class Run {
     if (wires.dropsNothing !== null) say(`left out: faults that drop some packets of a link (${wires.dropsNothing})`);
     say(`${nodes.length} nodes, wires: ${wires.kind}, seed ${this.options.seed}, ${seconds} s`);
     const untilMs = performance.now() + seconds * 1000;
-    await this.expect('the start', () => load.serving());
+    await this.expect('the start', async () => {
+      await this.protocols?.start();
+      await Promise.all([load.serving(), this.protocols?.serving()]);
+    });
     while (performance.now() < untilMs && this.failures.length === 0) await this.round(load, untilMs);
-    await load.drain();
+    await Promise.all([load.drain(), this.protocols?.drain()]);
     const { book } = load;
     book.count(
       'links lost',
       nodes.reduce((sum, node) => sum + node.linksLost, 0),
     );
-    return { book, pauses: this.pauses, failures: [...this.failures, ...this.longPauses, ...book.told] };
+    const protocolBook = this.protocols?.book ?? null;
+    const failures = [...this.failures, ...this.longPauses, ...book.told, ...(protocolBook?.told ?? [])];
+    return { book, protocolBook, pauses: this.pauses, failures };
+  }
+
+  private async protocolLoad(): Promise<ProtocolLoad> {
+    const ports = await freeProtocolPorts(); // the same for all nodes, because each one has its own address
+    const nodes = this.world.nodes.map((node) => node.serveProtocols(ports));
+    const perSecond = this.options.perSecond * PROTOCOL_RATE_SHARE;
+    return new ProtocolLoad({ nodes, perSecond, keyedPerSecond: perSecond, patienceMs: PROTOCOL_PATIENCE_MS });
   }
 
   /** Runs every fault once, in random order. */
@@ -138,6 +162,7 @@ class Run {
   private async suffer(fault: Fault, load: Load): Promise<void> {
     const { book } = load;
     const end = book.beginFault();
+    const endForProtocols = this.protocols?.book.beginFault();
     book.takeLongestPauseMs();
     book.takeLongestClientPauseMs();
     const startedMs = performance.now();
@@ -149,6 +174,8 @@ class Run {
     const pauseMs = book.takeLongestPauseMs();
     this.pauses.set(fault.name, [...(this.pauses.get(fault.name) ?? []), pauseMs]);
     const clientMs = book.takeLongestClientPauseMs();
+    await this.expect(`after ${fault.name}`, async () => this.protocols?.serving());
+    endForProtocols?.();
     const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
     this.options.say(
       `${fault.name}: ${what}, ${seconds(lastedMs)}; longest pause ${seconds(pauseMs)}, of ${book.pausedQueue}; of a client ${seconds(clientMs)}`,

@@ -19,6 +19,7 @@ export interface HttpMessage {
 }
 
 export interface Login {
+  readonly host?: string;
   readonly vhost?: string;
   readonly user?: string;
   readonly password?: string;
@@ -30,8 +31,8 @@ export class ConsumeClient {
   readonly authorization: string;
 
   /** @param port of the management API */
-  constructor(port: number, queue: string, { vhost = '/', user = 'guest', password = 'guest' }: Login = {}) {
-    this.api = new ApiClient(port, user, password);
+  constructor(port: number, queue: string, { host, vhost = '/', user = 'guest', password = 'guest' }: Login = {}) {
+    this.api = new ApiClient(port, user, password, host);
     this.path = `/api/consume/${encodeURIComponent(vhost)}/${encodeURIComponent(queue)}`;
     this.authorization = `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`;
   }
@@ -39,7 +40,7 @@ export class ConsumeClient {
   /** Resolves when the headers of the response have arrived. Nothing of its body is read. */
   open(query: Query = {}, headers: Headers = {}): Promise<IncomingMessage> {
     const all = { authorization: this.authorization, accept: 'text/event-stream', ...headers };
-    const options = { host: '127.0.0.1', port: this.api.port, path: this.url(query), headers: all, agent: false };
+    const options = { host: this.api.host, port: this.api.port, path: this.url(query), headers: all, agent: false };
     return new Promise((resolve, reject) => request(options, resolve).on('error', reject).end());
   }
 

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { WAIT_MS_MAX, waitFor } from '../../support/wait-for.ts';
 
-const host = '127.0.0.1';
+const LOOPBACK = '127.0.0.1';
 const RETRY_MS = 20;
 
 export type Headers = Readonly<Record<string, string>>;
@@ -27,11 +27,13 @@ export function pathOf(exchange: string, routingKey: string, vhost = '/'): strin
 
 /** Sequential requests share one connection. Idle connections do not keep the process alive. */
 export class HttpPublisher {
+  private readonly host: string;
   private readonly port: number;
   private readonly authorization: string;
   private readonly agent = new Agent({ keepAlive: true });
 
-  constructor(port: number, user = 'guest', password = 'guest') {
+  constructor(port: number, user = 'guest', password = 'guest', host = LOOPBACK) {
+    this.host = host;
     this.port = port;
     this.authorization = basic(user, password);
   }
@@ -42,7 +44,7 @@ export class HttpPublisher {
   }
 
   send(method: string, path: string, body: string | Buffer = '', own: Headers = {}): Promise<Answer> {
-    const { port, agent, authorization } = this;
+    const { host, port, agent, authorization } = this;
     return new Promise((resolve, reject) => {
       const sent = request({ host, port, agent, method, path, headers: { authorization, ...own } }, (response) => {
         const { statusCode: status = 0, headers } = response;
@@ -91,7 +93,7 @@ export class RawHttp {
   received = '';
 
   constructor(port: number, bytes: string | Buffer = '') {
-    this.socket = connect({ host, port, noDelay: true });
+    this.socket = connect({ host: LOOPBACK, port, noDelay: true });
     this.socket.on('data', (chunk) => {
       this.received += chunk;
     });

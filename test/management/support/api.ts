@@ -13,16 +13,18 @@ export interface ApiResponse {
 
 export class ApiClient {
   readonly port: number;
+  readonly host: string;
   private readonly authorization: string;
 
-  constructor(port: number, user = 'guest', password = 'guest') {
+  constructor(port: number, user = 'guest', password = 'guest', host = '127.0.0.1') {
     this.port = port;
+    this.host = host;
     this.authorization = `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`;
   }
 
   /** Returns a client of the same node that logs in as another user. */
   as(user: string, password: string): ApiClient {
-    return new ApiClient(this.port, user, password);
+    return new ApiClient(this.port, user, password, this.host);
   }
 
   /** Sends a request. A string is sent as it is, any other body as JSON. */
@@ -32,7 +34,7 @@ export class ApiClient {
     body?: unknown,
     headers: Readonly<Record<string, string>> = {},
   ): Promise<ApiResponse> {
-    const response = await fetch(`http://127.0.0.1:${this.port}${path}`, {
+    const response = await fetch(`http://${this.host}:${this.port}${path}`, {
       method,
       headers: { authorization: this.authorization, 'content-type': 'application/json', ...headers },
       body: body === undefined ? null : typeof body === 'string' ? body : JSON.stringify(body),
