@@ -1,6 +1,6 @@
 // Runs mixed work for half an hour, to check that nothing grows and nothing is lost:
 //
-//   node bench/soak.mjs [--minutes 30] [--rate 1] [--keep FOLDER] [--out FILE]
+//   node bench/soak.mjs [--minutes 30] [--rate 1] [--protocols] [--keep FOLDER] [--out FILE]
 //   node bench/soak.mjs --uri amqp://guest:guest@127.0.0.1:5672 [--pid PID] [--data-dir FOLDER]
 //
 // It starts `bin/warren` (after `npm run build`) with a temporary directory, or uses a running broker. For a
@@ -16,6 +16,8 @@
 // - dead letters, TTLs and priorities
 // - connections, channels, queues and bindings that come and go; some connections are cut
 // - a backlog that grows and is drained, twelve times in the run
+// - with --protocols: MQTT, STOMP, WebSocket, HTTP and the management API (soak/protocols.mjs). Their messages are
+//   not in the columns; the summary has a line for them
 //
 // Every message is recorded. A message that is lost, repeated, out of order or changed is a finding. Every
 // ten seconds it prints memory, data on disk, the round trip of a ping (with its own connection and thread),
@@ -68,6 +70,7 @@ const { values: options } = parseArgs({
   options: {
     minutes: { type: 'string', default: '30' },
     rate: { type: 'string', default: '1' },
+    protocols: { type: 'boolean', default: false },
     uri: { type: 'string' },
     pid: { type: 'string' },
     'data-dir': { type: 'string' },
@@ -83,7 +86,13 @@ if (!(minutes > 0) || !(rate > 0)) {
   console.error('soak: --minutes and --rate are numbers above 0');
   process.exit(2);
 }
+if (options.protocols && options.uri !== undefined) {
+  console.error('soak: --protocols starts its own broker, so it cannot be combined with --uri');
+  process.exit(2);
+}
 
+// Loaded on demand, because it needs the built tests.
+const protocols = options.protocols ? await (await import('./soak/protocols.mjs')).Protocols.create() : null;
 const broker = await openBroker();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => broker.stop().then(() => process.exit(2)));
 let isGood = false;
@@ -103,7 +112,7 @@ process.exit();
 function openBroker() {
   if (options.uri === undefined) {
     const { keep = null, program = null, warrenctl = null } = options;
-    return startBroker({ folder: keep, program, warrenctl });
+    return startBroker({ folder: keep, program, warrenctl, moreSettings: protocols?.settings ?? [] });
   }
   const pid = options.pid === undefined ? null : Number(options.pid);
   return runningBroker({ uri: options.uri, pid, dataDir: options['data-dir'] ?? null });
@@ -115,6 +124,7 @@ async function soak() {
   const startedAt = performance.now();
   const sinceStart = () => performance.now() - startedAt;
   await startLoads(world, sinceStart);
+  await protocols?.start(world);
   const ping = await startPing();
   ping.on('error', (error) => world.fail(new Error('the ping has failed', { cause: error })));
   startTicker(world);
@@ -124,7 +134,7 @@ async function soak() {
   world.failed.catch(() => world.end());
   await Promise.race([sampleUntil(untilMs, { world, ping, samples, sinceStart }), world.failed]);
   const counts = countsOf(world);
-  const drained = await Promise.race([drain(world), world.failed]);
+  const [drained, others] = await Promise.race([Promise.all([drain(world), protocols?.finish()]), world.failed]);
   ping.postMessage('stop');
   await world.close();
   for (const track of world.tracks) track.close();
@@ -141,7 +151,8 @@ async function soak() {
     stopCode,
   });
   say(`\n${summary.text}`);
-  return summary.isGood;
+  if (others !== undefined) say(others.text);
+  return summary.isGood && (others?.isGood ?? true);
 }
 
 /** Messages per second at rate 1, about 5,000 in total. */

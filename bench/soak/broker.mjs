@@ -25,12 +25,17 @@ export function runningBroker({ uri, pid, dataDir }) {
   };
 }
 
-export async function startBroker({ folder, program, warrenctl }) {
+export async function startBroker({ folder, program, warrenctl, moreSettings }) {
   const own = folder === null ? mkdtempSync(join(tmpdir(), 'warren-soak-')) : folder;
   const readyFile = join(own, 'ready.json');
   rmSync(readyFile, { force: true });
   const dataDir = join(own, 'data');
-  const settings = ['listeners.tcp.default=127.0.0.1:0', 'distribution.port=0', 'log.console.level=error'];
+  const settings = [
+    'listeners.tcp.default=127.0.0.1:0',
+    'distribution.port=0',
+    'log.console.level=error',
+    ...moreSettings,
+  ];
   const words = ['--data-dir', dataDir, '--ready-file', readyFile, ...settings.flatMap((text) => ['--set', text])];
   const memoryFile = join(own, 'memory.json');
   const child = spawn(process.execPath, ['--import', inside, program ?? join(root, 'bin/warren'), ...words], {

@@ -1,0 +1,108 @@
+// The load of MQTT, STOMP, WebSocket, HTTP and the management API. The steady clients and their book are those of
+// `npm run chaos`. Visitors add connections, sessions and subscriptions that come and go.
+import { dial, freeProtocolPorts, settingsOf } from '../../dist/test/chaos/protocols/endpoint.js';
+import { ProtocolLoad } from '../../dist/test/chaos/protocols/protocol-load.js';
+import { ConsumeClient } from '../../dist/test/http-consume/support/client.js';
+import { HttpPublisher, pathOf } from '../../dist/test/http-publish/support/client.js';
+import { RawMqttClient } from '../../dist/test/mqtt/support/client.js';
+import { RawStompClient } from '../../dist/test/stomp/support/client.js';
+
+const perSecond = 50;
+/** A queue keeps up to 100,000 keys. At this rate, their memory stops growing within the warm-up of half an hour's run. */
+const keyedPerSecond = 200;
+const visitsPerSecond = 6;
+const visitorsMax = 20;
+const patienceMs = 60_000;
+const visitQueue = 'soak.visits';
+
+const visits = [
+  (node, number) => visitMqtt(dial(node, 'mqtt'), number),
+  (node, number) => visitMqtt(dial(node, 'webMqtt'), number),
+  (node, number) => visitStomp(dial(node, 'stomp'), number),
+  (node, number) => visitStomp(dial(node, 'webStomp'), number),
+  visitHttp,
+];
+
+export class Protocols {
+  #node;
+  #load = null;
+  #visitors = new Set();
+
+  constructor(node) {
+    this.#node = node;
+  }
+
+  static async create() {
+    return new Protocols({ host: '127.0.0.1', ports: await freeProtocolPorts() });
+  }
+
+  /** The settings that the broker needs, as `key=value`. */
+  get settings() {
+    return Object.entries(settingsOf(this.#node)).map(([key, value]) => `${key}=${value}`);
+  }
+
+  async start(world) {
+    const rates = { perSecond: perSecond * world.rate, keyedPerSecond: keyedPerSecond * world.rate };
+    this.#load = new ProtocolLoad({ nodes: [this.#node], ...rates, patienceMs });
+    await this.#load.start();
+    const { api } = new ConsumeClient(this.#node.ports.management, visitQueue);
+    await api.ok('PUT', `/api/queues/%2F/${visitQueue}`, { durable: true, arguments: { 'x-max-length': 10 } });
+    let number = 0;
+    const visit = () => {
+      const visitor = visits[++number % visits.length](this.#node, number)
+        .then(() => this.#load.book.count('visits'), world.fail)
+        .finally(() => this.#visitors.delete(visitor));
+      this.#visitors.add(visitor);
+    };
+    world.pace(visitsPerSecond, visit, () => this.#visitors.size >= visitorsMax);
+  }
+
+  /** Consumes all messages. There are no faults, so a lost connection is a finding too. @returns `{ text, isGood }` */
+  async finish() {
+    const load = this.#load;
+    const stalled = await load.serving().then(
+      () => [],
+      (error) => [error.message],
+    );
+    await Promise.all([load.drain(), ...this.#visitors]);
+    const findings = [...stalled, ...load.book.told, ...load.lastFailures];
+    const counts = [...load.book.counts].map(([what, count]) => `${what} ${count}`).join(', ');
+    const verdict = `Other protocols: ${findings.length === 0 ? 'no findings' : 'FAILED'}; ${counts}.`;
+    return { text: [verdict, ...findings.map((text) => `- ${text}`)].join('\n'), isGood: findings.length === 0 };
+  }
+}
+
+/** Every second visitor is cut off. Every third one has a will and a session that expires after a second. */
+async function visitMqtt(stream, number) {
+  const topic = `visits/${number}`;
+  const session = { clean: false, properties: { sessionExpiryInterval: 1 }, will: { topic, payload: 'gone', qos: 1 } };
+  const client = await RawMqttClient.connect(stream, { protocolVersion: 5, ...(number % 3 === 0 ? session : {}) });
+  const qos = Math.floor(number / 3) % 3;
+  await client.subscribe(topic, qos);
+  await client.publish(topic, 'hello', { qos });
+  await client.receive();
+  if (number % 2 === 0) await client.disconnect();
+  client.destroy();
+}
+
+/** Every second visitor is cut off. None acknowledges its message or ends its transaction. */
+async function visitStomp(stream, number) {
+  const destination = `/topic/visits.${number}`;
+  const client = await RawStompClient.connect(stream);
+  await client.request('SUBSCRIBE', { id: 1, destination, ack: 'client' });
+  await client.request('SEND', { destination }, 'hello');
+  await client.next('MESSAGE');
+  await client.request('BEGIN', { transaction: 't' });
+  if (number % 2 === 0) await client.request('DISCONNECT');
+  client.destroy();
+}
+
+/** Publishes on a new connection, and cuts off an event stream that has unacknowledged messages. */
+async function visitHttp({ ports }) {
+  const publisher = new HttpPublisher(ports.httpPublish);
+  const stream = await new ConsumeClient(ports.management, visitQueue).stream();
+  const { status, text } = await publisher.post(pathOf('', visitQueue), 'hello');
+  if (status !== 204) throw new Error(`a visitor could not publish: ${status} ${text}`);
+  publisher.close();
+  stream.close();
+}
