@@ -4,17 +4,20 @@
  * Each protocol translates the kind: `access-refused` is 403 in AMQP 0-9-1, for example. The message is RabbitMQ's text
  * without its prefix ("PRECONDITION_FAILED - ").
  */
-export type RefusalKind =
-  | 'not-found'
-  | 'access-refused'
-  | 'precondition-failed'
-  | 'resource-locked'
-  | 'not-allowed'
-  | 'not-implemented'
-  | 'command-invalid'
-  | 'limit-reached'
-  | 'unavailable'
-  | 'internal-error';
+const REFUSAL_KINDS = [
+  'not-found',
+  'access-refused',
+  'precondition-failed',
+  'resource-locked',
+  'not-allowed',
+  'not-implemented',
+  'command-invalid',
+  'limit-reached',
+  'unavailable',
+  'internal-error',
+] as const;
+
+export type RefusalKind = (typeof REFUSAL_KINDS)[number];
 
 /** An expected answer to a client, not a fault of the node. The publish path returns it instead of throwing it. */
 export class Refusal extends Error {
@@ -29,4 +32,9 @@ export class Refusal extends Error {
 
 export function preconditionFailed(reason: string): Refusal {
   return new Refusal('precondition-failed', reason);
+}
+
+/** Reads a kind that another node has sent. A later release may have more kinds; these fail only the request. */
+export function refusalKindOf(value: unknown): RefusalKind {
+  return REFUSAL_KINDS.find((kind) => kind === value) ?? 'precondition-failed';
 }

@@ -1,7 +1,7 @@
 /** The JSON encoding of queue replies between nodes, and the flags of the request `remove`. */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueReply } from '../queue/queue.ts';
-import { Refusal, type RefusalKind } from '../refusal.ts';
+import { Refusal, refusalKindOf } from '../refusal.ts';
 
 export const REMOVE_IF_UNUSED = 1;
 export const REMOVE_IF_EMPTY = 2;
@@ -39,8 +39,7 @@ export function decodeReply(text: string, got: QueuedMessage | null): QueueReply
       };
     }
     case 'refused':
-      // The kind is not checked, because it comes from a node of this cluster.
-      return { type: 'refused', refusal: new Refusal(String(value.kind) as RefusalKind, String(value.reason)) };
+      return { type: 'refused', refusal: new Refusal(refusalKindOf(value.kind), String(value.reason)) };
     case 'got': {
       if (got === null || got.message === null) throw new RangeError('an answer without its message');
       const { epoch, position, message, isRedelivered, deliveryCount } = got;
