@@ -7,6 +7,8 @@ metadata:
     app.kubernetes.io/name: warren
 spec:
   maxUnavailable: 1
+  # Otherwise, pods that are not ready would block the drain of their machines.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: warren

@@ -113,19 +113,22 @@ spec:
             - name: peers
               containerPort: 25672
           # These probes also pass while the node waits for other nodes. They tolerate 10 minutes without an answer at
-          # startup, and 2 minutes afterwards.
+          # startup, and 2 minutes afterwards. A node that fails them cannot hand over its queues, so they have a
+          # shorter grace period than the pod.
           startupProbe:
             exec:
               command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
             periodSeconds: 10
             timeoutSeconds: 12
             failureThreshold: 60
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             exec:
               command: [warrenctl, --data-dir, /var/lib/warren, -t, '10', ping]
             periodSeconds: 30
             timeoutSeconds: 12
             failureThreshold: 4
+            terminationGracePeriodSeconds: 30
           # Passes when the node accepts clients. It keeps passing without a majority, so that clients stay connected.
           readinessProbe:
             exec:

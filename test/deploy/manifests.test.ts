@@ -160,6 +160,17 @@ test('probes and hook run valid warrenctl commands and have enough time', () => 
   assert.ok(secondsOf(lifecycle.preStop!) + STOP_SECONDS <= spec.terminationGracePeriodSeconds!);
 });
 
+test('a node that hangs is killed without waiting for the grace period of the pod', () => {
+  for (const probe of [container.startupProbe, container.livenessProbe]) {
+    assert.equal(probe!.terminationGracePeriodSeconds, STOP_SECONDS);
+  }
+});
+
+test('one ready pod can be evicted at a time, and pods that are not ready at any time', () => {
+  const { maxUnavailable, unhealthyPodEvictionPolicy } = resourceOf<PodDisruptionBudget>('PodDisruptionBudget').spec!;
+  assert.deepEqual([maxUnavailable, unhealthyPodEvictionPolicy], [1, 'AlwaysAllow']);
+});
+
 test('a pod may read its own StatefulSet and nothing else', () => {
   const role = resourceOf<Role>('Role');
   const { name } = set.metadata;
