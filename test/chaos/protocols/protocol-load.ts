@@ -2,8 +2,9 @@
  * The load of MQTT, STOMP, WebSocket, HTTP and the management API, for `npm run chaos` and the soak test. Each protocol
  * has its own queue with publishers and a consumer. The nodes need the settings of `settingsOf`.
  */
-import { waitFor } from '../../support/wait-for.ts';
+import { WAIT_MS_MAX, waitFor } from '../../support/wait-for.ts';
 import { Book } from '../book.ts';
+import { patiently } from '../patiently.ts';
 import { untilDelivered, untilServing } from '../progress.ts';
 import {
   ApiOperator,
@@ -57,7 +58,8 @@ export class ProtocolLoad {
   async start(): Promise<void> {
     const api = apiOf(this.options.nodes[0]!);
     for (const queue of DECLARED) {
-      await api.ok('PUT', `/api/queues/%2F/${queue}`, queue.startsWith('quorum.') ? QUORUM_QUEUE : { durable: true });
+      const body = queue.startsWith('quorum.') ? QUORUM_QUEUE : { durable: true };
+      await patiently(WAIT_MS_MAX, () => api.ok('PUT', `/api/queues/%2F/${queue}`, body));
     }
     const job = (queue: string, first: number): Job => ({ ...this.options, book: this.book, queue, first });
     const subscribers = MQTT.map((plan, i) => new MqttSubscriber({ ...job(plan.queue, i + 1), ...plan }));
