@@ -71,6 +71,7 @@ export async function startBroker({ program, settings = {}, nodeFlags = [], fold
       port: ports.amqp,
       mqttPort: ports.mqtt,
       stompPort: ports.stomp,
+      webStompPort: ports.webStomp,
       managementPort: ports.management,
       httpPublishPort: ports.httpPublish,
     },

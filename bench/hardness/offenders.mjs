@@ -4,11 +4,13 @@ import { consuming } from './consuming.mjs';
 import { declaring } from './declaring.mjs';
 import { httpConsuming } from './http-consuming.mjs';
 import { httpPublish } from './http-publish.mjs';
+import { management } from './management.mjs';
 import { mqtt } from './mqtt/offenders.mjs';
 import { publishing } from './publishing.mjs';
 import { reading } from './reading.mjs';
 import { shapes } from './shapes.mjs';
 import { stomp } from './stomp/offenders.mjs';
+import { webSocket } from './websocket.mjs';
 
 /**
  * Maps each name to {what, settings (rabbitmq.conf keys for its broker), run(world), raisesAlarm, isMqtt,
@@ -25,4 +27,6 @@ export const offenders = {
   ...stomp,
   ...httpConsuming,
   ...httpPublish,
+  ...management,
+  ...webSocket,
 };

@@ -13,3 +13,9 @@ export function heldText(client, { seconds }) {
   const held = client.heldMs < 1 ? '' : `held back ${(client.heldMs / 1000).toFixed(1)} of ${seconds} s`;
   return [said, held].filter((text) => text !== '').join('; ');
 }
+
+/** Returns what the client was told. @throws Error, which fails the row, if it does not match */
+export function expected(told, pattern) {
+  if (!pattern.test(told)) throw new Error(`the client was told "${told}", expected ${pattern}`);
+  return told;
+}

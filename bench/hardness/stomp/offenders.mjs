@@ -3,7 +3,7 @@ import { frame } from '../../stomp/client.mjs';
 import { flood } from '../client.mjs';
 import { openWithoutEnd } from '../connecting.mjs';
 import { repeat } from '../frames.mjs';
-import { counted, heldText, megabytes } from '../words.mjs';
+import { counted, expected, heldText, megabytes } from '../words.mjs';
 import { connectFrame, StompClient } from './client.mjs';
 
 const { dial, open } = StompClient;
@@ -97,11 +97,6 @@ export const stomp = Object.fromEntries(
     { ...offender, settings: { 'stomp.listeners.tcp.default': '127.0.0.1:0' }, needsOwnBroker: true },
   ]),
 );
-
-function expected(told, pattern) {
-  if (!pattern.test(told)) throw new Error(`the client was told "${told}", expected ${pattern}`);
-  return told;
-}
 
 /** Returns an offender that repeatedly connects, sends the same bytes and waits for the end of the connection. */
 function refused(what, connect, error, makeBytes) {
