@@ -178,10 +178,10 @@ async function retire(iterator: Steps, beyond: Buffer | null): Promise<void> {
   }
 }
 
-/** Thrown if another process has the database open. */
+/** Thrown if the database is open already, in this process or another one. */
 export class DatabaseLocked extends Error {
   constructor(path: string, cause: Error) {
-    super(`${path} is in use by another process: two nodes can not share a data directory`, { cause });
+    super(`${path} is in use by another node: two nodes can not share a data directory`, { cause });
     this.name = 'DatabaseLocked';
   }
 }

@@ -29,7 +29,7 @@ import { mendTable } from '../level-files/table-mend.ts';
 import { cutTornManifest } from '../level-files/torn-manifest.ts';
 import { unusedAfter } from '../reclaim/key-runs.ts';
 import { type DataLayout, readLayout } from './data-layout.ts';
-import { closeDatabase, lockDataDir } from './data-lock.ts';
+import { type Closable, closeDatabase, lockDataDir } from './data-lock.ts';
 import { DISK_ID_KEY, settleDiskId } from './disk-id.ts';
 import { finishReset } from './reset-data-dir.ts';
 import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
@@ -92,7 +92,7 @@ export interface DataDir {
  */
 export async function openDataDir(path: string, options: DataDirOptions): Promise<DataDir> {
   const lock = await lockDataDir(path);
-  const opened: KeyValueDatabase[] = [lock];
+  const opened: Closable[] = [lock];
   try {
     await lowerBackgroundThread(lock); // this is the first and smallest database, so its opening starts that thread
     return await openLocked(path, options, opened);
@@ -103,7 +103,7 @@ export async function openDataDir(path: string, options: DataDirOptions): Promis
   }
 }
 
-async function openLocked(path: string, options: DataDirOptions, opened: KeyValueDatabase[]): Promise<DataDir> {
+async function openLocked(path: string, options: DataDirOptions, opened: Closable[]): Promise<DataDir> {
   await finishReset(path);
   const accepted: string[] = [];
   const policy: DamagePolicy = {
