@@ -32,9 +32,10 @@ export class LiveQueueOperations implements QueueOperations {
     vhost: string,
     name: string,
     conditions: { readonly ifEmpty: boolean; readonly ifUnused: boolean },
-  ): Promise<number> {
+  ): Promise<number | null> {
     const reply = await this.ask(vhost, name, 'Queue not found', (queue, sink) => queue.remove(conditions, sink, 0));
-    return reply.type === 'removed' ? reply.count : 0;
+    if (reply.type !== 'removed') return 0;
+    return reply.isCountUnknown === true ? null : reply.count;
   }
 
   /** Calls the queue, and repeats the call if the leader has moved. */

@@ -121,7 +121,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       policies: new Policies(parts.policies, turn),
       replies,
       makeQueue: (definition, policy) => this.makeQueue(definition, policy, queueContext),
-      successorOf: (queue, definition, policy) => this.successorOf(queue, definition, policy),
+      successorOf: (queue, definition, policy) => this.successorOf(queue, definition, policy, queueContext),
       seed: random(4).readUInt32BE(0),
     });
     const topology = this.topology;
@@ -218,14 +218,19 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       if (queue instanceof LocalQueue) this.internalQueues.onLeading(queue);
       return queue;
     }
-    return new QueueClient(definition, policy, remote.leader);
+    return new QueueClient(definition, policy, remote.leader, context.owner);
   }
 
-  private successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null {
+  private successorOf(
+    queue: LiveQueue,
+    definition: QueueDefinition,
+    policy: EffectivePolicy,
+    { owner }: QueueContext,
+  ): LiveQueue | null {
     const { remote } = this.parts;
     if (definition.replication === null || remote === null || !(queue instanceof LocalQueue)) return null;
     this.led?.retire(queue);
-    return new QueueClient(definition, policy, remote.leader);
+    return new QueueClient(definition, policy, remote.leader, owner);
   }
 
   /**

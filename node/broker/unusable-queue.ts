@@ -6,6 +6,7 @@ import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import { effectiveSettings, type QueueSettings } from './queue/arguments.ts';
 import type { QueueOwner } from './queue/context.ts';
+import { removeWithoutLeader } from './queue/forced-removal.ts';
 import type { EffectivePolicy, LiveQueue } from './queue/live-queue.ts';
 import {
   type ConsumerSink,
@@ -81,10 +82,7 @@ export class UnusableQueue implements LiveQueue {
   }
 
   remove(_conditions: RemoveConditions, sink: QueueReplySink, token: number): void {
-    this.owner.requestDelete(this, 'removed', (failure) => {
-      if (failure === null) sink.onQueueReply(this, token, { type: 'removed', count: 0 });
-      else sink.onQueueReply(this, token, { type: 'refused', refusal: new Refusal('unavailable', failure) });
-    });
+    removeWithoutLeader(this, this.owner, sink, token);
   }
 
   status(): QueueStatus {

@@ -35,13 +35,14 @@ export class UserDeclarations {
     await this.inSession((session) => session.declareQueue({ ...queue, isPassive: false, isExclusive: false }), node);
   }
 
+  /** Returns the number of ready messages, or null if the queue was down. */
   async deleteQueue(
     name: string,
     conditions: { readonly ifEmpty: boolean; readonly ifUnused: boolean },
-  ): Promise<void> {
+  ): Promise<number | null> {
     await this.inSession((session) => session.queueForDeleting(name));
     try {
-      await new LiveQueueOperations(this.parts.finder).delete(this.vhost, name, conditions);
+      return await new LiveQueueOperations(this.parts.finder).delete(this.vhost, name, conditions);
     } catch (error) {
       if (!(error instanceof AdminRefusal) || (error.kind !== 'in-use' && error.kind !== 'not-empty')) throw error;
       throw preconditionFailed(`${resourceText('queue', name, this.vhost)} ${error.kind.replace('-', ' ')}`);

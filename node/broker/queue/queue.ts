@@ -117,7 +117,8 @@ export type QueueReply =
     }
   | { readonly type: 'counts'; readonly counts: QueueCounts }
   | { readonly type: 'purged'; readonly count: number }
-  | { readonly type: 'removed'; readonly count: number }
+  /** If the queue was down, its messages could not be counted, and `count` is 0. */
+  | { readonly type: 'removed'; readonly count: number; readonly isCountUnknown?: true }
   | { readonly type: 'stored' }
   | { readonly type: 'refused'; readonly refusal: Refusal }
   /** Only between nodes: this node leads the replicated queue in the requested epoch. */

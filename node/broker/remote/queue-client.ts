@@ -7,7 +7,7 @@
  * in flight are answered `moved`, and their callers repeat them.
  *
  * If the leader is considered dead and no replica can take over, the queue is unavailable: publishes are refused,
- * consumers are cancelled, and requests get an error that names the node.
+ * consumers are cancelled, and requests get an error that names the node. The queue can still be deleted.
  *
  * Source: docs/replication.md, the client's node; replication rules 20 to 22, 33 to 35.
  */
@@ -15,6 +15,8 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
+import type { QueueOwner } from '../queue/context.ts';
+import { removeWithoutLeader } from '../queue/forced-removal.ts';
 import type { EffectivePolicy, LiveQueue } from '../queue/live-queue.ts';
 import {
   type ConsumerSink,
@@ -45,6 +47,7 @@ export class QueueClient implements LiveQueue {
   /** The local queue, while this node leads it. Only for queues with replicas. */
   led: LiveQueue | null = null;
   private readonly leaderOf: LeaderOf;
+  private readonly owner: QueueOwner;
   leader: RemoteLeader;
   /** Whether the leader has confirmed on the current link that it serves this queue. */
   private isLeading = false;
@@ -59,11 +62,12 @@ export class QueueClient implements LiveQueue {
   readonly holders: RemoteHolders;
   private isDeleted = false;
 
-  constructor(definition: QueueDefinition, policy: EffectivePolicy, leaderOf: LeaderOf) {
+  constructor(definition: QueueDefinition, policy: EffectivePolicy, leaderOf: LeaderOf, owner: QueueOwner) {
     this.id = definition.id;
     this.definition = definition;
     this.settings = effectiveSettings(definition, policy);
     this.leaderOf = leaderOf;
+    this.owner = owner;
     this.leader = leaderOf(definition.leader);
     this.holders = new RemoteHolders(this);
   }
@@ -270,7 +274,9 @@ export class QueueClient implements LiveQueue {
 
   remove({ ifUnused, ifEmpty }: RemoveConditions, sink: QueueReplySink, token: number): void {
     const flags = (ifUnused ? REMOVE_IF_UNUSED : 0) | (ifEmpty ? REMOVE_IF_EMPTY : 0);
-    this.question(QueueQuestion.remove, flags, sink, token);
+    // Only the leader can check conditions. If it is merely cut off, it may even have consumers.
+    if (flags === 0 && !this.isDeleted && this.isAway) removeWithoutLeader(this, this.owner, sink, token);
+    else this.question(QueueQuestion.remove, flags, sink, token);
   }
 
   barrier(sink: QueueReplySink, token: number): void {

@@ -199,7 +199,10 @@ const queueCommands: readonly CliCommand[] = [
         ifUnused: options.own['ifUnused'] === true,
       });
       const count = numberOf(reply, 'count');
-      say(`Queue was successfully deleted with ${count} ready message${count === 1 ? '' : 's'}`);
+      const messages = flagOf(reply, 'isCountUnknown')
+        ? 'an unknown number of messages, because it was down'
+        : `${count} ready message${count === 1 ? '' : 's'}`;
+      say(`Queue was successfully deleted with ${messages}`);
     },
   }),
 ];

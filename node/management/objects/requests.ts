@@ -30,14 +30,14 @@ export async function listedVhosts({ params, user }: ApiRequest, { objects }: Br
 }
 
 /** Makes a change in the virtual host of the path, with the permissions of the user. @throws ApiError */
-export async function changeAsUser(
+export async function changeAsUser<T>(
   { user, params: { vhost = '' } }: ApiRequest,
   { objects }: BrokerOperations,
-  change: (declarations: UserDeclarations) => Promise<void>,
-): Promise<void> {
+  change: (declarations: UserDeclarations) => Promise<T>,
+): Promise<T> {
   if (objects.declared.get('vhosts', vhost) === null) throw new ApiError(404, 'not_found', 'vhost_not_found');
   try {
-    await change(objects.asUser(user, vhost));
+    return await change(objects.asUser(user, vhost));
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     if (error.kind === 'access-refused') throw notAuthorised('Access refused.');

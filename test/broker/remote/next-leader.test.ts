@@ -9,7 +9,7 @@ import type { QueueSession } from '../../../node/broker/remote/queue-session.ts'
 import type { RemoteAsker, RemoteLeader } from '../../../node/broker/remote/remote-leader.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
-import { FakeConsumer, FakeReplies, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
+import { FakeConsumer, FakeOwner, FakeReplies, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import { message as messageTo } from '../support/messages.ts';
 
 /** A fake leader that records the names of the requests. */
@@ -60,7 +60,7 @@ class Leader implements RemoteLeader {
 test('a leader that is starting gets publishes only once it serves', () => {
   const leader = new Leader();
   leader.isServing = false;
-  const q = new QueueClient(queue({ id: 1, leader: 'a', epoch: 1 }), null, () => leader);
+  const q = new QueueClient(queue({ id: 1, leader: 'a', epoch: 1 }), null, () => leader, new FakeOwner());
   q.start();
   const sink = { onPublished: () => {}, onFlow: () => {} };
   q.publish(messageTo('', 'q'), sink, 1);
@@ -77,7 +77,12 @@ function setUp(): { readonly leader: Leader; readonly next: Leader; readonly q: 
   const leader = new Leader();
   const next = new Leader();
   const leaderOf = (nodeId: string): RemoteLeader => (nodeId === 'a' ? leader : next);
-  const q = new QueueClient(queue({ id: 1, leader: 'a', epoch: 1, replication: REPLICATED_ON_A }), null, leaderOf);
+  const q = new QueueClient(
+    queue({ id: 1, leader: 'a', epoch: 1, replication: REPLICATED_ON_A }),
+    null,
+    leaderOf,
+    new FakeOwner(),
+  );
   q.start();
   return { leader, next, q };
 }

@@ -2,6 +2,7 @@
  * When a publisher waits for its confirms, the leader of a replicated queue gets a hurry signal and does not delay the
  * batch (decision 0025).
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
@@ -11,6 +12,7 @@ import type { RemoteAsker, RemoteLeader } from '../../../node/broker/remote/remo
 import type { QueueDestination } from '../../../node/broker/vhost.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
+import { FakeOwner } from '../../support/queues/test-bench.ts';
 import { message } from '../support/messages.ts';
 
 const nothing = (): void => {};
@@ -31,7 +33,7 @@ function setUp(isReplicated = true) {
     ask: (_queue: QueueClient, asker: RemoteAsker) => void asker.onAnswer({ type: 'leading' }),
   };
   const definition = queue({ id: 1, leader: 'a', epoch: 1, replication: isReplicated ? REPLICATED_ON_A : null });
-  const remote = new QueueClient(definition, null, () => leader as unknown as RemoteLeader);
+  const remote = new QueueClient(definition, null, () => leader as unknown as RemoteLeader, new FakeOwner());
   remote.start();
   const context = { turn: { markDirty: nothing }, deadlines: { set: nothing }, store: { hurry: nothing } };
   const sink = { onPublishDone: nothing, onPublisherFlow: nothing };

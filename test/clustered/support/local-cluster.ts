@@ -120,10 +120,15 @@ export function take(
 }
 
 /** Runs warrenctl for that node and returns its output. @throws if the exit code is not 0 */
-export async function control(node: LocalNode, ...words: readonly string[]): Promise<string> {
+export function control(node: LocalNode, ...words: readonly string[]): Promise<string> {
+  return controlVerbosely(node, '-q', ...words);
+}
+
+/** Like `control`, but the output includes informational messages. */
+export async function controlVerbosely(node: LocalNode, ...words: readonly string[]): Promise<string> {
   const address = ['--cookie-file', node.cookieFile, '--address', `127.0.0.1:${node.ports.admin}`];
   const script = join(repositoryRoot, 'bin/warrenctl');
-  return (await promisify(execFile)(process.execPath, [script, ...address, '-q', ...words])).stdout;
+  return (await promisify(execFile)(process.execPath, [script, ...address, ...words])).stdout;
 }
 
 export const bodies = (count: number): string[] => Array.from({ length: count }, (_, i) => `message ${i}`);

@@ -59,8 +59,8 @@ export const queueRoutes: readonly Route[] = [
     handle: async (request, operations) => {
       const { name } = queueOf(request, operations);
       const conditions = { ifEmpty: flagOf(request.query, 'if-empty'), ifUnused: flagOf(request.query, 'if-unused') };
-      await changeAsUser(request, operations, (user) => user.deleteQueue(name, conditions));
-      return NO_CONTENT;
+      const count = await changeAsUser(request, operations, (user) => user.deleteQueue(name, conditions));
+      return { ...NO_CONTENT, headers: { 'x-message-count': String(count ?? 'unknown') } };
     },
   },
   {

@@ -1,0 +1,59 @@
+/** Queues whose only node is down, on three real nodes. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { eventually } from '../support/wait-for.ts';
+import {
+  bodies,
+  clientOf,
+  control,
+  controlVerbosely,
+  LocalCluster,
+  type LocalNode,
+  publish,
+  take,
+} from './support/local-cluster.ts';
+
+async function deleteOverHttp(node: LocalNode, path: string): Promise<readonly [number, string | null]> {
+  const response = await fetch(`http://127.0.0.1:${node.ports.management}/api/queues/%2F/${path}`, {
+    method: 'DELETE',
+    headers: { authorization: `Basic ${btoa('guest:guest')}` },
+  });
+  await response.arrayBuffer();
+  return [response.status, response.headers.get('x-message-count')];
+}
+
+test('a queue whose only node is down can be deleted, and its messages do not return with the node', async (context) => {
+  const cluster = new LocalCluster(context);
+  const [first, second] = (await cluster.start()) as readonly [LocalNode, LocalNode, LocalNode];
+  const queues = async (): Promise<string> => {
+    const text = await control(second, 'list_queues', '-s', 'name', 'state');
+    return text.trim().split('\n').sort().join(', ');
+  };
+  const onFirst = await clientOf(context, first);
+  for (const name of ['amqp', 'ctl', 'http', 'kept']) {
+    await onFirst.channel.assertQueue(name, { durable: true });
+    await publish(onFirst.channel, name, bodies(3));
+  }
+  process.kill(first.pid, 'SIGKILL');
+  const { channel } = await clientOf(context, second);
+  await eventually(true, async () => {
+    const probe = await clientOf(context, second);
+    probe.channel.on('error', () => {}); // the call below is rejected with the same error
+    return /is down or inaccessible/.test(await probe.channel.checkQueue('kept').then(String, String));
+  });
+
+  await assert.rejects(control(second, 'delete_queue', 'kept', '--if-empty'), /is down or inaccessible/);
+  assert.deepEqual(await deleteOverHttp(second, 'kept?if-unused=true'), [400, null]);
+  assert.deepEqual(await channel.deleteQueue('amqp'), { messageCount: 0 });
+  assert.match(await controlVerbosely(second, 'delete_queue', 'ctl'), /deleted with an unknown number of messages/);
+  assert.deepEqual(await deleteOverHttp(second, 'http'), [204, 'unknown']);
+  assert.equal(await queues(), 'kept\tdown');
+
+  await channel.assertQueue('amqp', { durable: true });
+  await publish(channel, 'amqp', ['new']);
+  cluster.startEnded();
+  await eventually('amqp\trunning, kept\trunning', queues);
+  assert.deepEqual(await deleteOverHttp(second, 'kept'), [204, '3']);
+  assert.equal((await channel.checkQueue('amqp')).messageCount, 1);
+  assert.deepEqual(await take(channel, 'amqp', 1), [['new', false]]);
+});
