@@ -11,7 +11,7 @@ import type { Clock } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { RaftStore } from '../../storage/raft/raft-store-api.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
-import { type DiskStart, formerDiskText, isOlderCopy, olderCopyText } from '../metadata/disk-starts.ts';
+import { type DiskStart, formerDiskText, isOlderCopy, lostWritesText, olderCopyText } from '../metadata/disk-starts.ts';
 import { CLUSTER_KEY } from '../metadata/keys.ts';
 import type { PeerIdentity, PeerNetwork } from '../peer-network.ts';
 import { ClusterTime } from '../time/cluster-time.ts';
@@ -139,7 +139,8 @@ export class ClusterMember {
     network.subscribe({
       onLinkUp: ({ name }) => {
         this.linkedNames.add(name);
-        this.resumeIfAllLinked();
+        if (metadata.hasLostWrites) this.refuseIfLinked();
+        else this.resumeIfAllLinked();
       },
       onLinkDown() {},
     });
@@ -168,7 +169,8 @@ export class ClusterMember {
     }
     this.done = done;
     this.stopTicks = this.options.timers.every(TICK_MS, () => this.tick());
-    if (!this.metadata.isNew) this.restart();
+    if (this.metadata.hasLostWrites) this.waitForRefusal();
+    else if (!this.metadata.isNew) this.restart();
     else if (this.isAlone) this.found();
     else this.discovery.begin();
   }
@@ -299,6 +301,20 @@ export class ClusterMember {
     this.noteCluster();
     this.linkingTicks = this.unknownPeers.length === 0 ? LINKING_TICKS : UNKNOWN_PEERS_TICKS;
     this.resumeIfAllLinked();
+  }
+
+  /**
+   * A disk that has lost writes may have forgotten a vote, so it never starts the metadata log (rule 17). The node ends
+   * only when another one is there. If all others are lost, an operator can still use `force_boot` on it.
+   */
+  private waitForRefusal(): void {
+    this.noteCluster();
+    this.options.events.onWaiting(`${lostWritesText(this.options.node)}; use force_boot if all other disks are lost`);
+    this.refuseIfLinked();
+  }
+
+  private refuseIfLinked(): void {
+    if (this.linkedNames.size > 0) this.onDiskRefused(lostWritesText(this.options.node));
   }
 
   private resumeIfAllLinked(): void {

@@ -33,7 +33,7 @@ export function forceBoot(
   done: (result: ForcedBoot) => void,
 ): void {
   const stored = new RaftStoreRows(store);
-  const { entries, appliedIndex, rows, membership, compacted } = stored.load();
+  const { entries, appliedIndex, rows, membership, compacted, hasLostWrites } = stored.load();
   const text = rows.get('cluster')?.get(CLUSTER_KEY);
   if (text === undefined) {
     done('no-cluster');
@@ -41,13 +41,14 @@ export function forceBoot(
   }
   const cluster = fromJson(text) as MetadataTables['cluster']; // our own text, under the store's checksum
   const first = entries.findIndex((entry) => entry.index > appliedIndex && isMembershipEntry(entry));
-  if (first < 0 && membership.voters.length === 1 && membership.voters[0] === nodeId) {
+  if (first < 0 && !hasLostWrites && membership.voters.length === 1 && membership.voters[0] === nodeId) {
     done('alone');
     return;
   }
   const changed: readonly RaftEntry[] = first < 0 ? [] : entries.slice(first);
   const value = toJson({ ...cluster, clusterId });
   stored.saveRows([{ table: 'cluster', key: CLUSTER_KEY, value }], appliedIndex);
+  if (hasLostWrites) stored.clearLostWrites();
   stored.saveMembership({ voters: [nodeId], learners: [] }, appliedIndex);
   // Nodes that join later must not learn the former cluster id from the log. They get the current rows
   // instead.

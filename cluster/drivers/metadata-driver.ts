@@ -17,7 +17,7 @@ import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeProposalRefused, encodeProposalFrame } from '../../proto/peer/member-frames.ts';
 import type { RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
-import type { DiskStart } from '../metadata/disk-starts.ts';
+import { type DiskStart, lostWritesText } from '../metadata/disk-starts.ts';
 import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
 import { unfinishedRows, withRows } from '../metadata/staged-rows.ts';
 import type { MetadataState } from '../metadata/state.ts';
@@ -49,6 +49,7 @@ import { COMMAND_CHARS_MAX, type ProposalRoute, type ProposalSink, Proposals } f
 import { type LoadedRaft, RaftStoreRows } from './raft-store-rows.ts';
 import { type LocalRaft, RaftTransport } from './raft-transport.ts';
 import { type Founding, type OwnStarts, Registration } from './registration.ts';
+import { StartRefused } from './start-refused.ts';
 
 export { COMMAND_CHARS_MAX } from './proposals.ts';
 export type { Founding } from './registration.ts';
@@ -171,6 +172,11 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   /** True if the store was empty: the node founds a cluster or waits for one. */
   get isNew(): boolean {
     return this.loaded.isNew;
+  }
+
+  /** True if an earlier start found that this disk lacks acknowledged writes. Do not call `begin` then. */
+  get hasLostWrites(): boolean {
+    return this.loaded.hasLostWrites;
   }
 
   /**
@@ -372,12 +378,21 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
         onSnapshot: (snapshot) => this.onSnapshot(snapshot),
         onLeader: (leader, term) => this.onLeader(leader, term),
         onMessage: (message) => (this.transport === null ? events.onMessage(message) : this.transport.send(message)),
+        onLostWrites: () => this.storeRows.saveLostWrites(() => this.refuseDisk()),
         onFault: (error) => this.onFatal(error),
         log: (line) => events.log(line),
       },
     });
     this.stopTicks = timers.every(TICK_MS, () => this.tick());
     this.group.start();
+  }
+
+  private refuseDisk(): void {
+    const refusal = new StartRefused(lostWritesText(this.options.node));
+    if (this.driverState === 'starting') {
+      this.registration.end(refusal);
+      void this.stop();
+    } else this.onFatal(refusal);
   }
 
   private route(): ProposalRoute {

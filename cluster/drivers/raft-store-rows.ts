@@ -5,6 +5,7 @@
  *     table 'raft':  vote -> {"term":3,"vote":"node id"}    members -> {"voters":[...],"learners":[...]}
  *                    promise -> the founding promise of a node without a cluster (`Discovery`)
  *                    starts -> the starts of this disk that may have registered (`disk-starts.ts`)
+ *                    lost-writes -> present if the disk is known to lack writes that it had acknowledged
  *
  * The row of the vote and the hard state are in the same commit, so the vote on disk always belongs to the
  * term on disk.
@@ -21,6 +22,7 @@ const VOTE_KEY = 'vote';
 const MEMBERS_KEY = 'members';
 const PROMISE_KEY = 'promise';
 const STARTS_KEY = 'starts';
+const LOST_WRITES_KEY = 'lost-writes';
 const NOBODY: Membership = { voters: [], learners: [] };
 
 export interface LoadedRaft {
@@ -34,6 +36,8 @@ export interface LoadedRaft {
   readonly promise: string;
   /** As saved by `saveStarts`. Empty if an earlier release wrote the store. */
   readonly starts: readonly DiskStart[];
+  /** As saved by `saveLostWrites`. */
+  readonly hasLostWrites: boolean;
   /** True if no log was ever written. */
   readonly isNew: boolean;
 }
@@ -77,6 +81,7 @@ export class RaftStoreRows implements RaftPersistence {
       promise: raftRows?.get(PROMISE_KEY) ?? '',
       // written by this class
       starts: this.savedStarts === '' ? [] : (JSON.parse(this.savedStarts) as readonly DiskStart[]),
+      hasLostWrites: raftRows?.has(LOST_WRITES_KEY) === true,
       isNew: hardState === null && this.lastIndex === 0,
     };
   }
@@ -135,6 +140,17 @@ export class RaftStoreRows implements RaftPersistence {
     this.savedStarts = JSON.stringify(starts);
     this.saveRows([{ table: RAFT_TABLE, key: STARTS_KEY, value: this.savedStarts }], this.appliedIndex);
     this.store.save({}, true, done);
+  }
+
+  /** Marks the disk, so that it never votes in its cluster again. Calls `done` when the mark is synced. */
+  saveLostWrites(done: () => void): void {
+    this.saveRows([{ table: RAFT_TABLE, key: LOST_WRITES_KEY, value: 'true' }], this.appliedIndex);
+    this.store.save({}, true, done);
+  }
+
+  /** Removes the mark with the next commit. */
+  clearLostWrites(): void {
+    this.saveRows([{ table: RAFT_TABLE, key: LOST_WRITES_KEY, value: null }], this.appliedIndex);
   }
 
   compact(index: number, term: number): void {

@@ -59,6 +59,12 @@ export function olderCopyText({ nodeId, name, incarnation }: NodeDefinition): st
   return `${what}: ${why}; ${remedyFor(name)}`;
 }
 
+/** Returns the error message for a disk that knows its last start, but not everything that happened afterwards. */
+export function lostWritesText({ nodeId, name }: NodeDefinition): string {
+  const what = `the disk ${nodeId} of ${name} lacks changes that it has acknowledged to the cluster`;
+  return `${what}: it was restored from a snapshot, or has lost synced writes; ${remedyFor(name)}`;
+}
+
 /**
  * Returns the error message for a disk that the node used before it joined the cluster.
  * @param row the row with the node's name

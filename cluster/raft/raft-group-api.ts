@@ -45,6 +45,8 @@ export interface RaftGroupEvents {
   onLeader(leader: string | null, term: number): void;
   /** Called with a message for `message.to`. It may be lost. */
   onMessage(message: Message): void;
+  /** Called if the leader knows of a term or of entries that this disk had synced and now lacks. The group has stopped. */
+  onLostWrites(): void;
   /** Called after a bug or damage. The group has stopped, and the node must stop too. */
   onFault(error: Error): void;
   log(line: RaftLogLine): void;

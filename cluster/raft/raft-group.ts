@@ -167,9 +167,25 @@ export class RaftGroup implements Flushable {
   step(message: Message): boolean {
     // This node never asks for a read index. The port would keep copies of unexpected answers for ever.
     if (message.type === MessageType.MsgReadIndex || message.type === MessageType.MsgReadIndexResp) return false;
-    if (this.isStopped || message.to !== this.nodeId || !this.inputs.pushMessage(message)) return false;
+    if (this.isStopped || message.to !== this.nodeId) return false;
+    if (this.provesLostWrites(message)) {
+      this.stop();
+      this.events.onLostWrites();
+      return false;
+    }
+    if (!this.inputs.pushMessage(message)) return false;
     this.turn.markDirty(this);
     return true;
+  }
+
+  /**
+   * The commit index in a heartbeat is at most the index that this node has acknowledged to the sender, in the term of
+   * the heartbeat. Term and entries were synced before that, so a disk that lacks one of them has lost synced writes.
+   */
+  private provesLostWrites({ type, term, commit }: Message): boolean {
+    const { raft } = this.node;
+    if (type !== MessageType.MsgHeartbeat || commit === 0 || term < raft.term) return false;
+    return term > raft.term || commit > raft.raftLog.lastIndex();
   }
 
   /** Call it when a message to `nodeId` could not be sent, or its link has ended, so that messages may be lost. */

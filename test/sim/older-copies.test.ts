@@ -4,8 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { forceBoot } from '../../cluster/drivers/forced-boot.ts';
 import { rowKey } from '../../cluster/metadata/definitions.ts';
 import { declareQueue } from '../cluster/builders.ts';
+import { SimRaftStore } from '../cluster/sim-raft-store.ts';
 import { MetadataWorld } from './support/metadata-world.ts';
 import type { SimNode } from './support/sim-node.ts';
 
@@ -35,11 +37,11 @@ function hasQueue(world: MetadataWorld, node: SimNode, name: string): boolean {
 const OLDER = /^the disk [0-9a-f]{32} of c@h is an older copy of its data directory: .*; put the latest one back; or /;
 
 /** Starts `node`, which must end by itself. */
-function startInVain(world: MetadataWorld, node: SimNode, nodes: Three): void {
+function startInVain(world: MetadataWorld, node: SimNode, nodes: Three, reason = OLDER): void {
   const before = world.refused.length;
   world.start(node, nodes);
   world.runUntil(() => world.refused.length > before, 1000, 'turning it away');
-  assert.match(world.refused.at(-1)!, OLDER);
+  assert.match(world.refused.at(-1)!, reason);
   assert.equal(node.isRunning, false);
 }
 
@@ -100,6 +102,73 @@ test('an older copy forms no majority with a lagging node if another node has ne
     world.runUntil(() => [a, b].every((node) => world.partOf(node)?.isServing === true), 10_000, 'the two others');
     assert.ok(hasQueue(world, a, 'since') && hasQueue(world, b, 'since'), `seed ${seed}`);
   }
+});
+
+const LOST = /^the disk [0-9a-f]{32} of .@h lacks changes that it has acknowledged .* snapshot.* forget_cluster_node /;
+
+/** Restores a follower from a snapshot of its running disk, which lacks the queue `since`. It is not started. */
+function restoredFromSnapshot(seed: number) {
+  const { world, nodes } = cluster(seed);
+  const leader = world.controller!;
+  const [restored, other] = nodes.filter((node) => node !== leader) as [SimNode, SimNode];
+  const snapshot = restored.copyDisk();
+  declare(world, leader, 'since');
+  restored.kill();
+  const latest = restored.copyDisk();
+  restored.putBack(snapshot);
+  world.run(1000);
+  return { world, nodes, leader, restored, other, latest };
+}
+
+test('rule 17: a snapshot of a running disk is refused, and does not vote when the leader is lost afterwards', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const { world, nodes, leader, restored, other, latest } = restoredFromSnapshot(seed);
+    startInVain(world, restored, nodes, LOST);
+    leader.kill();
+    world.run(2000);
+    startInVain(world, restored, nodes, LOST);
+    assert.equal(world.controller, null);
+    restored.putBack(latest);
+    world.start(restored, nodes);
+    world.runUntil(() => world.partOf(restored)!.isServing, 10_000, 'the latest disk');
+    assert.ok(hasQueue(world, restored, 'since') && hasQueue(world, other, 'since'));
+  }
+});
+
+test('a snapshot of a running disk catches up if the other nodes have elected a leader without it', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const { world, nodes, leader, restored } = restoredFromSnapshot(seed);
+    leader.kill();
+    world.start(leader, nodes);
+    world.runUntil(() => world.partOf(leader)!.isServing, 10_000, 'a new term');
+    world.start(restored, nodes);
+    world.runUntil(() => world.isAtRest(nodes), 10_000, 'catching up');
+    assert.ok(hasQueue(world, restored, 'since'));
+    assert.deepEqual(world.refused, []);
+  }
+});
+
+test('a refused snapshot waits if no other node is left, and serves after force_boot', () => {
+  const { world, nodes, leader, restored, other } = restoredFromSnapshot(1);
+  startInVain(world, restored, nodes, LOST);
+  for (const node of [leader, other]) node.kill();
+  world.start(restored, nodes);
+  world.run(5000);
+  assert.equal(world.partOf(restored)?.isServing, false);
+  assert.match(world.lastWaiting, /lacks changes .* force_boot/);
+  restored.kill();
+  const copy = restored.copyDisk();
+  const later = new MetadataWorld(2);
+  let result = '';
+  const store = new SimRaftStore(copy.disk, (run) => later.events.after(0, run));
+  forceBoot(store, copy.nodeId, 'forced', (outcome) => {
+    result = outcome;
+  });
+  later.runUntil(() => result === 'forced', 1000, 'force_boot');
+  const alone = later.addNode(restored.name);
+  alone.putBack(copy);
+  later.start(alone, []);
+  later.runUntil(() => later.partOf(alone)!.isServing, 10_000, 'serving alone');
 });
 
 test('copies of all disks that were taken while the nodes were stopped work together', () => {

@@ -81,6 +81,7 @@ class Member {
         },
         onLeader: (leader) => this.leaders.push(leader),
         onMessage: (message) => this.sent.push(message),
+        onLostWrites: () => this.faults.push(new Error('lost writes')),
         onFault: (error) => this.faults.push(error),
         log() {},
       },
@@ -460,6 +461,22 @@ test('messages for another node and unexpected answers are dropped', () => {
   let taken = 0;
   while (member.group.step(new Message({ type: MessageType.MsgHeartbeatResp, from: 'b', to: 'a', term: 2 }))) taken++;
   assert.equal(taken, 4096);
+});
+
+test('rule 17: a member stops without an answer if a heartbeat proves that its disk has lost a term or entries', () => {
+  const cases = [
+    { laterTerms: 0, laterEntries: 1 },
+    { laterTerms: 1, laterEntries: 0 },
+  ];
+  for (const { laterTerms, laterEntries } of cases) {
+    const { group, loop, faults, sent } = new Member('a', new SimDisk(), { founds: true });
+    loop.run();
+    const [term, commit] = [group.status.term + laterTerms, group.status.lastIndex + laterEntries];
+    group.step(new Message({ type: MessageType.MsgHeartbeat, from: 'b', to: 'a', term, commit }));
+    group.step(new Message({ type: MessageType.MsgVote, from: 'c', to: 'a', term: 9, logTerm: 9, index: 99 }));
+    loop.run();
+    assert.deepEqual([faults.map(({ message }) => message), sent], [['lost writes'], []]);
+  }
 });
 
 test('a log without the applied entries is refused', () => {

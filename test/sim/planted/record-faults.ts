@@ -101,6 +101,13 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/older-copies.test.js' },
   },
   {
+    name: 'a disk that has lost acknowledged writes never votes again (rule 17)',
+    file: 'cluster/drivers/raft-store-rows.js',
+    from: 'raftRows?.has(LOST_WRITES_KEY) === true',
+    to: 'false',
+    by: { test: 'sim/older-copies.test.js' },
+  },
+  {
     name: 'another incarnation of a leader leads another epoch (rules 17 and 19)',
     file: ELECTION,
     from: 'const mustElect = queue.leader === nodeId || ',
