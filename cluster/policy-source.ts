@@ -4,6 +4,7 @@
  */
 import type { Change, ExchangeDefinition, PolicyDefinition, QueueDefinition } from './metadata/definitions.ts';
 import { type EffectivePolicy as MatchedPolicies, PolicyMatcher, type PolicySubject } from './metadata/policy-match.ts';
+import { settingsWithTtlTime } from './metadata/policy-ttl.ts';
 import type { MetadataListener, MetadataView } from './metadata-client.ts';
 
 /** The combined policies of a queue or exchange. Null: none applies. */
@@ -55,7 +56,7 @@ export class MetadataPolicySource implements MetadataListener {
         `policy '${name}' in vhost '${vhost}' was left out for '${subject.name}': its pattern takes too many steps`,
       );
     }
-    return found.policy === null && found.operatorPolicy === null ? null : found.definition;
+    return found.policy === null && found.operatorPolicy === null ? null : settingsWithTtlTime(found);
   }
 
   private matcher(vhost: string): PolicyMatcher {

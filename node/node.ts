@@ -10,6 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { type Founding, MetadataDriver } from '../cluster/drivers/metadata-driver.ts';
 import type { NodeDefinition } from '../cluster/metadata/definitions.ts';
 import { featureLevelOf } from '../cluster/metadata/features.ts';
+import { withTtlTimes } from '../cluster/metadata/policy-ttl.ts';
 import type { PeerNetwork } from '../cluster/peer-network.ts';
 import { MetadataPolicySource } from '../cluster/policy-source.ts';
 import type { LeadershipListener } from '../cluster/replicas/leaderships.ts';
@@ -121,6 +122,7 @@ export class WarrenNode implements RunningNode {
       const agreement = await openAgreement(options, stores, turn, time, name, founding, warnings);
       const { metadata, network, policies, placement } = agreement;
       stopParts.push(() => agreement.stop());
+      metadata.complete = (command) => withTtlTimes(command, metadata.view, time.nowMs());
       if (agreement.tls !== null) tls.watch(agreement.tls);
       const remote = network === null ? null : new RemotePeers(network, turn);
       const peers = agreement.peers();

@@ -229,8 +229,11 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   /** See `MetadataClient`. In a cluster, the owner replaces this with `Liveness.catchUp`. */
   catchUp: () => Promise<void> | null = () => null;
 
+  /** Lets the owner add what `apply` cannot know, such as the time, to the commands of `propose`. */
+  complete: (command: Command) => Command = (command) => command;
+
   propose(command: Command): Promise<CommandReply> {
-    return new Promise((resolve, reject) => this.submit(command, true, { resolve, reject }));
+    return new Promise((resolve, reject) => this.submit(this.complete(command), true, { resolve, reject }));
   }
 
   /**

@@ -140,7 +140,15 @@ const BINDING: Shape = {
   },
 };
 const POLICY: Shape = {
-  fields: { vhost: 'text', name: 'text', pattern: 'text', applyTo: 'text', definition: 'object', priority: 'int' },
+  fields: {
+    vhost: 'text',
+    name: 'text',
+    pattern: 'text',
+    applyTo: 'text',
+    definition: 'object',
+    priority: 'int',
+    ttlSinceMs: 'int?',
+  },
 };
 const QUEUE_REF: Shape = { fields: { vhost: 'text', name: 'text', id: 'int' } };
 const PROMOTE_ON_FAILURE: Choice = { oneOf: ['when-synced', 'always'] };

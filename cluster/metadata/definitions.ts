@@ -152,6 +152,8 @@ export interface PolicyDefinition {
   readonly applyTo: string;
   readonly definition: Readonly<Record<string, unknown>>;
   readonly priority: number;
+  /** Message time from which its `message-ttl` applies (`policy-ttl.ts`). Absent if an earlier release set the policy. */
+  readonly ttlSinceMs?: number;
 }
 
 /** Key: JSON.stringify([component, vhost, name]); vhost '' for global parameters. */

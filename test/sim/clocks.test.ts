@@ -8,6 +8,7 @@ import { hasFeature } from '../../cluster/metadata/features.ts';
 import type { QueueReply } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
 import { message } from '../broker/support/messages.ts';
+import { policy } from '../cluster/builders.ts';
 import { BrokerWorld } from './support/broker-world.ts';
 import type { QueuePlan } from './support/ledger.ts';
 import type { SimNode } from './support/sim-node.ts';
@@ -133,6 +134,25 @@ test('messages live as long as their TTL, whatever clock the next leader has', a
     await life.world.live(10_000);
     assert.equal(await life.count(), 0, 'after it');
   }
+});
+
+test('151: waiting messages expire one TTL after a policy was set, also with a new leader', async () => {
+  const life = new Life(3);
+  await life.begin();
+  await life.publish(HOUR_MS);
+  await life.world.live(MINUTE_MS);
+  const first = life.leader;
+  const definition = { ...PLAN.policy, 'message-ttl': MINUTE_MS };
+  const ttlSinceMs = life.world.brokerOf(first)!.process.time.nowMs();
+  const mortal = policy({ name: PLAN.name, pattern: PLAN.name, definition, ttlSinceMs });
+  life.world.submit({ type: 'put-policy', policy: mortal, isOperator: false });
+  await life.world.live(30_000);
+  first.kill();
+  await life.world.live(25_000);
+  assert.notEqual(life.leader, first);
+  assert.equal(await life.count(), COUNT, 'shortly before their end');
+  await life.world.live(10_000);
+  assert.equal(await life.count(), 0, 'after it');
 });
 
 test('a clock that jumps while a node runs, and stays wrong after a restart, changes no TTL', async () => {

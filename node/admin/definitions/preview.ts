@@ -71,7 +71,9 @@ export function* previewChanges(
     if (reply.type !== 'ok') refuseIfAny([mistakeAt(item, reasonOf(reply))]);
     // The first change is the object itself. A new virtual host is followed by its predeclared exchanges.
     const [change] = changes;
-    if (change !== undefined && !isDeepStrictEqual(change.before, change.after)) found.push(describe(change));
+    // A stored row can have fields that definitions lack, such as `ttlSinceMs`.
+    const isSame = change === undefined || isDeepStrictEqual(change.before, { ...change.before, ...change.after });
+    if (!isSame) found.push(describe(change));
     yield;
   }
   return { changes: found, after: state };

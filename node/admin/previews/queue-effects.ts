@@ -43,12 +43,20 @@ export function queueOutcome(
       effects.push(effect('problem', 'expires', `Deleted with ${messages} once unused for ${duration(expiresMs)}.`));
     }
   }
-  if (ttlMs !== null) effects.push(effect('note', 'ttl', `New messages expire after ${duration(ttlMs)}.`));
+  if (ttlMs === 0 && contents['state'] !== 'down') dropped = Number(contents['messages_ready']);
+  if (ttlMs !== null) effects.push(ttlEffect(ttlMs, contents));
   if (isChanged('ha-mode') && values['ha-mode'] === undefined)
     effects.push(effect('warning', 'unmirrored', 'Loses its mirrors.'));
   const declared = Object.keys(policy.after).filter((key) => key in values && values[key] !== policy.after[key]);
   if (declared.length > 0) effects.push(effect('note', 'argument', `Keeps its declared ${declared.join(', ')}.`));
   return { changes, effects, dropped_messages: dropped };
+}
+
+function ttlEffect(ttlMs: number, contents: Fields): Effect {
+  const sentence = `Messages expire after ${duration(ttlMs)}`;
+  const waiting = Number(contents['messages']);
+  if (!(waiting > 0)) return effect('note', 'ttl', `${sentence}.`);
+  return effect('problem', 'ttl', `${sentence}, including ${count(waiting, 'waiting message')}.`);
 }
 
 /** Returns the values that apply to the queue. */

@@ -95,7 +95,7 @@ export class Contents implements QueueLogListener, DyingOwner {
       this.persistentCount += lane.count;
       this.persistentBytes += lane.bodyBytes;
     }
-    this.limit(this.settings);
+    this.configure(this.settings, policy);
   }
 
   /** Returns the time since the message arrived in this queue. */
@@ -116,9 +116,10 @@ export class Contents implements QueueLogListener, DyingOwner {
     return this.positions === null ? this.ownNext++ : this.positions.placeOf(bodyBytes);
   }
 
-  limit(settings: QueueSettings): void {
+  configure(settings: QueueSettings, policy: EffectivePolicy): void {
     this.settings = settings;
     this.eviction.limits.take(settings);
+    this.eviction.takeTtl(settings.messageTtlMs, policy, this.context.messageTime.nowMs());
   }
 
   // Publishing

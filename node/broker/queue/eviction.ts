@@ -5,12 +5,17 @@
  * Consumers are served first, so a message with a TTL of 0 still reaches a
  * waiting consumer. `Contents.die` then drops or dead-letters the message.
  * Eviction pauses while too many dead letters are in flight.
+ *
+ * A message gets its deadline when it arrives. If the queue gets a shorter TTL
+ * later, that TTL counts from then on. Stored messages are not rewritten.
  */
+import { TTL_SINCE_KEY } from '../../../cluster/metadata/policy-ttl.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Contents, ContentsOwner } from './contents.ts';
 import type { DeadLetters } from './context.ts';
 import { LengthLimits } from './length-limits.ts';
+import type { EffectivePolicy } from './live-queue.ts';
 import { PublishOutcome } from './queue.ts';
 import type { ReadyLane } from './ready-lane.ts';
 import type { ReadyLanes } from './ready-lanes.ts';
@@ -29,6 +34,9 @@ export class Eviction {
   private hasDeadlines: boolean;
   /** Messages from this position on were not offered to consumers yet, so they do not expire (behaviour 129). */
   private freshFrom: number;
+  private ttlMs: number | null = null;
+  /** The `MessageTime` from which `ttlMs` counts for messages that arrived before. Null until the first `takeTtl`. */
+  private ttlSinceMs: number | null = null;
   readonly limits = new LengthLimits();
   private isEnforcing = false;
 
@@ -48,6 +56,30 @@ export class Eviction {
     this.hasDeadlines = true;
     if (messageTtlMs === null) return this.contents.timeMs + expirationMs;
     return this.contents.timeMs + (expirationMs < 0 ? messageTtlMs : Math.min(messageTtlMs, expirationMs));
+  }
+
+  /** Call it when the queue is created, and whenever its policy may have changed. @param timeMs `MessageTime` */
+  takeTtl(ttlMs: number | null, policy: EffectivePolicy, timeMs: number): void {
+    const recorded = policy?.[TTL_SINCE_KEY];
+    const policyMs = typeof recorded === 'number' ? recorded : null;
+    // An old policy can be new to this queue, because another one that had priority was deleted.
+    const isShorter = ttlMs !== null && (this.ttlMs === null || ttlMs < this.ttlMs);
+    if (this.ttlSinceMs === null) this.ttlSinceMs = policyMs ?? timeMs;
+    else this.ttlSinceMs = Math.max(isShorter ? timeMs : this.ttlSinceMs, policyMs ?? 0);
+    this.ttlMs = ttlMs;
+    if (ttlMs !== null) this.hasDeadlines = true;
+  }
+
+  /** Returns the `MessageTime` at which a message expires, or 0 for never. */
+  private expiryOf({ arrivedAtMs, expiresAtMs }: QueuedMessage): number {
+    if (this.ttlMs === null) return expiresAtMs;
+    const byQueueMs = Math.max(arrivedAtMs, this.ttlSinceMs ?? 0) + this.ttlMs;
+    return expiresAtMs === 0 ? byQueueMs : Math.min(expiresAtMs, byQueueMs);
+  }
+
+  private isExpired(item: QueuedMessage): boolean {
+    const expiresAtMs = this.expiryOf(item);
+    return expiresAtMs !== 0 && expiresAtMs <= this.contents.timeMs && item.position < this.freshFrom;
   }
 
   // Limits (behaviours 128 and 134)
@@ -133,8 +165,7 @@ export class Eviction {
   nextReady(): QueuedMessage | null {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
       const item = this.lanes.peek();
-      if (item === null || item.expiresAtMs === 0) return item;
-      if (item.expiresAtMs > this.contents.timeMs || item.position >= this.freshFrom) return item;
+      if (item === null || !this.isExpired(item)) return item;
       if (!this.mayDie) return null;
       this.queue.counters.expired++;
       this.contents.die(this.lanes.shift(), 'expired');
@@ -157,8 +188,7 @@ export class Eviction {
   private expireHead(lane: ReadyLane): void {
     for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
       const item = lane.peek();
-      if (item === null || item.expiresAtMs === 0) return;
-      if (item.expiresAtMs > this.contents.timeMs || item.position >= this.freshFrom || !this.mayDie) return;
+      if (item === null || !this.isExpired(item) || !this.mayDie) return;
       this.queue.counters.expired++;
       this.contents.die(lane.shift(), 'expired');
     }
@@ -170,7 +200,8 @@ export class Eviction {
     let first = 0;
     if (!this.hasDeadlines || !this.mayDie) return first;
     for (const lane of this.lanes.all()) {
-      const expiresAtMs = lane.peek()?.expiresAtMs ?? 0;
+      const head = lane.peek();
+      const expiresAtMs = head === null ? 0 : this.expiryOf(head);
       if (expiresAtMs !== 0 && (first === 0 || expiresAtMs < first)) first = expiresAtMs;
     }
     return first;

@@ -115,7 +115,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
     this.definition = definition;
-    this.contents.limit(effectiveSettings(definition, policy));
+    this.contents.configure(effectiveSettings(definition, policy), policy);
     this.wake();
   }
 

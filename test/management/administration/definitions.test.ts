@@ -30,6 +30,7 @@ test('the export of a virtual host can be imported into another one, with its li
 test('a dry run returns the changes or the error of an import, and changes nothing', async (t) => {
   const { api } = await startApiNode(t);
   await api.ok('POST', '/api/definitions', SAMPLE_DEFINITIONS);
+  await api.ok('PUT', '/api/policies/%2F/ttl', { pattern: '^ttl', definition: { 'message-ttl': 1000 } });
   const before = await api.ok('GET', '/api/definitions');
   const file = {
     vhosts: [{ name: 'v' }],

@@ -40,7 +40,8 @@ test('a policy drops as many messages as its preview says', async (t) => {
       0,
       ['refuses', 'argument'],
     ],
-    ['policies', {}, { 'message-ttl': 0 }, 0, ['ttl']],
+    ['policies', {}, { 'message-ttl': 0 }, 10, ['ttl']],
+    ['policies', {}, { 'message-ttl': 3_600_000 }, 0, ['ttl']],
     ['policies', {}, { expires: 3_600_000 }, 0, ['expires']],
   ] as const;
   for (const [index, [kind, declared, definition, dropped, expected]] of cases.entries()) {
