@@ -10,6 +10,7 @@ import { removeOrphans } from '../level-files/orphans.ts';
 import type { MeasureDone, ReadDone, WriteBatch, WriteDone } from './key-value.ts';
 import { DamageError, isNoSpace, type KeyRange, type KeyValue, type KeyValueDatabase } from './key-value.ts';
 import { NativeBatch } from './native-batch.ts';
+import { type LiveTable, TableSizes, tablesOf } from './table-sizes.ts';
 
 export interface LevelDatabaseOptions {
   readonly writeBufferBytes: number;
@@ -23,6 +24,7 @@ export interface LevelDatabaseOptions {
 interface FileCalls {
   approximateSize(first: Buffer, last: Buffer): Promise<number>;
   compactRange(first: Buffer, last: Buffer): Promise<void>;
+  getProperty(name: string): string;
 }
 
 type Bytes = Level<Buffer, Buffer> & FileCalls;
@@ -47,6 +49,7 @@ export class LevelDatabase implements KeyValueDatabase {
   private level: Bytes;
   /** A batch that can be reused. Null while a write is running. */
   private spare: NativeBatch | null = null;
+  private readonly sizes = new TableSizes(() => this.tables());
 
   private constructor(path: string, options: LevelDatabaseOptions, level: Bytes) {
     this.path = path;
@@ -59,6 +62,17 @@ export class LevelDatabase implements KeyValueDatabase {
     return new LevelDatabase(path, options, await openLevel(path, options));
   }
 
+  /** Returns the table files that are in use now. Empty while the database is closed. */
+  tables(): LiveTable[] {
+    return this.level.status === 'open' ? tablesOf(this.path, this.level.getProperty('leveldb.sstables')) : [];
+  }
+
+  /** Returns the database for a call that reads tables, or may start a compaction. @throws DamageError */
+  private checked(): Bytes {
+    this.sizes.check(performance.now());
+    return this.level;
+  }
+
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     this.writeNative(batch, isSync).then(
       () => done(null),
@@ -68,7 +82,8 @@ export class LevelDatabase implements KeyValueDatabase {
 
   private async writeNative(batch: WriteBatch, isSync: boolean): Promise<void> {
     if (this.level.status !== 'open') throw new Error(`${this.path} is ${this.level.status}, nothing can be written`);
-    const native = this.spare ?? NativeBatch.of(this.level.batch());
+    const level = this.checked();
+    const native = this.spare ?? NativeBatch.of(level.batch());
     this.spare = null;
     const { bytes } = batch;
     await native.write(batch, isSync);
@@ -91,7 +106,7 @@ export class LevelDatabase implements KeyValueDatabase {
       fillCache: false,
       highWaterMarkBytes: range.bytesMax,
     };
-    const iterator = this.level.iterator(options);
+    const iterator = this.checked().iterator(options);
     let found: [Buffer, Buffer][];
     try {
       found = await iterator.nextv(range.countMax);
@@ -111,7 +126,8 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 
   measure(first: Buffer, last: Buffer, done: MeasureDone): void {
-    this.level.approximateSize(first, last).then(
+    const measure = async (): Promise<number> => this.checked().approximateSize(first, last);
+    measure().then(
       (bytes) => done(null, bytes),
       (error: unknown) => done(asError(error), 0),
     );
@@ -119,7 +135,8 @@ export class LevelDatabase implements KeyValueDatabase {
 
   /** Uses one thread of the pool until it has finished. An error of the disk is reported to the next write. */
   compact(first: Buffer, last: Buffer, done: WriteDone): void {
-    this.level.compactRange(first, last).then(
+    const compact = async (): Promise<void> => this.checked().compactRange(first, last);
+    compact().then(
       () => done(null),
       (error: unknown) => done(asError(error)),
     );
@@ -206,7 +223,7 @@ async function openLevel(path: string, options: LevelDatabaseOptions): Promise<B
 }
 
 function hasFileCalls(level: Level<Buffer, Buffer>): level is Bytes {
-  return 'approximateSize' in level && 'compactRange' in level;
+  return 'approximateSize' in level && 'compactRange' in level && 'getProperty' in level;
 }
 
 function openError(path: string, error: Error): Error {

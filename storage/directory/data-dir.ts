@@ -8,6 +8,7 @@
  *   node-name      the node's name, written by node/node-name. Members are identified by disk id, so a name may change
  *   membership     the cluster that the node joins at its next start, see reset-data-dir.ts. Not part of the data
  *   message-time   message time and wall clock of the same moment, see time-notes.ts
+ *   unfinished-runs  the latest starts without a stop, see unfinished-runs.ts. Not part of the data
  *   reserve        64 MiB that are released when the disk is full
  *   lock/          an empty LevelDB. Its lock excludes a second process before anything is read or changed
  *   messages/      LevelDB: messages of durable queues
@@ -33,6 +34,7 @@ import { type Closable, closeDatabase, lockDataDir } from './data-lock.ts';
 import { DISK_ID_KEY, settleDiskId } from './disk-id.ts';
 import { finishReset } from './reset-data-dir.ts';
 import { DiskSpaceWatch, RESERVE_BYTES } from './space-watch.ts';
+import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
 export const DATA_VERSION = 3;
@@ -116,10 +118,11 @@ async function openLocked(path: string, options: DataDirOptions, opened: Closabl
   const missing = layout.type === 'damaged' ? layout.missing : [];
   if (layout.type === 'damaged') reportMissing(path, layout, policy);
   let version = isNew ? FIRST_DATA_VERSION : await readVersion(path, policy);
-  const raft = await openDatabase(join(path, 'raft'), isNew, RAFT_WRITE_BUFFER_BYTES, options, policy);
+  const raft = await openDatabase(join(path, 'raft'), isNew, RAFT_WRITE_BUFFER_BYTES, true, policy);
   opened.push(raft);
   const hasNoMessages = isNew || missing.includes('messages');
-  const messages = await openDatabase(join(path, 'messages'), hasNoMessages, options.writeBufferBytes, options, policy);
+  const checksAll = policy.acceptDamage || (await isCrashLoop(path, Date.now()));
+  const messages = await openDatabase(join(path, 'messages'), hasNoMessages, options.writeBufferBytes, checksAll, policy);
   opened.push(messages);
   const diskId = await settleDiskId(path, isNew, hasNoMessages, raft, messages, policy);
   const incarnation = await raiseIncarnation(path, isNew, policy);
@@ -133,7 +136,11 @@ async function openLocked(path: string, options: DataDirOptions, opened: Closabl
     version = wanted;
     await writeFileSynced(versionFile, `${version}\n`);
   };
-  const unlock = (): Promise<void> => closeDatabase(opened[0]!);
+  await beginRun(path, Date.now());
+  const unlock = async (): Promise<void> => {
+    await endRun(path);
+    await closeDatabase(opened[0]!);
+  };
   const databases = { messages, raft, messagesSpace, raftSpace };
   return { path, diskId, incarnation, isNew, ...databases, accepted, raiseVersion, unlock };
 }
@@ -170,14 +177,14 @@ async function readVersion(path: string, policy: DamagePolicy): Promise<number> 
 }
 
 /**
- * Opens a database after checking its files. For the metadata, and if damage is accepted, it checks all
- * blocks. If damage is accepted, it also ensures that LevelDB can read everything.
+ * Opens a database after checking its files. If damage is accepted, it also ensures that LevelDB can read everything.
+ * @param checksAll reads every block of every table
  */
 async function openDatabase(
   path: string,
   isNew: boolean,
   writeBufferBytes: number,
-  options: DataDirOptions,
+  checksAll: boolean,
   policy: DamagePolicy,
 ): Promise<LevelDatabase> {
   await mkdir(path, { recursive: true, mode: 0o700 });
@@ -185,7 +192,7 @@ async function openDatabase(
   const levelOptions = { writeBufferBytes, isSmall: isRaft, createIfMissing: isNew };
   const remedy = isRaft ? 'try' : 'accept'; // the start fails later if essential metadata is lost
   const damagedTables: DamagedTable[] = [];
-  const damage = isNew ? [] : await checkLevelFiles(path, isRaft || policy.acceptDamage, damagedTables);
+  const damage = isNew ? [] : await checkLevelFiles(path, checksAll, damagedTables);
   if (damage.length > 0) {
     reportDamage(policy, damage.join('; '), remedy);
     if (!(await restoreCurrent(path))) await mendTables(path, damagedTables);
@@ -193,7 +200,7 @@ async function openDatabase(
   let database: LevelDatabase | null = null;
   try {
     database = await LevelDatabase.open(path, levelOptions);
-    if (options.acceptDamage) await readThrough(database);
+    if (policy.acceptDamage) await readThrough(database);
     for (const { smallest, largest } of damagedTables) await rewriteTable(database, smallest, largest);
     return database;
   } catch (error) {

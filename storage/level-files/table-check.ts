@@ -48,6 +48,7 @@ export async function checkTable(
     return await checkOpenTable(file, path, choice ?? (() => true));
   } catch (error) {
     if (error instanceof RangeError) return `table ${path} is damaged: ${error.message}`;
+    if (error instanceof Error && 'syscall' in error) return `table ${path} can not be read: ${error.message}`;
     throw error;
   } finally {
     await handle.close();

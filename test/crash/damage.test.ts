@@ -11,10 +11,10 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { LevelDatabase } from '../../storage/database/level-database.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
+import { intoTables } from '../support/storage/table-files.ts';
 
 const MESSAGES = 500;
 const RESTORE = /nothing starts without it: put a backup of the whole directory in its place/;
@@ -56,13 +56,6 @@ function flip(path: string, kind: string, where: (bytes: Buffer) => number): voi
     return;
   }
   throw new Error(`no ${kind} file in ${path} to damage`);
-}
-
-/** Moves all data from the write-ahead log into tables, as further writes would. */
-async function intoTables(path: string): Promise<void> {
-  const database = await LevelDatabase.open(path, { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: false });
-  await new Promise<void>((resolve) => database.compact(Buffer.from([0]), Buffer.from([255]), () => resolve()));
-  await new Promise<void>((resolve) => database.close(() => resolve()));
 }
 
 const CASES: readonly {

@@ -1,0 +1,72 @@
+/**
+ * Goal: a table file that becomes unusable while the node runs is named in a message, although LevelDB maps its tables
+ * into memory.
+ *
+ * Method: a queue is filled and moved into tables. The files are damaged under a running node.
+ */
+import assert from 'node:assert/strict';
+import { cpSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { before, type TestContext, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { connect } from '../support/raw-client/connect.ts';
+import { flipText, intoTables, tableWith } from '../support/storage/table-files.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+import { waitFor } from '../support/wait-for.ts';
+
+const MESSAGES = 500;
+/** Longer than the pause between two checks of the sizes of a few tables. */
+const CHECK_PAUSE_MS = 50;
+
+const skip = process.env['WARREN_ORACLE'] === '1' ? 'the files of the original are not ours to damage' : false;
+const original = join(temporaryFolder('tables'), 'data');
+
+before(async () => {
+  if (skip !== false) return;
+  const warren = await WarrenProcess.start({ dataDir: original });
+  const channel = await (await connect(warren.address)).openChannel();
+  await channel.declareQueue({ queue: 'orders', durable: true });
+  await channel.call('confirm.select');
+  for (let i = 1; i <= MESSAGES; i++) {
+    channel.publish({ routingKey: 'orders', properties: { deliveryMode: 2 }, body: Buffer.alloc(1000, `order ${i} `) });
+    if (i % 50 === 0) await channel.expectAcks(i);
+  }
+  assert.equal(await warren.stop(), 0);
+  await intoTables(join(original, 'messages'));
+});
+
+function copyOfData(): string {
+  const dataDir = join(temporaryFolder('tables'), 'data');
+  cpSync(original, dataDir, { recursive: true });
+  return dataDir;
+}
+
+async function start(context: TestContext, dataDir: string): Promise<WarrenProcess> {
+  const warren = await WarrenProcess.start({ dataDir });
+  context.after(() => warren.kill());
+  return warren;
+}
+
+test('a table that is truncated while the node runs is named, and the node ends with exit code 1', { skip }, async (context) => {
+  const dataDir = copyOfData();
+  const warren = await start(context, dataDir);
+  const channel = await (await connect(warren.address)).openChannel();
+  await channel.inspect('orders');
+  const table = tableWith(join(dataDir, 'messages'), 'order 220 ');
+  truncateSync(table, 4096);
+  await delay(CHECK_PAUSE_MS);
+  await assert.rejects(channel.drain('orders'));
+  await waitFor(() => !warren.isRunning);
+  assert.equal(await warren.stop(), 1);
+  await waitFor(() => warren.output.includes('--accept-damage'));
+  assert.ok(warren.output.includes(`table ${table} has 4096 bytes`), warren.output);
+});
+
+test('after three runs without a stop, the start reads all tables and names the damaged one', { skip }, async (context) => {
+  const dataDir = copyOfData();
+  const table = flipText(join(dataDir, 'messages'), 'order 220 ');
+  for (let run = 0; run < 3; run++) await (await start(context, dataDir)).kill();
+  await assert.rejects(start(context, dataDir), /ended with code 1/);
+  await assert.rejects(start(context, dataDir), (error: Error) => error.message.includes(`table ${table} is damaged`));
+});

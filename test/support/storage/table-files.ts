@@ -1,0 +1,31 @@
+/** Prepares and damages the table files of a real LevelDB. */
+import assert from 'node:assert/strict';
+import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { LevelDatabase } from '../../../storage/database/level-database.ts';
+
+/** Moves all data of a closed database from the write-ahead log into tables, as further writes would. */
+export async function intoTables(path: string): Promise<void> {
+  const database = await LevelDatabase.open(path, { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: false });
+  await new Promise<void>((resolve) => database.compact(Buffer.from([0]), Buffer.from([255]), () => resolve()));
+  await new Promise<void>((resolve) => database.close(() => resolve()));
+}
+
+/** Returns the path of the table that contains `text`. */
+export function tableWith(path: string, text: string): string {
+  const tables = readdirSync(path).filter((name) => name.endsWith('.ldb'));
+  const found = tables.find((name) => readFileSync(join(path, name)).includes(text));
+  assert.ok(found !== undefined, `no table of ${path} contains '${text}'`);
+  return join(path, found);
+}
+
+/** Changes one bit of `text` in its table, which may be in use. @returns the path of the table */
+export function flipText(path: string, text: string): string {
+  const table = tableWith(path, text);
+  const bytes = readFileSync(table);
+  const at = bytes.indexOf(text);
+  const file = openSync(table, 'r+');
+  writeSync(file, Buffer.of(bytes[at]! ^ 0x10), 0, 1, at);
+  closeSync(file);
+  return table;
+}
