@@ -117,6 +117,7 @@ async function openIn(
     messages,
     replicas,
     raft,
+    databases: [dataDir.raft, dataDir.messages],
     stalls: new StallWatch([messages.database, raft.database]),
     messageCommits: messages.database,
     tellRaftFaults: (events) => {

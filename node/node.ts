@@ -28,6 +28,7 @@ import { ClockWarning } from './alarms/clock-warning.ts';
 import { MetadataWarnings } from './alarms/metadata-warnings.ts';
 import { NodeAlarms } from './alarms/node-alarms.ts';
 import { warnOfRemoteGuest } from './alarms/remote-guest.ts';
+import { SCRUB_TICK_MS, Scrubber } from './alarms/scrubber.ts';
 import { UserWarnings } from './alarms/user-warnings.ts';
 import { Warnings } from './alarms/warnings.ts';
 import { BootDefinitions } from './boot-definitions.ts';
@@ -176,6 +177,21 @@ export class WarrenNode implements RunningNode {
 
       const alarms = await NodeAlarms.start(options, stores, broker.alarms);
       stopParts.push(() => alarms.stop());
+      const scrubber = await Scrubber.open({
+        dataDir: stores.dataDir,
+        databases: stores.databases,
+        intervalMs: values.scrubIntervalHours * 3_600_000,
+        bytesPerSecond: values.scrubBytesPerSecond,
+        warnings,
+        log,
+        wallMs: () => clock.wallMs(),
+        nameOf: (queueId) => {
+          const queue = [...metadata.view.rows('queues')].find(({ id }) => id === queueId);
+          return queue === undefined ? null : `queue '${queue.name}' in vhost '${queue.vhost}'`;
+        },
+      });
+      stopParts.push(() => scrubber.stop());
+      stopParts.push(referencedTimers.every(SCRUB_TICK_MS, () => void scrubber.tick()));
 
       const access = await openAccess(options, metadata, permissions, broker);
       stopParts.push(() => access.stop());
@@ -245,6 +261,7 @@ export class WarrenNode implements RunningNode {
         broker,
         stores,
         alarms,
+        scrubber,
         warnings,
         frontEnds,
         announcements,
@@ -255,7 +272,7 @@ export class WarrenNode implements RunningNode {
         httpConsumers: () => httpConsumers.load(),
         atStop: (stop) => void stopParts.push(stop),
       });
-      const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers, spans });
+      const metrics = new NodeMetrics({ options, broker, metadata, stores, operations, peers, spans, scrubber });
       stopParts.push(() => metrics.stop());
       const http = await HttpServices.start({
         options,

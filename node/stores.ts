@@ -9,6 +9,7 @@ import type { TurnQueue } from '../proto/base/turn-queue.ts';
 import type { CommitMeters } from '../storage/database/database.ts';
 import { DamageError, type Remedy } from '../storage/database/key-value.ts';
 import { StallWatch } from '../storage/database/stall-watch.ts';
+import type { ScrubbedDatabase } from '../storage/directory/scrub.ts';
 import { NO_TIME_NOTES, type TimeNotes } from '../storage/directory/time-notes.ts';
 import { MemoryMessageStore } from '../storage/messages/memory-message-store.ts';
 import type { MessageStore } from '../storage/messages/message-store.ts';
@@ -54,6 +55,8 @@ export interface NodeStores {
   /** The logs of queues that have a record of their replicas. They are written in the same commits as `messages`. */
   readonly replicas: ReplicaStore;
   readonly raft: RaftStore;
+  /** The databases on disk, for the scrub. */
+  readonly databases: readonly ScrubbedDatabase[];
   /** Detects a disk that does not complete its writes. */
   readonly stalls: StallWatch;
   /** Null if messages are kept in memory only. */
@@ -119,6 +122,7 @@ export function memoryStores(turn: TurnQueue): NodeStores {
     messages,
     replicas: new MemoryReplicaStore(turn, messages),
     raft: new MemoryRaftStore(turn),
+    databases: [],
     stalls: new StallWatch([]),
     messageCommits: null,
     tellRaftFaults: () => {},

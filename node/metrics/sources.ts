@@ -2,6 +2,7 @@
 import type { MetadataDriver } from '../../cluster/drivers/metadata-driver.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
+import type { Scrubber } from '../alarms/scrubber.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { NodeStores } from '../stores.ts';
@@ -12,6 +13,7 @@ export interface MetricSources {
   readonly broker: Broker;
   readonly metadata: MetadataDriver;
   readonly stores: NodeStores;
+  readonly scrubber: Scrubber;
   readonly operations: BrokerOperations;
   /** Null if this node is not in a cluster. */
   readonly peers: ClusterPeers | null;

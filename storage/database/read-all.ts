@@ -22,8 +22,9 @@ export function readSlice(
   kv: Pick<KeyValueDatabase, 'read'>,
   from: Buffer,
   until: Buffer,
+  bytesMax = SLICE_BYTES,
 ): Promise<{ pairs: readonly KeyValue[]; isEnd: boolean }> {
-  const range = { from, until, isReverse: false, isKeysOnly: false, countMax: SLICE_COUNT, bytesMax: SLICE_BYTES };
+  const range = { from, until, isReverse: false, isKeysOnly: false, countMax: SLICE_COUNT, bytesMax };
   return new Promise((resolve, reject) => {
     kv.read(range, (error, pairs, isEnd) => (error === null ? resolve({ pairs, isEnd }) : reject(error)));
   });

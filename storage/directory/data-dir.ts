@@ -9,6 +9,7 @@
  *   membership     the cluster that the node joins at its next start, see reset-data-dir.ts. Not part of the data
  *   message-time   message time and wall clock of the same moment, see time-notes.ts
  *   unfinished-runs  the latest starts without a stop, see unfinished-runs.ts. Not part of the data
+ *   last-scrub     the time from which the next scrub is due, written by node/alarms/scrubber. Not part of the data
  *   reserve        64 MiB that are released when the disk is full
  *   lock/          an empty LevelDB. Its lock excludes a second process before anything is read or changed
  *   messages/      LevelDB: messages of durable queues
@@ -70,8 +71,8 @@ export interface DataDir {
   readonly diskId: string;
   readonly incarnation: number;
   readonly isNew: boolean;
-  readonly messages: KeyValueDatabase;
-  readonly raft: KeyValueDatabase;
+  readonly messages: LevelDatabase;
+  readonly raft: LevelDatabase;
   /** Each database has its own watch, and stops it when it closes. */
   readonly messagesSpace: DiskSpaceWatch;
   readonly raftSpace: DiskSpaceWatch;
@@ -122,7 +123,13 @@ async function openLocked(path: string, options: DataDirOptions, opened: Closabl
   opened.push(raft);
   const hasNoMessages = isNew || missing.includes('messages');
   const checksAll = policy.acceptDamage || (await isCrashLoop(path, Date.now()));
-  const messages = await openDatabase(join(path, 'messages'), hasNoMessages, options.writeBufferBytes, checksAll, policy);
+  const messages = await openDatabase(
+    join(path, 'messages'),
+    hasNoMessages,
+    options.writeBufferBytes,
+    checksAll,
+    policy,
+  );
   opened.push(messages);
   const diskId = await settleDiskId(path, isNew, hasNoMessages, raft, messages, policy);
   const incarnation = await raiseIncarnation(path, isNew, policy);

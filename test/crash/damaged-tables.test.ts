@@ -9,6 +9,7 @@ import { cpSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, type TestContext, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { control } from '../clustered/support/local-cluster.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { flipText, intoTables, tableWith } from '../support/storage/table-files.ts';
@@ -48,7 +49,9 @@ async function start(context: TestContext, dataDir: string): Promise<WarrenProce
   return warren;
 }
 
-test('a table that is truncated while the node runs is named, and the node ends with exit code 1', { skip }, async (context) => {
+test('a table that is truncated while the node runs is named, and the node ends with exit code 1', {
+  skip,
+}, async (context) => {
   const dataDir = copyOfData();
   const warren = await start(context, dataDir);
   const channel = await (await connect(warren.address)).openChannel();
@@ -63,10 +66,30 @@ test('a table that is truncated while the node runs is named, and the node ends 
   assert.ok(warren.output.includes(`table ${table} has 4096 bytes`), warren.output);
 });
 
-test('after three runs without a stop, the start reads all tables and names the damaged one', { skip }, async (context) => {
+test('after three runs without a stop, the start reads all tables and names the damaged one', {
+  skip,
+}, async (context) => {
   const dataDir = copyOfData();
   const table = flipText(join(dataDir, 'messages'), 'order 220 ');
   for (let run = 0; run < 3; run++) await (await start(context, dataDir)).kill();
   await assert.rejects(start(context, dataDir), /ended with code 1/);
   await assert.rejects(start(context, dataDir), (error: Error) => error.message.includes(`table ${table} is damaged`));
+});
+
+test('warrenctl scrub reports a damaged record with its queue, and the node continues with a warning', {
+  skip,
+}, async (context) => {
+  const dataDir = copyOfData();
+  const { ready } = await start(context, dataDir);
+  assert.match(
+    await control(ready, 'scrub'),
+    /^State: idle\nRead: \d{7} bytes\nLast completed: 2.*\nNext: 2.*\n.*: 0\n$/,
+  );
+  flipText(join(dataDir, 'messages'), 'order 220 ');
+  const stderr = /records: 2\n \* table .*\n \* record 6d\w+ of .* is damaged \(queue 'orders' in vhost '\/'\)/;
+  await assert.rejects(control(ready, 'scrub'), { code: 69, stderr });
+  assert.equal(JSON.parse(await control(ready, 'scrub_status', '--formatter', 'json')).damage_count, 2);
+  assert.match(await control(ready, 'status'), /the scrub has found damaged data: table /);
+  const metrics = await (await fetch(`http://127.0.0.1:${ready.ports.prometheus}/metrics`)).text();
+  assert.match(metrics, /^warren_scrub_findings 2$/m);
 });

@@ -24,6 +24,8 @@ export const maintenanceMethods: Readonly<Record<string, AdminMethod>> = {
   AddSigningKey: action(async ({ maintenance }, request) =>
     (await maintenance()).addSigningKey(textOf(request, 'id'), textOf(request, 'pemOrJson')),
   ),
+  StartScrub: change(async ({ maintenance }) => ({ ...(await maintenance()).startScrub() })),
+  ScrubStatus: question(async ({ maintenance }) => ({ ...(await maintenance()).scrubStatus() })),
   CollectGarbage: action(async () => garbageCollector().collectAll()),
   ResetStatistics: change(async ({ statistics }, request) => ({
     names: (await statistics.reset(textOf(request, 'name') || null)).silentNodes,

@@ -1,6 +1,6 @@
 /**
  * Operations that change how this node runs until its broker restarts: alarm limits, signing keys, suspended
- * listeners and maintenance mode.
+ * listeners and maintenance mode. Also starts the scrub.
  *
  * Source: RabbitMQ's guides on alarms and upgrades.
  */
@@ -8,6 +8,7 @@ import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { parseKey } from '../../access/backends/oauth2/static-keys.ts';
 import { diskLimit } from '../../alarms/disk-monitor.ts';
 import { memoryLimits } from '../../alarms/memory-monitor.ts';
+import type { ScrubStatus } from '../../alarms/scrubber.ts';
 import { totalMemoryBytes } from '../../alarms/total-memory.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
 import { byteSize, type ValueType } from '../../config/values.ts';
@@ -44,6 +45,18 @@ export class Maintenance {
     await alarms.disk?.setActive(isOn);
     if (isOn) warnings.clear('disk monitoring');
     else warnings.raise('disk monitoring', 'free disk space is not monitored; run activate_free_disk_space_monitoring');
+  }
+
+  /** Starts a scrub unless one is running. @throws AdminRefusal unavailable */
+  startScrub(): ScrubStatus {
+    const { scrubber, name } = this.parts;
+    if (!scrubber.hasData) throw new AdminRefusal('unavailable', `${name} stores no data on disk`);
+    void scrubber.start();
+    return scrubber.status();
+  }
+
+  scrubStatus(): ScrubStatus {
+    return this.parts.scrubber.status();
   }
 
   /** @throws AdminRefusal invalid */

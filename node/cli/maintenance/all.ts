@@ -2,6 +2,7 @@
 import { clientCommands } from './clients.ts';
 import { deprecatedCommands } from './deprecated.ts';
 import { resourceCommands } from './resources.ts';
+import { scrubCommands } from './scrub.ts';
 import { signingKeyCommands } from './signing-keys.ts';
 import { upgradeCommands } from './upgrade.ts';
 import { vhostCommands } from './vhosts.ts';
@@ -9,6 +10,7 @@ import { vhostCommands } from './vhosts.ts';
 export const maintenanceCommands = [
   ...clientCommands,
   ...resourceCommands,
+  ...scrubCommands,
   ...signingKeyCommands,
   ...upgradeCommands,
   ...vhostCommands,

@@ -3,7 +3,15 @@
  * our own, the others are RabbitMQ's.
  */
 import { scalar } from '../setting.ts';
-import { boolean, filledText, nodeName, secret } from '../values.ts';
+import { boolean, byteSize, filledText, integer, nodeName, secret, type ValueType } from '../values.ts';
+
+const scrubRate: ValueType<number> = {
+  expected: 'a size of at least 64KiB, such as 8MiB',
+  parse: (value) => {
+    const bytes = byteSize.parse(value);
+    return bytes !== null && bytes >= 64 * 1024 ? bytes : null;
+  },
+};
 
 export const nodeSettings = {
   nodeName: scalar({
@@ -49,6 +57,20 @@ export const nodeSettings = {
     default: false,
     flag: '--accept-damage',
     doc: 'Starts although persistent data is damaged or missing, and drops what is lost. Use it for a single start, by hand. See [durability.md](durability.md).',
+  }),
+  scrubIntervalHours: scalar({
+    key: 'warren.scrub.interval',
+    type: integer(0, 8760),
+    default: 168,
+    unit: 'hours',
+    doc: 'Time between two [checks of all stored data](durability.md#scrub). With 0, only `warrenctl scrub` starts one.',
+  }),
+  scrubBytesPerSecond: scalar({
+    key: 'warren.scrub.rate',
+    type: scrubRate,
+    default: 8 * 1024 * 1024,
+    defaultText: '8MiB',
+    doc: 'Maximum amount of data that a scrub reads per second.',
   }),
   secondaryCookie: scalar({
     key: 'warren.secondary_cookie',

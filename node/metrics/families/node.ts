@@ -81,9 +81,10 @@ export function limitMetrics({ status }: NodeReading): Metric[] {
   ];
 }
 
-export function storeMetrics({ stores }: NodeReading): Metric[] {
+export function storeMetrics({ stores, scrubber }: NodeReading): Metric[] {
   if (stores.messageCommits === null) return [];
   const { commits, syncedCommits, bytesWritten, commitBytes, commitMs } = stores.messageCommits;
+  const { isRunning, completedAtMs, damageCount } = scrubber.status();
   return [
     counter('rabbitmq_io_write_ops_total', 'Group commits of the message store', commits),
     counter('rabbitmq_io_write_bytes_total', 'Bytes in group commits', bytesWritten),
@@ -92,6 +93,9 @@ export function storeMetrics({ stores }: NodeReading): Metric[] {
     histogram('warren_commit_size_bytes', 'Size of a group commit', bucketSamples(commitBytes, 'bytes')),
     histogram('warren_commit_duration_seconds', 'Time to write and sync a group commit', bucketSamples(commitMs, 'ms')),
     gauge('warren_unwritten_bytes', 'Message data that waits for the disk', stores.messages.unwrittenBytes),
+    gauge('warren_scrub_running', '1 while a scrub checks the stored data', Number(isRunning)),
+    gauge('warren_scrub_completed_timestamp_seconds', 'End of the last complete scrub', Math.floor(completedAtMs / 1000)),
+    gauge('warren_scrub_findings', 'Damaged files and records that the scrub has found', damageCount),
   ];
 }
 
