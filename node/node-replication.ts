@@ -81,6 +81,7 @@ export class NodeReplication {
       if (++ticks % WARNING_TICKS !== 0) return;
       const vacant = this.driver.promotions.late(options.clock.monotonicMs());
       replicaWarnings.show(vacant, this.driver.disputes.list());
+      replicaWarnings.showDamaged(this.driver.damaged.list().map(({ queue }) => queue));
       replicaWarnings.showBlocked(this.driver.blockedJoins.list(options.clock.monotonicMs()));
     }, REPLICATION_TICK_MS);
     this.stopTicks = () => clearInterval(timer);

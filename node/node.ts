@@ -189,6 +189,7 @@ export class WarrenNode implements RunningNode {
           const queue = [...metadata.view.rows('queues')].find(({ id }) => id === queueId);
           return queue === undefined ? null : `queue '${queue.name}' in vhost '${queue.vhost}'`;
         },
+        repair: (queueId, text) => peers?.replicas.repair(queueId, text),
       });
       stopParts.push(() => scrubber.stop());
       stopParts.push(referencedTimers.every(SCRUB_TICK_MS, () => void scrubber.tick()));

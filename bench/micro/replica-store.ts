@@ -39,6 +39,10 @@ abstract class Writer implements QueueLogListener {
   }
 
   onRead(): void {}
+  onDamaged(): boolean {
+    return false;
+  }
+  onReadFailed(): void {}
   onPaged(): void {}
   handedOutBelow(): number {
     return 0;

@@ -5,7 +5,7 @@
  * and assignment of each replica that it adds. If the state has changed since then, the command is refused,
  * and the sender decides again.
  *
- * Source: replication rules 10 to 15, 37, 38, 42.
+ * Source: replication rules 10 to 15, 37, 38, 42, 44.
  */
 import type { Removal } from './apply-removal.ts';
 import type {
@@ -14,6 +14,7 @@ import type {
   MoveLeader,
   PromoteReplica,
   ReplicationCommand,
+  ReportDamage,
   SetReplicas,
 } from './commands.ts';
 import { type QueueReplication, type ReplicaDefinition, rowKey } from './definitions.ts';
@@ -27,7 +28,7 @@ import {
   put,
   type ReplicatedDefinition,
 } from './election.ts';
-import { hasFeature } from './features.ts';
+import { hasFeature, type Tables } from './features.ts';
 import type { MetadataState } from './state.ts';
 
 /** Identifies a queue in a command. */
@@ -47,6 +48,8 @@ export function changeRecord(state: MetadataState, command: ReplicationCommand):
       return moveLeader(state, command);
     case 'promote-replica':
       return promoteReplica(state, command);
+    case 'report-damage':
+      return reportDamage(state, command);
     default:
       return refused(`'${(command as { type: string }).type}' is no change of a queue's record`);
   }
@@ -183,6 +186,37 @@ function promoteReplica(state: MetadataState, command: PromoteReplica): CommandR
     : { ...queue.replication, inSync: [to], marked: [] };
   install(state, { ...queue, replication }, to);
   return { type: 'ok' };
+}
+
+/**
+ * Takes a replica with damaged records out of the in-sync set. If the set would become too small, the replica stays and
+ * is marked. The new epoch ends the leader's session with it, in which it counts as complete (rule 44).
+ */
+function reportDamage(state: MetadataState, command: ReportDamage): CommandReply {
+  const queue = find(state, command.queue);
+  if (queue === null) return gone(command.queue);
+  const stale = staleReason(queue, command.epoch, command.version);
+  if (stale !== null) return refused(stale);
+  const { nodeId } = command;
+  const { replication } = queue;
+  const leader = queue.leader === nodeId ? electLeader(state, queue, nodeId) : queue.leader;
+  if (leader === null || !canLeadInstead(state, queue, nodeId)) {
+    return refused(`${queueText(command.queue)}: no other replica is complete`);
+  }
+  const others = replication.inSync.filter((member) => member !== nodeId);
+  const marked = replication.marked.filter((member) => member !== nodeId);
+  const mayLeave = belowFloor(state, replication, others, replication.minInSync) === null;
+  const changes = mayLeave ? { inSync: others, marked } : { marked: [...marked, nodeId] };
+  install(state, { ...queue, replication: { ...replication, ...changes } }, leader);
+  return { type: 'ok' };
+}
+
+/** Returns whether a complete replica on another live node leads the queue, or can take over from `nodeId`. */
+export function canLeadInstead(tables: Tables, { leader, replication }: ReplicatedDefinition, nodeId: string): boolean {
+  return (leader === nodeId ? replication.inSync : [leader]).some((member) => {
+    const node = tables.get('nodes', member);
+    return member !== nodeId && node !== null && node.isUp !== false && !replication.marked.includes(member);
+  });
 }
 
 /**

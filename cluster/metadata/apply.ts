@@ -186,6 +186,7 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
     case 'set-replicas':
     case 'move-leader':
     case 'promote-replica':
+    case 'report-damage':
       return changeRecord(state, command);
     case 'declare-binding':
       return declareBinding(state, command.binding, index);

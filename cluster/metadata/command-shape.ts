@@ -216,6 +216,7 @@ const COMMANDS: ReadonlyMap<string, Readonly<Record<string, Kind>>> = new Map<st
     'promote-replica',
     { queue: QUEUE_REF, epoch: 'int', version: 'int', to: 'text', incarnation: 'int', uncompared: 'texts?' },
   ],
+  ['report-damage', { queue: QUEUE_REF, epoch: 'int', version: 'int', nodeId: 'text' }],
   ['delete-queue', { vhost: 'text', name: 'text', id: 'int|null' }],
   ['end-connection', { nodeId: 'text', connectionId: 'text' }],
   ['declare-binding', { binding: BINDING }],

@@ -97,7 +97,16 @@ export interface PromoteReplica {
   readonly uncompared?: readonly string[];
 }
 
-export type ReplicationCommand = AlterInSync | SetReplicas | MoveLeader | PromoteReplica;
+/** Sent by a node whose replica has damaged records. Begins an epoch in which it cannot be elected (rule 44). */
+export interface ReportDamage {
+  readonly type: 'report-damage';
+  readonly queue: QueueRef;
+  readonly epoch: number;
+  readonly version: number;
+  readonly nodeId: string;
+}
+
+export type ReplicationCommand = AlterInSync | SetReplicas | MoveLeader | PromoteReplica | ReportDamage;
 
 export type Command =
   | ReplicationCommand

@@ -29,6 +29,7 @@ const FEATURES = {
   random_exchange: { level: 2, description: 'Exchange type x-random' },
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },
   remote_peek: { level: 2, description: 'Peek, copy and move for queues that another node leads' },
+  repaired_replicas: { level: 3, description: 'A replica with damaged records fetches them from another one' },
   revived_nodes: { level: 3, description: 'A drained node can lead queues again without a restart' },
   shared_publishes: { level: 3, description: 'A message for several queues of another node is sent to it once' },
   web_sessions: { level: 3, description: 'A login to the web UI is valid on every node' },
@@ -43,7 +44,7 @@ export const FIRST_FEATURE_LEVEL = 1;
 export const FEATURE_LEVEL = Math.max(...Object.values(FEATURES).map(({ level }) => level));
 
 /** The part of the metadata that this module reads. `MetadataState` and `MetadataView` implement it. */
-interface Tables {
+export interface Tables {
   get<T extends TableName>(table: T, key: string): MetadataTables[T] | null;
 }
 

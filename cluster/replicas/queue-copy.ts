@@ -16,6 +16,7 @@ import { LeaderLog } from '../replication/leader-log.ts';
 import type { LeaderOptions, LeaderOutput } from '../replication/leader-output.ts';
 import type { Replica } from '../replication/replica.ts';
 import type { QueueRole } from '../replication/role.ts';
+import type { DamagedCopies } from './damaged-copies.ts';
 import type { Disputes } from './disputes.ts';
 import { Gathering } from './gathering.ts';
 import type { CommitListener, LeadershipListener } from './leaderships.ts';
@@ -27,6 +28,7 @@ export interface CopyHost {
   readonly leaderOptions: LeaderOptions;
   readonly listener: LeadershipListener;
   readonly disputes: Disputes;
+  readonly damaged: DamagedCopies;
   nowMs(): number;
   roleOf(copy: QueueCopy): QueueRole;
   /** Returns whether that node can take over a leadership: there is a link to it, and it is not about to stop. */
@@ -78,6 +80,7 @@ export class QueueCopy implements LeaderOutput {
     this.queue = queue;
     this.assignment = assignment;
     this.changedAt = changedAt;
+    replica.onDamaged = (text) => host.damaged.add(this, text);
   }
 
   get name(): string {
@@ -134,6 +137,7 @@ export class QueueCopy implements LeaderOutput {
       onLoss: (cut, watermark) => host.warn(lossText(this.name, cut, watermark)),
       onDispute: () => host.disputes.add(this),
     });
+    host.damaged.onFollowing(this);
     host.wantJoin(this, false);
   }
 

@@ -314,6 +314,10 @@ export class LeaderLog implements ReplicaOwner {
     this.reads.onRead(first, last, entries);
   }
 
+  onReadFailed(): void {
+    this.reads.onReadFailed();
+  }
+
   onLinkDown(nodeId: string): void {
     this.followers.forget(nodeId);
     this.deferredJoins.delete(nodeId);

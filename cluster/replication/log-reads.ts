@@ -50,6 +50,12 @@ export class LogReads implements LogReader {
     request?.reader.onRead(first, last, entries);
   }
 
+  /** Drops a request that has found damage. Its reader is not called: the repair begins another epoch (rule 44). */
+  onReadFailed(): void {
+    this.running = null;
+    this.next();
+  }
+
   /** Drops all requests. No reader is called any more. */
   stop(): void {
     this.waiting.clear();

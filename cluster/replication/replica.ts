@@ -10,11 +10,11 @@
  * Missing messages:
  *
  *   holes    transient messages that this node lost in a restart, or never got because its leader had lost them
- *            (rules 30, 31)
+ *            (rules 30, 31), and messages of damaged records (rule 45)
  *   wanted   messages that a diff sync has not fetched yet (rule 25)
  */
 import { invariant } from '../../proto/base/invariant.ts';
-import type { PositionSet } from '../../proto/base/position-set.ts';
+import { PositionSet } from '../../proto/base/position-set.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import {
   type EpochStart,
@@ -25,6 +25,7 @@ import {
 } from '../../proto/entry/operation.ts';
 import type {
   DeliveryCount,
+  DropRequest,
   ReplicaEntry,
   ReplicaLog,
   ReplicaLogListener,
@@ -46,6 +47,7 @@ export interface ReplicaOwner {
   readonly isAlone: boolean;
   onStored(position: number): void;
   onRead(first: number, last: number, entries: readonly StoredEntry[]): void;
+  onReadFailed(): void;
 }
 
 /** A leader's answer to a join that starts a diff sync (rule 24). */
@@ -78,6 +80,8 @@ export class Replica implements ReplicaLogListener {
   /** Position up to which every persistent operation is synced here (rule 5). */
   stored = UNKNOWN;
   owner: ReplicaOwner | null = null;
+  /** Begins a repair and returns true, if that is possible. */
+  onDamaged: (text: string) => boolean = () => false;
   /** True while the store reads, possibly for a former role. */
   isReading = false;
   /** Settles, purges and requeues that have not taken effect. */
@@ -339,5 +343,28 @@ export class Replica implements ReplicaLogListener {
   onRead(first: number, last: number, entries: readonly StoredEntry[]): void {
     this.isReading = false;
     this.owner?.onRead(first, last, entries);
+  }
+
+  onReadFailed(): void {
+    this.isReading = false;
+    this.owner?.onReadFailed();
+  }
+
+  /**
+   * Deletes the damaged records. Their messages become holes. The open sync shows in joins and reports that this
+   * replica is incomplete (rule 45).
+   */
+  dropDamaged(request: DropRequest): void {
+    this.log.dropDamaged?.({
+      isWanted: () => request.isWanted(),
+      onDropped: (lost) => {
+        for (let i = 0; i < lost.rangeCount; i++) this.holes.add(lost.first(i), lost.last(i));
+        if (!lost.isEmpty) {
+          this.wanted ??= new PositionSet();
+          this.stored = UNKNOWN;
+        }
+        request.onDropped(lost);
+      },
+    });
   }
 }

@@ -20,6 +20,8 @@ export interface ReplicaControl extends ReplicaStatusSource {
   rebalance(isMeant: (queue: QueueDefinition) => boolean, done: () => void): void;
   readonly disputes: DisputeControl;
   moveLeaders(moves: readonly PlannedMove[]): void;
+  repair(queueId: number, text: string): void;
+  readonly damaged: { readonly repairCount: number };
 }
 
 /** Replicas on this node with messages that their leaders lack. */

@@ -1,7 +1,7 @@
 /**
- * Raises up to three warnings about replicas that need an operator, updated once a second. One names queues that have
+ * Raises up to four warnings about replicas that need an operator, updated once a second. One names queues that have
  * no leader because too few logs can be compared. The second names replicas on this node with confirmed messages that
- * their leaders lack. The third names queues that new replicas cannot join.
+ * their leaders lack. The third names queues that new replicas cannot join, and the fourth replicas with damaged records.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
@@ -26,6 +26,10 @@ export class ReplicaWarnings {
 
   showBlocked(queues: readonly QueueDefinition[]): void {
     this.put('replicas that cannot join', queues.length === 0 ? null : blockedText(queues));
+  }
+
+  showDamaged(queues: readonly QueueDefinition[]): void {
+    this.put('damaged replicas', queues.length === 0 ? null : damagedText(queues));
   }
 
   private put(name: string, text: string | null): void {
@@ -57,6 +61,11 @@ function disputeText(disputes: readonly Dispute[]): string {
 function blockedText(queues: readonly QueueDefinition[]): string {
   const why = 'messages above 64 KiB from before the cluster remain, or the search for them is still running';
   return `new replicas cannot join ${namesOf(queues)}: ${why}; consume these messages, or use move_messages`;
+}
+
+function damagedText(queues: readonly QueueDefinition[]): string {
+  const remedy = 'they are repaired when another replica is in sync; if none can be, restart with --accept-damage';
+  return `this node has damaged records of ${namesOf(queues)}: ${remedy}`;
 }
 
 function namesOf(queues: readonly QueueDefinition[]): string {

@@ -31,6 +31,8 @@ export interface ScrubberParts {
   wallMs(): number;
   /** Returns the queue's name for messages, or null if it does not exist. */
   nameOf(queueId: number): string | null;
+  /** Repairs a damaged record from another replica of its queue, if there is one. */
+  repair(queueId: number, text: string): void;
 }
 
 export interface ScrubStatus {
@@ -169,6 +171,7 @@ export class Scrubber {
   private add(finding: Finding): void {
     const { log, nameOf } = this.parts;
     const { queueId } = finding;
+    if (queueId !== null) this.parts.repair(queueId, finding.text);
     if (this.findings.length >= FINDINGS_MAX) {
       this.unlistedCount++;
       return;
@@ -184,7 +187,8 @@ export class Scrubber {
     const { warnings } = this.parts;
     const [first] = this.findings;
     if (first === undefined && this.unlistedCount === 0) warnings.clear(WARNING);
-    else warnings.raise(WARNING, `the scrub has found damaged data: ${first?.text ?? 'run it again'}; see scrub_status`);
+    else
+      warnings.raise(WARNING, `the scrub has found damaged data: ${first?.text ?? 'run it again'}; see scrub_status`);
   }
 
   private async save(): Promise<void> {

@@ -21,11 +21,13 @@ import type { RangePages } from '../messages/range-pages.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
 import { newChain, type ReplicaChain } from './replica-chain.ts';
 import { ReplicaReadQueue } from './replica-read-queue.ts';
+import { versionOf } from './replica-reads.ts';
 import { putHead, putRemoved } from './replica-rows.ts';
 import type { ReplicaStart } from './replica-start.ts';
 import { writeState } from './replica-state.ts';
 import type {
   DeliveryCount,
+  DropRequest,
   RecoveredReplica,
   ReplicaLane,
   ReplicaLog,
@@ -110,7 +112,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     this.tables = new ReplicaTables(queueId, start.lossy, start.wanted, counts, operations, publisherIds);
     this.reads = new ReplicaReadQueue(store, queueId, this.chains, this.tables, listener);
     this.isOnDisk = start.isOnDisk;
-    this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, (isSyncDue) => this.changed(isSyncDue));
+    this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, (isSyncDue) => this.changed(isSyncDue), listener);
     this.isStateChanged = start.isAdopted;
     this.isSyncDue = start.isAdopted;
     this.changed(); // reports what is stored
@@ -304,6 +306,21 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     this.changed(true);
   }
 
+  dropDamaged(request: DropRequest): void {
+    this.upkeep.dropDamaged({
+      isWanted: () => request.isWanted(),
+      onDropped: (lost) => {
+        if (!lost.isEmpty) {
+          this.lossy.addAll(lost);
+          this.isSyncing = true;
+          this.syncPosition = Math.max(this.syncPosition, this.watermark, 0);
+        }
+        this.changed(true);
+        request.onDropped(lost);
+      },
+    });
+  }
+
   isLive(position: number): boolean {
     for (const chain of this.chains) if (chain.isLive(position)) return true;
     return this.lossy.has(position) || this.wanted.has(position);
@@ -367,6 +384,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     this.isAnswering = !this.isSyncing;
     this.runningStored = this.last;
     this.isOnDisk = true;
+    this.upkeep.damagedKeys?.writeInto(batch);
     this.writeChains(batch);
     this.tables.writeRows(batch, isSync);
     const { last, watermark, history } = this;
@@ -412,6 +430,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     const isWritten = this.runningChanges > this.writtenChanges;
     this.writtenChanges = this.runningChanges;
     if (isWritten && this.isAnswering) this.listener.onStored(this.runningStored);
+    this.upkeep.damagedKeys?.compact();
     this.reads.resume(this.writtenChanges);
     this.upkeep.next();
   }
@@ -423,7 +442,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   }
 
   read(first: number, last: number, bytesMax: number, lane: number | null): void {
-    this.reads.add({ first, last, bytesMax, lane, change: this.changes });
+    const version = versionOf(this.chains);
+    this.reads.add({ first, last, bytesMax, lane, logLast: this.last, version, change: this.changes });
     if (this.changes > this.writtenChanges) this.store.database.markDirty(this);
     else this.store.defer({ step: () => this.reads.resume(this.writtenChanges) });
   }

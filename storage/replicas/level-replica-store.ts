@@ -15,7 +15,13 @@ import type { ReplicaLogListener, ReplicaStore } from './replica-store.ts';
 
 /** Number of replicas whose records are read at the same time. */
 const LOOKS_MAX = 16;
-const NOBODY: ReplicaLogListener = { onWriting() {}, onStored() {}, onRead() {} };
+const NOBODY: ReplicaLogListener = {
+  onWriting() {},
+  onStored() {},
+  onRead() {},
+  onDamaged: () => false,
+  onReadFailed() {},
+};
 
 /** Maximum delay before a new watermark is written. Without this write, an idle queue would not free its disk space. */
 export const WRITE_DELAY_MS = 100;

@@ -302,6 +302,43 @@ export class ReplicaChain {
     this.isChanged = true;
   }
 
+  /** Forgets the records that were read for the next commit. */
+  dropWindows(): void {
+    this.windows = [];
+    this.collecting = null;
+    this.windowsCutAt = Infinity;
+  }
+
+  /** Whether `bodyBytes` includes the entry that a record on disk has at this position. Needs `forgetAll` first. */
+  countsStored(position: number): boolean {
+    if (position > this.cutAt) return !this.gone.has(position);
+    return this.uncollected.has(position) || (this.isLive(position) && !this.isUnwritten(position));
+  }
+
+  private isUnwritten(position: number): boolean {
+    return [this.pending, this.inserts].some((entries) => entries[firstAt(entries, position)]?.position === position);
+  }
+
+  /**
+   * Removes the live messages that are neither in an intact record nor waiting to be written, and returns them.
+   * @param storedBytes size of the bodies in intact records that `countsStored` accepts
+   */
+  dropMissing(found: PositionSet, storedBytes: number): PositionSet {
+    const missing = PositionSet.of(this.settled.gaps(0, this.last));
+    for (let i = 0; i < found.rangeCount; i++) missing.remove(found.first(i), found.last(i));
+    this.bodyBytes = storedBytes;
+    for (const { position, bodyBytes } of [...this.pending, ...this.inserts]) {
+      missing.remove(position, position);
+      this.bodyBytes += bodyBytes;
+    }
+    this.settled.addAll(missing);
+    this.count -= missing.size;
+    this.dropWindows();
+    this.version++;
+    this.isChanged = true;
+    return missing;
+  }
+
   /** Whether records must be read before the next commit. */
   get needsWindows(): boolean {
     return this.cutAt < Infinity || this.inserts.length > 0;

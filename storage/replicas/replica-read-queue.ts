@@ -5,6 +5,7 @@
 import { GAP_AT } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { ReplicaChain } from './replica-chain.ts';
+import { DamagedRecord } from './replica-damage.ts';
 import { type FoundEntry, type ReplicaRead, readLive } from './replica-reads.ts';
 import type { ReplicaLogListener, StoredEntry } from './replica-store.ts';
 import type { ReplicaTables } from './replica-tables.ts';
@@ -65,8 +66,21 @@ export class ReplicaReadQueue {
         if (!this.isStopped) this.listener.onRead(read.first, last, this.answerOf(found, last));
         this.startRead();
       },
-      (error: unknown) => this.store.fault(this.queueId, error),
+      (error: unknown) => this.onFailed(error),
     );
+  }
+
+  private onFailed(error: unknown): void {
+    const isDamage = error instanceof DamagedRecord;
+    if (isDamage && this.isStopped) return; // the records are being deleted
+    if (!isDamage || !this.listener.onDamaged(error.message)) {
+      this.store.fault(this.queueId, error);
+      return;
+    }
+    this.isReadUnderWay = false;
+    this.reads.shift();
+    this.listener.onReadFailed();
+    this.startRead();
   }
 
   private answerOf(found: readonly FoundEntry[], until: number): StoredEntry[] {

@@ -2,7 +2,7 @@
  * Reads records of a replica's log: those that the next commit has to change, and the messages that are
  * requested.
  *
- * Results arrive from the event loop. Every record is checked.
+ * Results arrive from the event loop. Every record that is used is checked, and a missing message is noticed.
  */
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import { NO_PARTS } from '../../proto/entry/message.ts';
@@ -13,6 +13,7 @@ import { firstKey, lastKey, readAll } from '../database/read-all.ts';
 import { partCount } from '../messages/body-parts.ts';
 import { entryOf } from '../messages/chain-entry.ts';
 import { type ReplicaChain, windowOf } from './replica-chain.ts';
+import { DamagedRecord } from './replica-damage.ts';
 
 type Reads = Pick<KeyValueDatabase, 'read'>;
 
@@ -24,20 +25,23 @@ function readRecords(
   range: Omit<KeyRange, 'isKeysOnly'>,
 ): Promise<{ pairs: readonly KeyValue[]; isEnd: boolean }> {
   return new Promise((resolve, reject) => {
-    db.read({ ...range, isKeysOnly: false }, (error, pairs, isEnd) => {
-      if (error !== null) return reject(error);
-      const damaged = pairs.find(({ key, value }) => !isSealed(key, value));
-      if (damaged !== undefined) return reject(new DamageError(`record ${damaged.key.toString('hex')} is damaged`));
-      resolve({ pairs, isEnd });
-    });
+    db.read({ ...range, isKeysOnly: false }, (error, pairs, isEnd) =>
+      error === null ? resolve({ pairs, isEnd }) : reject(error),
+    );
   });
+}
+
+/** @throws DamagedRecord */
+function intact(pair: KeyValue): KeyValue {
+  if (!isSealed(pair.key, pair.value)) throw new DamagedRecord(`record ${pair.key.toString('hex')} is damaged`);
+  return pair;
 }
 
 /** Returns the last record that begins at or before `position`. */
 async function recordBelow(db: Reads, chain: ReplicaChain, position: number): Promise<KeyValue | null> {
   const [from, until] = [chain.records.key(0), chain.records.key(position + 1)];
   const { pairs } = await readRecords(db, { from, until, isReverse: true, countMax: 1, bytesMax: 1 });
-  return pairs[0] ?? null;
+  return pairs[0] === undefined ? null : intact(pairs[0]);
 }
 
 /**
@@ -58,7 +62,7 @@ async function eachRecord(
   for (;;) {
     const range = { from, until: records.end(), isReverse: false, countMax: SLICE_RECORDS, bytesMax };
     const { pairs, isEnd } = await readRecords(db, range);
-    for (const pair of pairs) if (!take(pair)) return false;
+    for (const pair of pairs) if (!take(intact(pair))) return false;
     if (isEnd) return true;
     from = records.key(records.position(pairs.at(-1)!.key) + 1);
   }
@@ -118,6 +122,9 @@ export interface ReplicaRead {
   /** Approximate limit. */
   readonly bytesMax: number;
   readonly lane: number | null;
+  /** The end of the log and `versionOf` its chains when the read was requested. Those messages are on disk. */
+  readonly logLast: number;
+  readonly version: number;
 }
 
 export interface FoundEntry {
@@ -144,7 +151,12 @@ export async function readLive(
     const found: FoundEntry[] = [];
     let { last } = read;
     for (const chain of chains) {
-      if (read.lane === null || chain.lane === read.lane) last = await gather(db, chain, read, last, found);
+      if (read.lane !== null && chain.lane !== read.lane) continue;
+      const { until, missing } = await gather(db, chain, read, last, found);
+      last = until;
+      if (missing >= 0 && read.version === versionOf(chains)) {
+        throw new DamagedRecord(`the record with position ${missing} of lane ${chain.lane} is gone`);
+      }
     }
     for (const one of found) if (one.chain.ownParts.has(one.position)) await addTail(db, one);
     if (version === versionOf(chains)) return { last, found };
@@ -162,29 +174,39 @@ async function addTail(db: Reads, found: FoundEntry): Promise<void> {
   } // it was settled meanwhile
 }
 
-function versionOf(chains: readonly ReplicaChain[]): number {
+export function versionOf(chains: readonly ReplicaChain[]): number {
   let version = chains.length;
   for (const chain of chains) version += chain.version;
   return version;
 }
 
-/** @returns the position up to which the result is complete */
+/** @returns the position up to which the result is complete, and the first live message without a record, or -1 */
 async function gather(
   db: Reads,
   chain: ReplicaChain,
-  { first, bytesMax }: ReplicaRead,
+  { first, bytesMax, logLast }: ReplicaRead,
   last: number,
   found: FoundEntry[],
-): Promise<number> {
+): Promise<{ until: number; missing: number }> {
   let bytes = 0;
   let known = first - 1;
   let until = last;
+  let missing = -1;
+  /** Notes that no record has the positions after `known` and up to `end`. */
+  const skipTo = (end: number): void => {
+    if (missing >= 0 || !chain.isSurveyed) return;
+    const absentLast = Math.min(end, logLast, chain.last);
+    const settledFrom = chain.settled.startOf(absentLast);
+    if (absentLast <= known || (settledFrom >= 0 && settledFrom <= known + 1)) return;
+    missing = chain.settled.gaps(known + 1, absentLast)[0]!;
+  };
   await eachRecord(db, chain, first, Math.min(bytesMax, SLICE_BYTES), (pair) => {
     const reader = new RecordReader(pair.value);
     while (reader.next()) {
       const { position } = reader;
       if (position > last) return false;
       if (position <= known) continue;
+      if (position > known + 1) skipTo(position - 1);
       known = position;
       if (!chain.isLive(position)) continue;
       if (bytes > bytesMax) {
@@ -200,7 +222,8 @@ async function gather(
       }
       found.push({ position, chain, entry, bodyBytes, tail: NO_PARTS });
     }
-    return true;
+    return known < last;
   });
-  return until;
+  skipTo(until);
+  return { until, missing };
 }

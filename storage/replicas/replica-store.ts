@@ -104,6 +104,21 @@ export interface ReplicaLogListener {
    * `last` may be lower than requested. All other messages in this range are gone, or are holes.
    */
   onRead(first: number, last: number, entries: readonly StoredEntry[]): void;
+  /**
+   * Called when a record is damaged or missing. Changes that need this record are not written until `dropDamaged`.
+   * @returns false if the replica cannot be repaired. The store then fails
+   */
+  onDamaged(text: string): boolean;
+  /** Replaces the answer to a `read` that has found damage. Later reads are answered. */
+  onReadFailed(): void;
+}
+
+/** A request to delete the damaged records of a log (rule 45). */
+export interface DropRequest {
+  /** Asked when all records were read. It must return false if the log was changed since the request. */
+  isWanted(): boolean;
+  /** @param lost the live messages that were in these records. They are holes, and a sync is open if there are any */
+  onDropped(lost: PositionSet): void;
 }
 
 export interface ReplicaLog {
@@ -189,6 +204,8 @@ export interface ReplicaLog {
    * @param lane null: all lanes
    */
   read(first: number, last: number, bytesMax: number, lane: number | null): void;
+  /** Reads the whole log, and deletes its damaged records. Replaces an earlier request. Absent in stores in memory. */
+  dropDamaged?(request: DropRequest): void;
   /**
    * Removes the replica. No call may follow. Its rows are deleted in slices. The queue may get a new replica
    * here immediately. It is empty, and nothing of it is stored before the old rows are deleted.

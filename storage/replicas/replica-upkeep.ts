@@ -1,13 +1,16 @@
 /**
  * The background work of a replica's log. It reads records that the next commit must change, collects settled messages,
- * passes settled ranges to the sweeper, and surveys adopted records. Only one read runs at a time, and a commit follows
- * each read.
+ * passes settled ranges to the sweeper, surveys adopted records, and looks for damaged ones. Only one read runs at a
+ * time, and a commit follows each read.
  */
 import { LazySet } from '../../proto/base/lazy-map.ts';
+import { PositionSet } from '../../proto/base/position-set.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { PositionRange } from '../messages/queue-record.ts';
 import type { ReplicaChain } from './replica-chain.ts';
+import { type ChainScan, DamagedKeys, DamagedRecord, scanChains } from './replica-damage.ts';
 import { readCollectable, readWindows } from './replica-reads.ts';
+import type { DropRequest, ReplicaLogListener } from './replica-store.ts';
 import { ReplicaSurvey } from './replica-survey.ts';
 
 /** Settled messages are collected when there are at least this many. */
@@ -28,13 +31,21 @@ export class ReplicaUpkeep {
   /** Whether the next commit waits for the current read. */
   isBlocking = false;
   private isStopped = false;
+  private readonly listener: Pick<ReplicaLogListener, 'onDamaged'>;
+  /** True after a read has found damage. It is not repeated until the damaged records are deleted. */
+  private isHalted = false;
+  private dropRequest: DropRequest | null = null;
+  /** Null until damaged records were found. */
+  damagedKeys: DamagedKeys | null = null;
 
   constructor(
     store: LogStore,
     queueId: number,
     chains: readonly ReplicaChain[],
     changed: (isSyncDue: boolean) => void,
+    listener: Pick<ReplicaLogListener, 'onDamaged'>,
   ) {
+    this.listener = listener;
     this.store = store;
     this.queueId = queueId;
     this.chains = chains;
@@ -70,6 +81,8 @@ export class ReplicaUpkeep {
   next(): void {
     if (this.isReading || this.isStopped) return;
     for (const chain of this.chains) if (chain.sweeps.length > 0) this.sweep(chain);
+    if (this.dropRequest !== null) this.scan(this.dropRequest);
+    if (this.isReading || this.isHalted) return;
     const blocking = this.chains.find((chain) => !chain.isReady);
     const chain = blocking ?? this.chains.find((one) => this.isCollectable(one));
     if (chain === undefined) {
@@ -84,14 +97,59 @@ export class ReplicaUpkeep {
     this.isReading = true;
     this.isBlocking = blocking !== undefined;
     const read = blocking === undefined ? readCollectable : readWindows;
-    read(this.store.database, chain).then(
-      () => {
-        this.isReading = false;
-        this.isBlocking = false;
-        this.hasChanged(false);
+    read(this.damagedKeys ?? this.store.database, chain).then(
+      () => this.endRead(),
+      (error: unknown) => this.onFailed(chain, error),
+    );
+  }
+
+  private endRead(): void {
+    this.isReading = false;
+    this.isBlocking = false;
+    this.hasChanged(false);
+  }
+
+  private onFailed(chain: ReplicaChain, error: unknown): void {
+    if (!(error instanceof DamagedRecord && (this.isStopped || this.listener.onDamaged(error.message)))) {
+      this.store.fault(this.queueId, error);
+      return;
+    }
+    chain.dropWindows();
+    this.isHalted = true;
+    this.endRead();
+  }
+
+  dropDamaged(request: DropRequest): void {
+    this.dropRequest = request;
+    this.changed(false);
+  }
+
+  /** Reads all records, while commits contain nothing of this log. */
+  private scan(request: DropRequest): void {
+    this.dropRequest = null;
+    if (!request.isWanted()) return;
+    this.isReading = true;
+    this.isBlocking = true;
+    scanChains(this.store.database, this.chains).then(
+      (scans) => {
+        if (!this.isStopped && request.isWanted()) request.onDropped(this.drop(scans));
+        this.endRead();
       },
       (error: unknown) => this.store.fault(this.queueId, error),
     );
+  }
+
+  /** @returns the lost messages */
+  private drop(scans: readonly ChainScan[]): PositionSet {
+    const lost = new PositionSet();
+    this.damagedKeys ??= new DamagedKeys(this.store.database);
+    for (const { chain, damagedKeys, found, bodyBytes } of scans) {
+      this.damagedKeys.add(damagedKeys);
+      const missing = chain.dropMissing(found, bodyBytes);
+      for (let i = 0; i < missing.rangeCount; i++) lost.add(missing.first(i), missing.last(i));
+    }
+    this.isHalted = false;
+    return lost;
   }
 
   private isCollectable(chain: ReplicaChain): boolean {

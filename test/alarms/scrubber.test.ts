@@ -51,6 +51,7 @@ async function setUp(context: TestContext) {
       log,
       wallMs: () => clock.wallMs,
       nameOf: (queueId) => `queue number ${queueId}`,
+      repair: () => {},
       ...changes,
     });
     scrubbers.push(scrubber);

@@ -81,10 +81,11 @@ export function limitMetrics({ status }: NodeReading): Metric[] {
   ];
 }
 
-export function storeMetrics({ stores, scrubber }: NodeReading): Metric[] {
+export function storeMetrics({ stores, scrubber, peers }: NodeReading): Metric[] {
   if (stores.messageCommits === null) return [];
   const { commits, syncedCommits, bytesWritten, commitBytes, commitMs } = stores.messageCommits;
   const { isRunning, completedAtMs, damageCount } = scrubber.status();
+  const repairCount = peers?.replicas.damaged.repairCount ?? 0;
   return [
     counter('rabbitmq_io_write_ops_total', 'Group commits of the message store', commits),
     counter('rabbitmq_io_write_bytes_total', 'Bytes in group commits', bytesWritten),
@@ -94,8 +95,13 @@ export function storeMetrics({ stores, scrubber }: NodeReading): Metric[] {
     histogram('warren_commit_duration_seconds', 'Time to write and sync a group commit', bucketSamples(commitMs, 'ms')),
     gauge('warren_unwritten_bytes', 'Message data that waits for the disk', stores.messages.unwrittenBytes),
     gauge('warren_scrub_running', '1 while a scrub checks the stored data', Number(isRunning)),
-    gauge('warren_scrub_completed_timestamp_seconds', 'End of the last complete scrub', Math.floor(completedAtMs / 1000)),
+    gauge(
+      'warren_scrub_completed_timestamp_seconds',
+      'End of the last complete scrub',
+      Math.floor(completedAtMs / 1000),
+    ),
     gauge('warren_scrub_findings', 'Damaged files and records that the scrub has found', damageCount),
+    counter('warren_replica_repairs_total', 'Replicas whose damaged records were replaced', repairCount),
   ];
 }
 

@@ -44,6 +44,19 @@ export class ReplicaListener implements ReplicaLogListener {
   readonly stored: number[] = [];
   readonly answers: ReplicaAnswer[] = [];
 
+  readonly damage: string[] = [];
+  isRepairable = false;
+  failedReads = 0;
+
+  onDamaged(text: string): boolean {
+    this.damage.push(text);
+    return this.isRepairable;
+  }
+
+  onReadFailed(): void {
+    this.failedReads++;
+  }
+
   onWriting(): void {}
 
   onStored(position: number): void {
