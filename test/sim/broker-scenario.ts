@@ -14,6 +14,7 @@ import { BrokerWorld } from './support/broker-world.ts';
 import type { Copy, QueuePlan } from './support/ledger.ts';
 import { TOLD } from './support/metadata-world.ts';
 import { SimConsumer, SimGetter } from './support/sim-consumer.ts';
+import { damageRecords } from './support/sim-damage.ts';
 import { SimDepartures } from './support/sim-departures.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { SimOperator } from './support/sim-operator.ts';
@@ -27,6 +28,8 @@ const FRAMES = [
   [FrameKind.replicaBodies, 'messages fetched'],
 ] as const;
 const CALM_FAULTS = ['kill', 'kill of the controller', 'power loss', 'power loss of all', 'slow network'];
+/** Faults that can leave a damaged record as the only copy of its messages. */
+const COPY_FAULTS = ['disk lost', 'other policy'];
 const PEACEFUL_FAULTS = ['slow network'];
 
 export async function brokers(
@@ -34,6 +37,7 @@ export async function brokers(
   isAlone = false,
   hasDepartures = false,
   isPeaceful = false,
+  hasDamage = false,
 ): Promise<BrokerWorld> {
   const random = new Random(seed, 21);
   const largeOneIn = random.pick([50, 1000, 1_000_000, 1_000_000]);
@@ -42,7 +46,7 @@ export async function brokers(
     tailBytesMax: random.pick([500, 5000, 1_000_000]),
     // A queue keeps one message in memory, whatever its size.
     windowBytesMax: largeOneIn > 1000 ? random.pick([3000, 30_000, 1_000_000]) : 1_000_000,
-    isLevel: random.oneIn(40) || isAlone,
+    isLevel: random.oneIn(40) || isAlone || hasDamage,
   });
   world.ledger.isCalm = random.oneIn(3) || isPeaceful;
   world.ledger.isPeaceful = isPeaceful;
@@ -62,9 +66,10 @@ export async function brokers(
   const untilMs = world.nowMs + 3000;
   const leavers = new SimDepartures(world, new Random(seed, 24), nodes);
   if (hasDepartures) leavers.start();
+  if (hasDamage) damageRecords(world, new Random(seed, 25), nodes[seed % nodes.length]!, untilMs);
   await world.live(random.below(200));
   while (world.nowMs < untilMs) {
-    fault(world, random, nodes);
+    fault(world, random, nodes, hasDamage ? COPY_FAULTS : []);
     await world.live(50 + random.below(1000));
   }
   leavers.stop();
@@ -185,14 +190,14 @@ function startClients(world: BrokerWorld, random: Random, largeOneIn: number): C
   return { publishers, takers, operators };
 }
 
-function fault(world: BrokerWorld, random: Random, nodes: readonly SimNode[]): void {
+function fault(world: BrokerWorld, random: Random, nodes: readonly SimNode[], excluded: readonly string[]): void {
   const known = FAULTS.filter(
     ([name]) => name !== 'empty disk' && (!world.ledger.isCalm || CALM_FAULTS.includes(name)),
   );
   // A leader with a stalled disk learns late of its successor, like one that is cut off.
   const own = BROKER_FAULTS.filter(([name]) => name !== 'disk stands still' || !world.ledger.isCalm);
   const all = [...known, ...own].filter(([name]) => !world.ledger.isPeaceful || PEACEFUL_FAULTS.includes(name));
-  const [name, make] = random.pick(all);
+  const [name, make] = random.pick(all.filter(([name]) => !excluded.includes(name)));
   world.tally(`fault: ${name}`);
   world.ledger.faultsAtMs.push(world.nowMs);
   world.texts.push(`${world.nowMs.toFixed(1)} fault: ${name}`);
@@ -364,4 +369,9 @@ export function departures(seed: number): Promise<BrokerWorld> {
  */
 export function cancels(seed: number): Promise<BrokerWorld> {
   return brokers(seed, false, false, true);
+}
+
+/** The disk of one node damages records, beside the other faults. The other replicas repair them. */
+export function damage(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, false, false, false, true);
 }

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adoption, brokers, cancels, departures } from './broker-scenario.ts';
+import { adoption, brokers, cancels, damage, departures } from './broker-scenario.ts';
 import { ADOPTION_SEEDS, BROKER_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
@@ -15,6 +15,7 @@ const LIVES = 40;
 const ADOPTIONS = 10;
 const LIVES_WITH_DEPARTURES = 15;
 const LIVES_WITH_CANCELS = 15;
+const LIVES_WITH_DAMAGE = 10;
 /** A node was removed while its link seemed to be up. Its clients kept their deliveries for ten more seconds. */
 const LATE_LINK_SEED = 5140;
 
@@ -74,4 +75,10 @@ test('consumers that cancel while messages arrive lose nothing, with and without
     const count = counts.get(`consumer${how} cancelled by its client`) ?? 0;
     assert.ok(count > LIVES_WITH_CANCELS, `${count} cancels of a consumer${how}`);
   }
+});
+
+test('replicas with damaged records are repaired while other faults happen, and no message is lost', async () => {
+  const counts = await live(damage, fromOne(LIVES_WITH_DAMAGE));
+  const repairs = [...counts].filter(([what]) => what.includes('damaged records were deleted'));
+  assert.ok(repairs.reduce((sum, [, count]) => sum + count, 0) > 0, String(repairs));
 });

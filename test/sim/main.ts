@@ -5,14 +5,22 @@
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
 import { argument } from './arguments.ts';
-import { adoption, brokers, cancels, departures } from './broker-scenario.ts';
+import { adoption, brokers, cancels, damage, departures } from './broker-scenario.ts';
 import { SCENARIOS } from './metadata-scenario.ts';
 import { replicas } from './replication-scenario.ts';
 import { lastTexts } from './support/broker-world.ts';
 import type { MetadataWorld } from './support/metadata-world.ts';
 
 type Live = (seed: number) => MetadataWorld | Promise<MetadataWorld>;
-const scenarios: Readonly<Record<string, Live>> = { ...SCENARIOS, replicas, brokers, adoption, cancels, departures };
+const scenarios: Readonly<Record<string, Live>> = {
+  ...SCENARIOS,
+  replicas,
+  brokers,
+  adoption,
+  cancels,
+  damage,
+  departures,
+};
 
 const seeds = Number(argument('--seeds', '100'));
 const from = Number(argument('--from', '1'));

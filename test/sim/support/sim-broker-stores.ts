@@ -2,6 +2,7 @@
  * The message stores of a simulated node: either replicas in the fast store of the simulator, or everything
  * in the database format of production.
  */
+import { isSealed } from '../../../storage/database/checksum.ts';
 import { PAUSE_MS, type Patience } from '../../../storage/database/commit-gathering.ts';
 import { StallWatch } from '../../../storage/database/stall-watch.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
@@ -53,6 +54,20 @@ function volumeOf(disk: SimDisk): SimVolume {
   return volume;
 }
 
+export function databaseOf(disk: SimDisk): SimDatabase {
+  return volumeOf(disk).database;
+}
+
+/** The byte of a value that `sim-damage` changes. */
+export const FLIPPED_BYTE = 20;
+
+/** Undoes the damage that is left. A start reads the last records, and would need an operator if one is damaged. */
+function mend(database: SimDatabase): void {
+  for (let i = 0; i < database.size; i++) {
+    if (!isSealed(database.keyAt(i), database.valueAt(i))) database.flip(i, FLIPPED_BYTE);
+  }
+}
+
 export function openSimStores(
   process: Process,
   isLevel: boolean,
@@ -96,6 +111,7 @@ async function openLevel(process: Process, onFatal: (error: Error) => void): Pro
     crash: (isPowerLost, isRunningWritten) => {
       const isAllWritten = !isPowerLost || isRunningWritten;
       volume.database = database.crash(isAllWritten ? Number.POSITIVE_INFINITY : 0);
+      mend(volume.database);
     },
   };
 }

@@ -94,6 +94,10 @@ export class SimDatabase implements KeyValueDatabase {
     return this.pairs[index]!.key;
   }
 
+  valueAt(index: number): Buffer {
+    return this.pairs[index]!.value;
+  }
+
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     const error = this.writeError;
     const written = error === null ? this.apply(batch) : 0;
