@@ -19,7 +19,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { lowerBackgroundThread } from '../database/background-thread.ts';
 import { type DamagePolicy, fatalDamage, reportDamage } from '../database/damage.ts';
-import { DamageError, type KeyValueDatabase, WriteBatch } from '../database/key-value.ts';
+import { DamageError, WriteBatch } from '../database/key-value.ts';
 import { LevelDatabase } from '../database/level-database.ts';
 import { keyAfter, readSlice } from '../database/read-all.ts';
 import { readText, writeFileSynced } from '../database/synced-file.ts';
