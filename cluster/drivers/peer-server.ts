@@ -4,10 +4,10 @@
  *
  *   guarded listener (count, time) -> stream gate (one stream, few bytes) -> grpc-js -> onStream
  */
-import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { Server, type ServerDuplexStream } from '@grpc/grpc-js';
-import { listenerOptions } from './peer/grpc-options.ts';
+import { listenerOptions, WINDOW_BYTES } from './peer/grpc-options.ts';
 import { GuardedListener } from './peer/guarded-listener.ts';
 import { clusterService, LINK_MESSAGE_BYTES_MAX } from './peer/link-codec.ts';
 import { keepGrpcQuiet } from './peer/quiet-grpc.ts';
@@ -43,6 +43,7 @@ export class PeerServer {
   private readonly options: PeerServerOptions;
   private readonly credentials: ListenerCredentials;
   private readonly grpc = new Server(listenerOptions);
+  private readonly sessions = new WeakMap<Socket, Http2Session>();
 
   private constructor(options: PeerServerOptions, listener: GuardedListener) {
     this.options = options;
@@ -54,8 +55,10 @@ export class PeerServer {
     this.credentials = new ListenerCredentials(options.tls);
     const injector = this.grpc.createConnectionInjector(this.credentials);
     gateStreams(this.grpc, (stream, headers, serve) => {
-      if (this.isAllowed(stream, headers)) serve();
-      else cut(stream);
+      if (!this.isAllowed(stream, headers)) return cut(stream);
+      const socket = listener.socketAt(addressOf(stream));
+      if (socket !== null && stream.session !== undefined) this.sessions.set(socket, stream.session);
+      serve();
     });
     const { onTool, tls } = options;
     listener.serve((socket) => {
@@ -95,9 +98,17 @@ export class PeerServer {
     this.credentials.renew(tls);
   }
 
-  /** Call it when the other end of `stream` has proved that it knows the cookie. */
+  /**
+   * Call it when the other end of `stream` has proved that it knows the cookie. Raises the flow control window from the
+   * 64 KiB of HTTP/2 to that of a dialer, so that both directions are equally fast.
+   */
   admit(stream: PeerStream): void {
     this.listener.admit(stream.address);
+    const socket = this.listener.socketAt(stream.address);
+    const session = socket === null ? undefined : this.sessions.get(socket);
+    if (session === undefined || session.destroyed) return;
+    session.settings({ initialWindowSize: WINDOW_BYTES }); // the window of the stream
+    session.setLocalWindowSize(WINDOW_BYTES); // the window of the connection
   }
 
   /** Closes the listener and all connections. */

@@ -5,6 +5,12 @@
  */
 import { STREAM_MESSAGE_BYTES_MAX } from './outbox.ts';
 
+/**
+ * The bytes that may be in transit on one connection: enough for 1 GB/s with a round trip of 1 ms. The server of grpc-js
+ * has no option for it, so `PeerServer.admit` sets it.
+ */
+export const WINDOW_BYTES = 1024 * 1024;
+
 export const commonOptions = {
   // Larger frames are sent in parts. So a connection without a proof can't make this node buffer more than
   // this.
@@ -15,8 +21,6 @@ export const commonOptions = {
   'grpc.keepalive_time_ms': 5000,
   'grpc.keepalive_timeout_ms': 5000,
   'grpc.keepalive_permit_without_calls': 1,
-  // Enough for the data in transit at 1 GB/s with a round trip of 1 ms.
-  'grpc-node.flow_control_window': 1024 * 1024,
 } as const;
 
 export const listenerOptions = {
@@ -30,6 +34,7 @@ export const listenerOptions = {
 
 export const dialerOptions = {
   ...commonOptions,
+  'grpc-node.flow_control_window': WINDOW_BYTES,
   // The two streams need two connections. Otherwise they would share one, and control would wait for bulk.
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_http_proxy': 0,
