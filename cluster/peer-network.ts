@@ -28,6 +28,9 @@ export const PEER_QUEUE_HIGH_BYTES = 8 * 1024 * 1024;
 /** ... and `whenDrained` tells them when it is below this limit. */
 export const PEER_QUEUE_LOW_BYTES = 4 * 1024 * 1024;
 
+/** `whenSent` calls back while this much is left, so that the connection does not run empty. */
+export const PEER_QUEUE_REST_BYTES = 384 * 1024;
+
 export type { PeerIdentity };
 
 export interface PeerListener {
@@ -88,4 +91,9 @@ export interface PeerNetwork {
    * stored, so register at most one per peer and user.
    */
   whenDrained(nodeId: string, call: () => void): void;
+  /**
+   * Like `whenDrained`, but waits until at most `PEER_QUEUE_REST_BYTES` are left of the bytes that are queued now. Later
+   * frames do not delay the call.
+   */
+  whenSent(nodeId: string, call: () => void): void;
 }

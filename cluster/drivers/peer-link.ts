@@ -15,7 +15,7 @@
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import { FRAME_KIND_FIRST, FrameKind } from '../../proto/peer/frame-kinds.ts';
-import { PEER_QUEUE_LOW_BYTES, PeerChannel, type PeerIdentity } from '../peer-network.ts';
+import { PeerChannel, type PeerIdentity } from '../peer-network.ts';
 import { Delivery } from './peer/delivery.ts';
 import type { PassedHandshake } from './peer/handshake.ts';
 import { PeerInbox } from './peer/inbox.ts';
@@ -41,8 +41,8 @@ export interface LinkHost {
   onProved(link: PeerLink): void;
   /** @throws RangeError if the frame is malformed */
   onFrame(link: PeerLink, frame: Buffer): void;
-  /** Called when less than the low mark is queued on the bulk channel, possibly several times. */
-  onDrained(link: PeerLink): void;
+  /** Called when `queuedBytes` has decreased. */
+  onTaken(link: PeerLink): void;
   onEnded(link: PeerLink, end: LinkEnd): void;
 }
 
@@ -97,12 +97,7 @@ export class PeerLink implements Flushable {
     this.bulk = bulk.stream;
     this.lastHeardMs = host.monotonicMs();
     this.hasProbes = this.identity.protocolVersion >= PROBES_VERSION;
-    this.outboxes = [
-      new PeerOutbox(this.control, () => {}),
-      new PeerOutbox(this.bulk, () => {
-        if (this.queuedBytes < PEER_QUEUE_LOW_BYTES) this.host.onDrained(this);
-      }),
-    ];
+    this.outboxes = [new PeerOutbox(this.control, () => {}), new PeerOutbox(this.bulk, () => this.host.onTaken(this))];
   }
 
   /**
@@ -154,6 +149,11 @@ export class PeerLink implements Flushable {
   /** Bytes that wait on the bulk channel. */
   get queuedBytes(): number {
     return this.isOpen ? this.outboxes[PeerChannel.bulk].queuedBytes : 0;
+  }
+
+  /** Bytes that were ever queued on the bulk channel. */
+  get pushedBytes(): number {
+    return this.outboxes[PeerChannel.bulk].pushedBytes;
   }
 
   /**

@@ -26,6 +26,8 @@ import { FIRST_FEATURE_LEVEL } from '../metadata/features.ts';
 import {
   type FrameHandler,
   LINK_FRAME_BYTES_MAX,
+  PEER_QUEUE_LOW_BYTES,
+  PEER_QUEUE_REST_BYTES,
   type PeerChannel,
   type PeerIdentity,
   type PeerListener,
@@ -241,7 +243,14 @@ export class PeerLinks implements PeerNetwork, LinkHost {
 
   whenDrained(nodeId: string, call: () => void): void {
     const link = this.linkByNode.get(nodeId);
-    if (link !== undefined) this.drains.add(link, call);
+    if (link !== undefined) this.drains.add(link, () => link.queuedBytes < PEER_QUEUE_LOW_BYTES, call);
+  }
+
+  whenSent(nodeId: string, call: () => void): void {
+    const link = this.linkByNode.get(nodeId);
+    if (link === undefined) return;
+    const dueBytes = link.pushedBytes - PEER_QUEUE_REST_BYTES;
+    this.drains.add(link, () => link.pushedBytes - link.queuedBytes >= dueBytes, call);
   }
 
   // LinkHost
@@ -269,8 +278,8 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     handler.onFrame(link.card.nodeId, link.number, frame);
   }
 
-  onDrained(link: PeerLink): void {
-    this.drains.onDrained(link);
+  onTaken(link: PeerLink): void {
+    this.drains.onTaken(link);
   }
 
   onEnded(link: PeerLink, end: LinkEnd): void {

@@ -24,6 +24,7 @@ const FEATURES = {
   counted_deaths: { level: 2, description: 'A message that a client publishes again can be dead-lettered again' },
   idempotency_keys: { level: 3, description: 'Queues store a repeated HTTP publish with an Idempotency-Key once' },
   internal_queues: { level: 3, description: 'Hidden queues for data of the broker, such as retained MQTT messages' },
+  large_message_lane: { level: 3, description: 'Large messages between nodes do not delay those of other queues' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },
   random_exchange: { level: 2, description: 'Exchange type x-random' },

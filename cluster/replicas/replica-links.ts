@@ -1,14 +1,14 @@
 /**
- * Sends replication frames to other nodes, on the bulk channel. Applies back-pressure: a replica that finds the send
- * buffer of a node full is woken when the buffer has drained.
+ * Sends replication frames to other nodes, on the bulk channel. Each link has a `ReplicaOutbox`, which applies
+ * back-pressure. Frames for a node without a link are dropped.
  */
-import { PEER_QUEUE_HIGH_BYTES, PeerChannel, type PeerNetwork } from '../peer-network.ts';
-import type { QueueCopy } from './queue-copy.ts';
+import { PeerChannel, type PeerNetwork } from '../peer-network.ts';
+import { ReplicaOutbox, type ReplicaSender } from './replica-outbox.ts';
 
 export class ReplicaLinks {
   private readonly network: PeerNetwork;
-  /** By node: replicas with more to send, which wait until the node's send buffer has room. */
-  private readonly blocked = new Map<string, Set<QueueCopy>>();
+  /** By node. Created with the first frame of a link. */
+  private readonly outboxes = new Map<string, ReplicaOutbox>();
   /** Nodes to which there was a link since this node started. */
   private readonly known = new Set<string>();
 
@@ -21,7 +21,8 @@ export class ReplicaLinks {
   }
 
   onLinkDown(nodeId: string): void {
-    this.blocked.delete(nodeId);
+    this.outboxes.get(nodeId)?.end();
+    this.outboxes.delete(nodeId);
   }
 
   isLinked(nodeId: string): boolean {
@@ -32,32 +33,30 @@ export class ReplicaLinks {
     return this.known.has(nodeId);
   }
 
+  /** @param frame one of `replication-frames` */
   send(nodeId: string, frame: Buffer): void {
-    const { network } = this;
-    network.send(nodeId, network.linkOf(nodeId), PeerChannel.bulk, frame);
+    this.outboxOf(nodeId)?.send(frame);
   }
 
+  /** Sends a small frame that belongs to no single queue. */
   broadcast(frame: Buffer): void {
-    // The network keeps each frame, so every node needs a copy.
-    for (const nodeId of this.known) this.send(nodeId, Buffer.from(frame));
-  }
-
-  /** Returns false if too much data is waiting for that node. `copy` is then woken when there is room. */
-  canSend(nodeId: string, copy: QueueCopy): boolean {
     const { network } = this;
-    if (network.queuedBytes(nodeId) <= PEER_QUEUE_HIGH_BYTES) return true;
-    const blocked = this.blocked.get(nodeId);
-    if (blocked !== undefined) blocked.add(copy);
-    else {
-      this.blocked.set(nodeId, new Set([copy]));
-      network.whenDrained(nodeId, () => this.onDrained(nodeId));
-    }
-    return false;
+    // The network keeps each frame, so every node needs a copy.
+    for (const nodeId of this.known) network.send(nodeId, network.linkOf(nodeId), PeerChannel.bulk, Buffer.from(frame));
   }
 
-  private onDrained(nodeId: string): void {
-    const blocked = this.blocked.get(nodeId) ?? [];
-    this.blocked.delete(nodeId);
-    for (const copy of blocked) copy.wake();
+  /** Returns false if too much data is waiting for that node. `sender` is then woken when there is room. */
+  canSend(nodeId: string, sender: ReplicaSender): boolean {
+    return this.outboxOf(nodeId)?.canSend(sender) ?? true;
+  }
+
+  private outboxOf(nodeId: string): ReplicaOutbox | null {
+    const link = this.network.linkOf(nodeId);
+    if (link === 0) return null;
+    const known = this.outboxes.get(nodeId);
+    if (known?.link === link) return known;
+    const outbox = new ReplicaOutbox(this.network, nodeId, link);
+    this.outboxes.set(nodeId, outbox);
+    return outbox;
   }
 }

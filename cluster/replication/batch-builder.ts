@@ -7,8 +7,8 @@ import { type Operation, writeOperation } from '../../proto/entry/operation.ts';
 import type { Replica } from './replica.ts';
 import { ownCopy } from './tail.ts';
 
-/** A batch is closed when it exceeds this size, or at the end of the turn. */
-const BATCH_BYTES_MAX = 256 * 1024;
+/** A batch is closed when it exceeds this size, or at the end of the turn. One part of a large body exceeds it. */
+const BATCH_BYTES_MAX = 255 * 1024;
 
 export class BatchBuilder {
   private readonly replica: Replica;

@@ -203,7 +203,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       onReply: (message) => this.session.replies.deliver(message),
       nameOf: (nodeId) => metadata.view.get('nodes', nodeId)?.name ?? nodeId,
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
-      hasSharedPublishes: () => hasFeature(metadata.view, 'shared_publishes'),
+      hasFeature: (name) => hasFeature(metadata.view, name),
     });
   }
 

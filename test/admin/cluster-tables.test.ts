@@ -52,6 +52,8 @@ class PairedNetwork implements PeerNetwork {
   }
 
   whenDrained(): void {}
+
+  whenSent(): void {}
 }
 
 class TwoNodes {

@@ -3,50 +3,50 @@
  * turn, and never from inside the call that registered it.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
-import { PEER_QUEUE_LOW_BYTES } from '../../peer-network.ts';
 import type { PeerLink } from '../peer-link.ts';
 
-type Call = () => void;
+interface Waiter {
+  readonly isDue: () => boolean;
+  readonly call: () => void;
+}
 
 export class DrainCallbacks implements Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   private readonly turn: TurnQueue;
-  private readonly callsByLink = new Map<PeerLink, Call[]>();
+  private readonly waitersByLink = new Map<PeerLink, Set<Waiter>>();
 
   constructor(turn: TurnQueue) {
     this.turn = turn;
   }
 
-  add(link: PeerLink, call: Call): void {
-    const calls = this.callsByLink.get(link);
-    if (calls === undefined) this.callsByLink.set(link, [call]);
-    else calls.push(call);
-    this.onDrained(link);
+  add(link: PeerLink, isDue: () => boolean, call: () => void): void {
+    const waiters = this.waitersByLink.get(link) ?? new Set();
+    this.waitersByLink.set(link, waiters.add({ isDue, call }));
+    this.onTaken(link);
   }
 
   /** Called when the peer has received some of the queued data. */
-  onDrained(link: PeerLink): void {
-    if (isDrained(link) && this.callsByLink.has(link)) this.turn.markDirty(this);
+  onTaken(link: PeerLink): void {
+    const waiters = this.waitersByLink.get(link);
+    if (waiters === undefined) return;
+    for (const { isDue } of waiters) if (isDue()) this.turn.markDirty(this);
   }
 
   forget(link: PeerLink): void {
-    this.callsByLink.delete(link);
+    this.waitersByLink.delete(link);
   }
 
   stop(): void {
-    this.callsByLink.clear();
+    this.waitersByLink.clear();
   }
 
   flush(): void {
-    for (const [link, calls] of [...this.callsByLink]) {
-      if (!isDrained(link)) continue;
-      this.callsByLink.delete(link);
-      for (const call of calls) call();
+    for (const waiters of this.waitersByLink.values()) {
+      for (const waiter of [...waiters].filter(({ isDue }) => isDue())) {
+        waiters.delete(waiter);
+        waiter.call();
+      }
     }
   }
-}
-
-function isDrained(link: PeerLink): boolean {
-  return link.queuedBytes < PEER_QUEUE_LOW_BYTES;
 }

@@ -43,6 +43,8 @@ export class PeerOutbox {
   private readonly inFlight: number[] = [];
   /** Number of messages passed to the stream so far. */
   sentMessages = 0;
+  /** Bytes of all frames so far. */
+  pushedBytes = 0;
 
   /** @param onTakenBytes called when `queuedBytes` has decreased */
   constructor(stream: PeerStream, onTakenBytes: () => void) {
@@ -57,6 +59,7 @@ export class PeerOutbox {
   push(frame: Uint8Array): void {
     this.frames.push(frame);
     this.waitingBytes += frame.length;
+    this.pushedBytes += frame.length;
   }
 
   flush(): void {

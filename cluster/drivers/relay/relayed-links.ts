@@ -35,6 +35,7 @@ import {
 import {
   type FrameHandler,
   PEER_QUEUE_LOW_BYTES,
+  PEER_QUEUE_REST_BYTES,
   PeerChannel,
   type PeerIdentity,
   type PeerListener,
@@ -48,7 +49,7 @@ const PROTOCOL_VERSION = 2;
 const RECONNECT_MS = 200;
 /** The delay instead of `RECONNECT_MS` for a node that has just started and is still connecting. */
 const FIRST_CONNECT_MS = 1000;
-/** The receiver acknowledges bulk data each time it has received this much. */
+/** The receiver acknowledges bulk data each time it has received this much. Less than `PEER_QUEUE_REST_BYTES`. */
 const TAKEN_STEP_BYTES = 128 * 1024;
 /** Bulk data that may be unacknowledged. Senders throttle far below this; beyond it the relayed link ends. */
 const RELAYED_BYTES_MAX = 64 * 1024 * 1024;
@@ -71,6 +72,8 @@ interface Line {
   toldBytes: number;
   isOverfull: boolean;
   readonly drains: (() => void)[];
+  /** Calls of `whenSent`, with the `takenBytes` that they wait for, in ascending order. */
+  readonly sends: { readonly dueBytes: number; readonly call: () => void }[];
   listenersTold: number;
 }
 
@@ -178,6 +181,14 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     if (line.via === null) this.direct.whenDrained(nodeId, call);
     else if (this.queuedBytes(nodeId) < PEER_QUEUE_LOW_BYTES) this.direct.whenDrained(line.via, call);
     else line.drains.push(call);
+  }
+
+  whenSent(nodeId: string, call: () => void): void {
+    const line = this.lines.get(nodeId);
+    if (line === undefined) return;
+    const dueBytes = line.sentBytes - PEER_QUEUE_REST_BYTES;
+    if (line.via === null || line.takenBytes >= dueBytes) this.direct.whenSent(line.via ?? nodeId, call);
+    else line.sends.push({ dueBytes, call });
   }
 
   // Direct links
@@ -367,6 +378,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   private onTaken(line: Line, bytes: number): void {
     if (bytes < line.takenBytes || bytes > line.sentBytes) throw new RangeError(`${bytes} of ${line.sentBytes} bytes`);
     line.takenBytes = bytes;
+    while (line.sends.length > 0 && line.sends[0]!.dueBytes <= bytes) line.sends.shift()!.call();
     if (this.queuedBytes(line.peer.nodeId) >= PEER_QUEUE_LOW_BYTES) return;
     for (const call of line.drains.splice(0)) call();
   }
@@ -400,7 +412,16 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
 
   private takeUp(peer: PeerIdentity, via: string | null, link: number): Line {
     const counts = { sentBytes: 0, takenBytes: 0, receivedBytes: 0, toldBytes: 0, listenersTold: 0 };
-    const line: Line = { peer, number: ++this.lastNumber, via, link, ...counts, isOverfull: false, drains: [] };
+    const line: Line = {
+      peer,
+      number: ++this.lastNumber,
+      via,
+      link,
+      ...counts,
+      isOverfull: false,
+      drains: [],
+      sends: [],
+    };
     this.lines.set(peer.nodeId, line);
     if (via !== null) this.options.events.onRelayed(peer.name, this.view.nameOf(via));
     for (const listener of this.listeners) {

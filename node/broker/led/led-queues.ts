@@ -32,7 +32,7 @@ export interface LedQueuesContext {
 
 /** A node whose clients use queues that this node leads. */
 export interface LeadAsker {
-  reply(request: number, reply: QueueReply): void;
+  reply(queueId: number, request: number, reply: QueueReply): void;
 }
 
 interface Ask {
@@ -132,13 +132,13 @@ export class LedQueues implements LeadershipListener {
   /** Answers a request. Returns false if it cannot be decided yet, for example because this node's metadata lags. */
   private tell(queueId: number, { asker, request, epoch }: Ask): boolean {
     if (this.queues.get(queueId)?.epoch === epoch) {
-      asker.reply(request, { type: 'leading' });
+      asker.reply(queueId, request, { type: 'leading' });
       return true;
     }
     const definition = this.context.find(queueId)?.definition;
     if (definition === undefined || definition.epoch < epoch) return false;
     if (definition.epoch === epoch && definition.leader === this.context.nodeId) return false;
-    asker.reply(request, { type: 'moved' });
+    asker.reply(queueId, request, { type: 'moved' });
     return true;
   }
 

@@ -14,9 +14,9 @@ import type {
   QueueRequestHandler,
   SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
-import type { QueueAnswers, QueueRequests, QueueSession } from './queue-session.ts';
+import type { QueueAnswers, QueueLane, QueueRequests, QueueSession } from './queue-session.ts';
 
-export class Loopback implements QueueSession {
+export class Loopback implements QueueSession, QueueLane {
   readonly requests: QueueRequests;
   readonly answers: QueueAnswers;
   readonly isOpen = true;
@@ -25,6 +25,10 @@ export class Loopback implements QueueSession {
   constructor(turn: TurnQueue, queues: QueueRequestHandler, clients: QueueAnswerHandler) {
     this.requests = new LoopbackRequests(queues);
     this.answers = new LoopbackAnswers(turn, clients);
+  }
+
+  laneOf(): QueueLane {
+    return this;
   }
 }
 

@@ -1,18 +1,66 @@
 /**
- * Writes the queue requests and answers for one link, and sends them at the end of the turn.
+ * Writes the queue requests and answers for one link, and sends them at the end of the turn. There are two lanes:
  *
- * Above the network's high-water mark, frames wait here in order and `isOpen` is false. Publishers and consumers are
- * then paused, which bounds the backlog. Large bodies are cut into frames only when they are sent.
+ *   main lane  ---------------------------+--> network
+ *   large lane --> in rounds (LinkPace) --/
+ *
+ * A large message moves its queue to the large lane, until all records of that queue have left the lane. The main lane
+ * overtakes the large lane, but never the reverse. So the records of one queue stay in order.
+ *
+ * Above the network's high-water mark, frames wait here and `isOpen` is false. Publishers and consumers are then paused,
+ * which bounds the backlog. A full large lane pauses only its own queues.
+ *
+ * Source: docs/cluster-links.md, "Sharing a link".
  */
-import { PEER_QUEUE_HIGH_BYTES, PeerChannel, type PeerNetwork } from '../../../cluster/peer-network.ts';
-import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { LARGE_BYTES, LinkPace, PACED_BYTES_MAX, type PacedFrames } from '../../../cluster/link-pace.ts';
+import {
+  PEER_QUEUE_HIGH_BYTES,
+  PEER_QUEUE_LOW_BYTES,
+  PeerChannel,
+  type PeerNetwork,
+} from '../../../cluster/peer-network.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
-import type { BodyFrames, FrameSink } from '../../../proto/peer/queue-frames.ts';
-import type { QueueSession } from './queue-session.ts';
+import { LaneBacklog } from './lane-backlog.ts';
+import type { QueueAnswers, QueueLane, QueueRequests, QueueSession } from './queue-session.ts';
 
-export class PeerSession implements QueueSession, FrameSink, Flushable {
+export interface SessionFeatures {
+  /** Returns whether a message for several queues may be sent once. */
+  readonly mayShare: () => boolean;
+  /** Returns whether the other node reads the frames of the large lane. */
+  readonly hasLargeLane: () => boolean;
+}
+
+/** A queue in the large lane. */
+class LargeQueue implements QueueLane {
+  /** The `takenCount` of the lane at which the queue's records have left it. Infinite until they are flushed. */
+  leavesAt = 0;
+  private readonly session: PeerSession;
+
+  constructor(session: PeerSession) {
+    this.session = session;
+  }
+
+  get requests(): QueueRequests {
+    return this.write().requests;
+  }
+
+  get answers(): QueueAnswers {
+    return this.write().answers;
+  }
+
+  get isOpen(): boolean {
+    return this.session.isLargeLaneOpen;
+  }
+
+  private write(): LaneBacklog {
+    this.leavesAt = Number.POSITIVE_INFINITY;
+    return this.session.writeLarge();
+  }
+}
+
+/** As a `QueueLane`, the session is its main lane. */
+export class PeerSession implements QueueSession, QueueLane, PacedFrames, Flushable {
   readonly turnStage = TurnStage.confirms;
   isDirty = false;
   readonly nodeId: string;
@@ -20,108 +68,133 @@ export class PeerSession implements QueueSession, FrameSink, Flushable {
   private readonly network: PeerNetwork;
   private readonly turn: TurnQueue;
   private readonly onOpen: () => void;
-  private readonly requestWriter: QueueRequestWriter;
-  private readonly answerWriter: QueueAnswerWriter;
-  private readonly waiting = new RingQueue<Buffer | BodyFrames>();
-  private waitingBytes = 0;
+  private readonly features: SessionFeatures;
+  private readonly main: LaneBacklog;
+  private readonly large: LaneBacklog;
+  private readonly largeQueues = new Map<number, LargeQueue>();
+  private readonly pace: LinkPace;
   private isAwaitingDrain = false;
+  /** Whether a sender was refused because of the network, or because of the large lane. */
   private wasFull = false;
+  private wasLargeFull = false;
   private isEnded = false;
 
-  /**
-   * @param onOpen called when there is room again, if a caller has seen `isOpen` false
-   * @param mayShare returns whether a message for several queues may be sent once
-   */
+  /** @param onOpen called when there may be room again, if a caller has seen `isOpen` of a lane false */
   constructor(
     network: PeerNetwork,
     turn: TurnQueue,
     nodeId: string,
     link: number,
     onOpen: () => void,
-    mayShare: () => boolean,
+    features: SessionFeatures,
   ) {
     this.network = network;
     this.turn = turn;
     this.nodeId = nodeId;
     this.link = link;
     this.onOpen = onOpen;
-    this.requestWriter = new QueueRequestWriter(FrameKind.queueRequest, this, mayShare);
-    this.answerWriter = new QueueAnswerWriter(FrameKind.queueAnswer, this);
+    this.features = features;
+    this.main = new LaneBacklog(FrameKind.queueRequest, FrameKind.queueAnswer, features.mayShare);
+    this.large = new LaneBacklog(FrameKind.largeQueueRequest, FrameKind.largeQueueAnswer, features.mayShare);
+    this.pace = new LinkPace(network, nodeId, this);
   }
 
-  get requests(): QueueRequestWriter {
-    this.turn.markDirty(this);
-    return this.requestWriter;
+  laneOf(queueId: number, bodyBytes = 0): QueueLane {
+    const known = this.largeQueues.size === 0 ? undefined : this.largeQueues.get(queueId);
+    if (known !== undefined) return known;
+    if (bodyBytes < LARGE_BYTES || !this.features.hasLargeLane()) return this;
+    const queue = new LargeQueue(this);
+    this.largeQueues.set(queueId, queue);
+    return queue;
   }
 
-  get answers(): QueueAnswerWriter {
+  get requests(): QueueRequests {
     this.turn.markDirty(this);
-    return this.answerWriter;
+    return this.main.requests;
+  }
+
+  get answers(): QueueAnswers {
+    this.turn.markDirty(this);
+    return this.main.answers;
   }
 
   get isOpen(): boolean {
-    const written = this.requestWriter.pendingBytes + this.answerWriter.pendingBytes;
-    const isOpen = this.waitingBytes + written + this.network.queuedBytes(this.nodeId) < PEER_QUEUE_HIGH_BYTES;
-    if (!isOpen) {
-      this.wasFull = true;
-      this.awaitDrain();
-    }
-    return isOpen;
+    return this.hasRoom(PACED_BYTES_MAX);
+  }
+
+  get isLargeLaneOpen(): boolean {
+    return this.hasRoom(PEER_QUEUE_HIGH_BYTES);
+  }
+
+  /** Returns the large lane, which is flushed at the end of this turn. */
+  writeLarge(): LaneBacklog {
+    this.turn.markDirty(this);
+    return this.large;
   }
 
   /** Called when the link is down. Nothing is sent afterwards. */
   end(): void {
     this.isEnded = true;
-    this.waiting.clear();
-    this.waitingBytes = 0;
+    this.main.clear();
+    this.large.clear();
+    this.largeQueues.clear();
   }
 
   flush(): void {
     if (this.isEnded) return;
-    this.requestWriter.forget();
-    this.requestWriter.flush();
-    this.answerWriter.flush();
+    this.main.flush();
     this.pump();
+    if (this.largeQueues.size === 0) return;
+    this.large.flush();
+    for (const queue of this.largeQueues.values()) queue.leavesAt = Math.min(queue.leavesAt, this.large.addedCount);
+    this.pace.run();
+    this.onRound();
   }
 
-  onFrame(frame: Buffer): void {
-    this.waiting.push(frame);
-    this.waitingBytes += frame.length;
+  sendNext(): number {
+    const frame = this.isEnded ? null : this.large.take();
+    if (frame === null) return 0;
+    this.main.flush(); // the queue may have earlier records there
+    this.main.onFrame(frame);
+    this.pump();
+    return frame.length;
   }
 
-  onBody(body: BodyFrames): void {
-    this.waiting.push(body);
-    this.waitingBytes += body.bytes;
+  /** Returns queues to the main lane, and resumes the senders that the large lane has paused. */
+  onRound(): void {
+    const { large, largeQueues } = this;
+    const countBefore = largeQueues.size;
+    for (const [queueId, { leavesAt }] of largeQueues) if (leavesAt <= large.takenCount) largeQueues.delete(queueId);
+    const hasChanged = largeQueues.size < countBefore || large.bytes < PEER_QUEUE_LOW_BYTES;
+    if (this.isEnded || !this.wasLargeFull || !hasChanged) return;
+    this.wasLargeFull = false;
+    this.onOpen();
+  }
+
+  private hasRoom(largeBytesMax: number): boolean {
+    if (this.largeQueues.size > 0 && this.large.bytes >= largeBytesMax) {
+      this.wasLargeFull = true;
+      return false;
+    }
+    if (this.main.bytes + this.network.queuedBytes(this.nodeId) < PEER_QUEUE_HIGH_BYTES) return true;
+    this.wasFull = true;
+    this.awaitDrain();
+    return false;
   }
 
   private pump(): void {
     while (!this.isEnded && this.network.queuedBytes(this.nodeId) < PEER_QUEUE_HIGH_BYTES) {
-      const frame = this.nextFrame();
+      const frame = this.main.take();
       if (frame === null) break;
-      this.waitingBytes = Math.max(0, this.waitingBytes - frame.length);
       if (!this.network.send(this.nodeId, this.link, PeerChannel.bulk, frame)) return; // the link is closing
     }
-    if (this.waiting.length > 0) this.awaitDrain();
+    if (this.main.hasFrames) this.awaitDrain();
   }
 
   private awaitDrain(): void {
     if (this.isAwaitingDrain || this.isEnded) return;
     this.isAwaitingDrain = true;
     this.network.whenDrained(this.nodeId, this.onDrained);
-  }
-
-  private nextFrame(): Buffer | null {
-    for (;;) {
-      const next = this.waiting.peek();
-      if (next === null || Buffer.isBuffer(next)) {
-        this.waiting.shift();
-        return next;
-      }
-      const part = next.next();
-      if (part !== null) return part;
-      this.waiting.shift();
-      if (this.waiting.length === 0) this.waitingBytes = 0;
-    }
   }
 
   private readonly onDrained = (): void => {

@@ -34,7 +34,7 @@ import {
 } from '../queue/queue.ts';
 import { ParkedQuestions } from './parked-questions.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED } from './questions.ts';
-import type { QueueSession } from './queue-session.ts';
+import type { QueueLane, QueueSession } from './queue-session.ts';
 import { RemoteHolders } from './remote-holders.ts';
 import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
 import { RemotePublishes } from './remote-publishes.ts';
@@ -94,9 +94,13 @@ export class QueueClient implements LiveQueue {
     return this.led?.consumerCount ?? 0;
   }
 
-  /** The connection to the leader. Null while it can't be used. */
-  get session(): QueueSession | null {
-    return this.isLeading ? this.leader.session : null;
+  /** This queue's lane of the connection to the leader. Null while it can't be used. */
+  get session(): QueueLane | null {
+    return this.laneFor(0);
+  }
+
+  private laneFor(bodyBytes: number): QueueLane | null {
+    return this.isLeading ? (this.leader.session?.laneOf(this.id, bodyBytes) ?? null) : null;
   }
 
   /** True if the leader and all in-sync replicas are considered dead. */
@@ -157,7 +161,7 @@ export class QueueClient implements LiveQueue {
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.isDeleted) return PublishOutcome.gone;
     if (this.isAway) return PublishOutcome.unavailable;
-    const { session } = this;
+    const session = this.laneFor(message.bodyBytes);
     this.publishes.add(message, sink, token, session?.requests ?? null);
     if (this.isFull(session)) this.pausePublisher(sink);
     return PublishOutcome.pending;
@@ -167,7 +171,7 @@ export class QueueClient implements LiveQueue {
     if (this.definition.replication !== null) this.session?.requests.question(0, this.id, QueueQuestion.hurry, 0);
   }
 
-  private isFull(session: QueueSession | null): boolean {
+  private isFull(session: QueueLane | null): boolean {
     return this.isLeaderFull || this.publishes.isFull || session?.isOpen === false;
   }
 
@@ -350,7 +354,7 @@ export class QueueClient implements LiveQueue {
         else this.leader.askAgain(this);
       },
     };
-    session.requests.lead(this.leader.ask(this, asker), this.id, this.definition.epoch);
+    session.laneOf(this.id).requests.lead(this.leader.ask(this, asker), this.id, this.definition.epoch);
   }
 
   onLinkDown(): void {
@@ -360,14 +364,19 @@ export class QueueClient implements LiveQueue {
 
   private begin(session: QueueSession): void {
     this.isLeading = true;
-    this.resume(session);
+    this.resume(session.laneOf(this.id));
     // For queues without replicas, RemotePeer sends one `resumed` for all.
-    if (this.definition.replication !== null) session.requests.question(0, this.id, QueueQuestion.resumed, 0);
+    if (this.definition.replication !== null) {
+      session.laneOf(this.id).requests.question(0, this.id, QueueQuestion.resumed, 0);
+    }
     this.parked.runAll();
   }
 
-  /** Repeats what the leader may not know: first publishes, then holders, then settles. */
-  private resume({ requests }: QueueSession): void {
+  /**
+   * Repeats what the leader may not know: first publishes, then holders, then settles. Even large messages stay in the
+   * current lane, so that the `resumed` of RemotePeer cannot overtake the holders.
+   */
+  private resume({ requests }: QueueLane): void {
     this.isLeaderFull = false; // a full leader reports that again
     this.publishes.repeat(requests);
     this.holders.repeat(requests);

@@ -13,11 +13,23 @@ export type QueueAnswers = Pick<
   'delivery' | 'published' | 'reply' | 'flow' | 'cancelled' | 'ackTimeout' | 'settled'
 >;
 
-export interface QueueSession {
+/** The records of one queue arrive in order. Those of different queues may overtake each other. */
+export interface QueueLane {
   /** Use a writer immediately and do not keep it. Its data is sent at the end of this turn. */
   readonly requests: QueueRequests;
   /** See `requests`. */
   readonly answers: QueueAnswers;
-  /** False while the link is full. Send no more messages until the session reports room. */
+  /** False while the lane is full. Send no more messages until the session reports room. */
   readonly isOpen: boolean;
+}
+
+/** Used instead of a queue id for records about the whole node. */
+export const NO_QUEUE = -1;
+
+export interface QueueSession {
+  /**
+   * Returns the lane for the next records about a queue. Use it immediately and do not keep it.
+   * @param bodyBytes the size of the message in the next record, if it has one
+   */
+  laneOf(queueId: number, bodyBytes?: number): QueueLane;
 }

@@ -5,7 +5,8 @@
  * Each link has its own readers, so that data of an old link is never mixed with a new one. This object exists before
  * the broker. Until `bind`, requests are answered `moved`, and the other nodes repeat them.
  */
-import type { FrameHandler, PeerIdentity, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
+import type { FeatureName } from '../../../cluster/metadata/features.ts';
+import type { PeerIdentity, PeerListener, PeerNetwork } from '../../../cluster/peer-network.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -16,10 +17,10 @@ import type { DeadlineItem } from '../queue/context.ts';
 import type { CancelReason, HolderId, PublishOutcome, QueueReply } from '../queue/queue.ts';
 import type { DistantReplies } from '../reply-to.ts';
 import { Loopback } from './loopback.ts';
-import { PeerSession } from './peer-session.ts';
+import { PeerSession, type SessionFeatures } from './peer-session.ts';
 import { decodeReply } from './questions.ts';
 import type { QueueClient } from './queue-client.ts';
-import type { QueueSession } from './queue-session.ts';
+import { NO_QUEUE, type QueueSession } from './queue-session.ts';
 import type { RemoteAsker, RemoteLeader } from './remote-leader.ts';
 import { RepliesOut } from './replies-out.ts';
 import { ServedPeer, type ServedPeerContext } from './served-peer.ts';
@@ -35,8 +36,7 @@ export interface RemotePeersContext extends ServedPeerContext {
   nameOf(nodeId: string): string;
   /** Returns whether the metadata considers the node dead. */
   isDown(nodeId: string): boolean;
-  /** Returns whether the feature `shared_publishes` is enabled. */
-  hasSharedPublishes(): boolean;
+  hasFeature(name: FeatureName): boolean;
 }
 
 /** A node that leads queues. */
@@ -80,13 +80,13 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
       if (type === 'leading') this.onServing(session);
       else this.askAgain(null);
     };
-    session.requests.lead(this.ask(null, { onAnswer }), 0, 0);
+    session.laneOf(NO_QUEUE).requests.lead(this.ask(null, { onAnswer }), 0, 0);
   }
 
   private onServing(session: QueueSession): void {
     this.isServing = true;
     for (const queue of this.queues.values()) queue.onLink();
-    session.requests.question(0, 0, QueueQuestion.resumed, 0);
+    session.laneOf(NO_QUEUE).requests.question(0, 0, QueueQuestion.resumed, 0);
   }
 
   detach(): void {
@@ -187,10 +187,16 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 }
 
+const KINDS = [
+  FrameKind.queueRequest,
+  FrameKind.queueAnswer,
+  FrameKind.largeQueueRequest,
+  FrameKind.largeQueueAnswer,
+] as const;
+
 interface Link {
   readonly session: PeerSession;
-  readonly requests: QueueRequestReader;
-  readonly answers: QueueAnswerReader;
+  readonly readers: Readonly<Record<(typeof KINDS)[number], QueueRequestReader | QueueAnswerReader>>;
 }
 
 export class RemotePeers implements PeerListener {
@@ -210,21 +216,12 @@ export class RemotePeers implements PeerListener {
     this.network = network;
     this.turn = turn;
     network.subscribe(this);
-    const handler = (read: (link: Link, frame: Buffer) => void): FrameHandler => ({
-      onFrame: (_nodeId, number, frame) => {
-        const link = this.links.get(number);
-        // Copy the frame once, because messages point into it.
-        if (link !== undefined) read(link, Buffer.from(frame));
-      },
-    });
-    network.handle(
-      FrameKind.queueRequest,
-      handler((link, frame) => link.requests.read(frame)),
-    );
-    network.handle(
-      FrameKind.queueAnswer,
-      handler((link, frame) => link.answers.read(frame)),
-    );
+    for (const kind of KINDS) {
+      // Copy the frame once, because messages point into it.
+      network.handle(kind, {
+        onFrame: (_nodeId, link, frame) => this.links.get(link)?.readers[kind].read(Buffer.from(frame)),
+      });
+    }
   }
 
   /** Starts to serve. Local clients reach the replicated queues that this node leads through a Loopback. */
@@ -255,12 +252,14 @@ export class RemotePeers implements PeerListener {
       leader.onOpen();
       served.updateFlow();
     };
-    const session = new PeerSession(network, turn, peer.nodeId, number, onOpen, this.mayShare);
-    this.links.set(number, {
-      session,
-      requests: new QueueRequestReader(served),
-      answers: new QueueAnswerReader(leader),
-    });
+    const session = new PeerSession(network, turn, peer.nodeId, number, onOpen, this.features);
+    const readers = {
+      [FrameKind.queueRequest]: new QueueRequestReader(served),
+      [FrameKind.queueAnswer]: new QueueAnswerReader(leader),
+      [FrameKind.largeQueueRequest]: new QueueRequestReader(served),
+      [FrameKind.largeQueueAnswer]: new QueueAnswerReader(leader),
+    };
+    this.links.set(number, { session, readers });
     served.attach(session);
     leader.attach(session);
   }
@@ -297,10 +296,13 @@ export class RemotePeers implements PeerListener {
     for (const served of this.served.values()) served.forgetQueue(queueId);
   }
 
-  /** Hot path. The answer is cached, because a feature stays enabled. */
-  private readonly mayShare = (): boolean => {
-    this.isSharing ||= this.context?.hasSharedPublishes() === true;
-    return this.isSharing;
+  private readonly features: SessionFeatures = {
+    // Hot path. The answer is cached, because a feature stays enabled.
+    mayShare: () => {
+      this.isSharing ||= this.context?.hasFeature('shared_publishes') === true;
+      return this.isSharing;
+    },
+    hasLargeLane: () => this.context?.hasFeature('large_message_lane') === true,
   };
 
   private peer(nodeId: string): RemotePeer {

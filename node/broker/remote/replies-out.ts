@@ -27,12 +27,13 @@ export class RepliesOut implements DistantReplies {
   }
 
   private send(session: QueueSession, message: Message): void {
-    if (session.isOpen) this.excessBytes.delete(session);
+    if (session.laneOf(REPLY_QUEUE_ID).isOpen) this.excessBytes.delete(session);
     else {
       const bytes = (this.excessBytes.get(session) ?? 0) + message.memoryBytes;
       if (bytes > HELD_REPLY_BYTES_MAX) return;
       this.excessBytes.set(session, bytes);
     }
-    session.requests.publish(REPLY_QUEUE_ID, ++this.sequence, false, unplaced(message, false), message);
+    const { requests } = session.laneOf(REPLY_QUEUE_ID, message.bodyBytes);
+    requests.publish(REPLY_QUEUE_ID, ++this.sequence, false, unplaced(message, false), message);
   }
 }

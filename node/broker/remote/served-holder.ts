@@ -17,8 +17,8 @@ import type { QueueSession } from './queue-session.ts';
 /** The client's node. */
 export interface ServedClients {
   readonly session: QueueSession | null;
-  reply(request: number, reply: QueueReply): void;
-  /** Pauses all consumers of the node if the link is full. */
+  reply(queueId: number, request: number, reply: QueueReply): void;
+  /** Pauses all consumers of the node whose lane is full. */
   updateFlow(): void;
 }
 
@@ -50,7 +50,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
 
   updateFlow(): void {
     const { session } = this.clients;
-    const isOpen = this.isAttached && this.isFlowOpen && session !== null && session.isOpen;
+    const isOpen = this.isAttached && this.isFlowOpen && session?.laneOf(this.queue.id).isOpen === true;
     if (isOpen === this.isQueueOpen) return;
     this.isQueueOpen = isOpen;
     if (this.isSubscribed) this.queue.setFlow(this.localId, isOpen);
@@ -81,18 +81,19 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     if (!this.isAutoAck) this.held.set(position, epoch);
     const { session } = this.clients;
     if (session === null) return; // the message is requeued when the next link reports that the client lacks it
-    session.answers.delivery(this.remoteId, placed(epoch, position, message, isRedelivered, deliveryCount), message);
-    if (!session.isOpen) this.clients.updateFlow();
+    const lane = session.laneOf(this.queue.id, message.bodyBytes);
+    lane.answers.delivery(this.remoteId, placed(epoch, position, message, isRedelivered, deliveryCount), message);
+    if (!lane.isOpen) this.clients.updateFlow();
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {
     this.isSubscribed = false;
-    this.clients.session?.answers.cancelled(this.remoteId, reason);
+    this.clients.session?.laneOf(this.queue.id).answers.cancelled(this.remoteId, reason);
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {
     this.held.clear();
-    this.clients.session?.answers.ackTimeout(this.remoteId, timeoutMs);
+    this.clients.session?.laneOf(this.queue.id).answers.ackTimeout(this.remoteId, timeoutMs);
   }
 
   /** Token: the number of the other node's question. */
@@ -100,7 +101,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     if (reply.type === 'subscribed') this.began();
     if (reply.type === 'cancelled') this.isSubscribed = false;
     if (reply.type === 'got' && !this.isAutoAck) this.held.set(reply.position, reply.epoch);
-    this.clients.reply(request, reply);
+    this.clients.reply(this.queue.id, request, reply);
   }
 
   /** Settles `count` messages from `position` on, skipping those that it does not hold. */

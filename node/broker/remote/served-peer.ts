@@ -67,8 +67,8 @@ class LinkAsker implements QueueReplySink {
     this.peer = peer;
   }
 
-  onQueueReply(_queue: Queue, request: number, reply: QueueReply): void {
-    if (!this.isAway) this.peer.reply(request, reply);
+  onQueueReply(queue: Queue, request: number, reply: QueueReply): void {
+    if (!this.isAway) this.peer.reply(queue.id, request, reply);
   }
 }
 
@@ -150,14 +150,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     for (const holder of [...this.holders.ofQueue(queueId)]) this.holders.remove(holder);
   }
 
-  reply(request: number, reply: QueueReply): void {
+  reply(queueId: number, request: number, reply: QueueReply): void {
     if (reply.type !== 'got') {
-      this.session?.answers.reply(request, encodeReply(reply), null);
+      this.session?.laneOf(queueId).answers.reply(request, encodeReply(reply), null);
       return;
     }
     const { epoch, position, message, isRedelivered, deliveryCount } = reply;
     const item = placed(epoch, position, message, isRedelivered, deliveryCount);
-    this.session?.answers.reply(request, encodeReply(reply), { item, message });
+    this.session?.laneOf(queueId, message.bodyBytes).answers.reply(request, encodeReply(reply), { item, message });
   }
 
   // Requests
@@ -170,7 +170,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const queue = this.find(queueId);
     if (typeof queue === 'string') {
       const outcome = queue === 'gone' ? PublishOutcome.gone : PublishOutcome.moved;
-      this.session?.answers.published(queueId, outcome, sequence);
+      this.session?.laneOf(queueId).answers.published(queueId, outcome, sequence);
       return;
     }
     let publisher = this.publishers.get(queueId);
@@ -207,7 +207,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   onSubscribe(fields: SubscribeFields): void {
     const queue = this.find(fields.queueId);
     if (typeof queue === 'string') {
-      this.reply(fields.request, { type: queue });
+      this.reply(fields.queueId, fields.request, { type: queue });
       return;
     }
     const holder = this.holderFor(fields.holder, queue);
@@ -217,7 +217,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     this.compareHeld(holder, fields.held);
     if (holder.isSubscribed) {
       holder.updateFlow();
-      this.reply(fields.request, { type: 'subscribed' });
+      this.reply(fields.queueId, fields.request, { type: 'subscribed' });
       return;
     }
     const request = {
@@ -283,7 +283,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (this.mustWait(queueId, () => this.onCancel(request, queueId, holderId))) return;
     const queue = this.find(queueId);
     const holder = this.holders.get(holderId);
-    if (typeof queue === 'string' || holder === undefined) this.reply(request, { type: 'cancelled' });
+    if (typeof queue === 'string' || holder === undefined) this.reply(queueId, request, { type: 'cancelled' });
     else queue.cancel(holder.localId, holder, request);
   }
 
@@ -298,7 +298,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (this.mustWait(queueId, () => this.onGet(request, queueId, holderId, isAutoAck))) return;
     const queue = this.find(queueId);
     if (typeof queue === 'string') {
-      this.reply(request, { type: queue });
+      this.reply(queueId, request, { type: queue });
       return;
     }
     const holder = this.holderFor(holderId, queue);
@@ -322,7 +322,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
     this.holders.get(holderId)?.settle(epoch, position, settleOutcomeOf(outcome), count);
     // A settle for a queue that has moved gets no answer, so that it is repeated to the next leader.
-    if (led === null && this.find(queueId) !== 'moved') this.session?.answers.settled(queueId, number + count - 1);
+    if (led === null && this.find(queueId) !== 'moved')
+      this.session?.laneOf(queueId).answers.settled(queueId, number + count - 1);
     else if (led !== null) this.settleAnswers(led.queue).add(number + count - 1);
   }
 
@@ -357,7 +358,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     if (typeof queue === 'string') {
-      this.reply(request, { type: queue });
+      this.reply(queueId, request, { type: queue });
       return;
     }
     switch (question) {
@@ -401,8 +402,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   /** @param queueId 0 asks whether this node serves; the answer applies to all queues without replicas */
   onLead(request: number, queueId: number, epoch: number): void {
     const context = this.context();
-    if (context === null) this.reply(request, { type: 'moved' });
-    else if (queueId === 0) this.reply(request, { type: 'leading' });
+    if (context === null) this.reply(queueId, request, { type: 'moved' });
+    else if (queueId === 0) this.reply(queueId, request, { type: 'leading' });
     else context.led.ask(this, request, queueId, epoch);
   }
 

@@ -69,16 +69,16 @@ export class ServedPublisher implements PublishSink {
 
   /** Sends an answer. Without a link it is dropped, and the other node repeats the publish. */
   answer(sequence: number, outcome: PublishOutcome): void {
-    this.session()?.answers.published(this.queue.id, outcome, sequence);
+    this.session()?.laneOf(this.queue.id).answers.published(this.queue.id, outcome, sequence);
   }
 
   onFlow(queue: Queue, isOpen: boolean): void {
     this.isFlowOpen = isOpen;
-    this.session()?.answers.flow(queue.id, isOpen);
+    this.session()?.laneOf(this.queue.id).answers.flow(queue.id, isOpen);
   }
 
   /** Repeats the back-pressure on a new link. */
   onResumed(): void {
-    if (!this.isFlowOpen) this.session()?.answers.flow(this.queue.id, false);
+    if (!this.isFlowOpen) this.session()?.laneOf(this.queue.id).answers.flow(this.queue.id, false);
   }
 }

@@ -29,7 +29,7 @@ export class SettleAnswers implements QueueReplySink {
   onQueueReply(_queue: Queue, through: number, reply: QueueReply): void {
     this.asked = 0;
     if (reply.type !== 'stored') return; // the queue is deleted
-    this.session()?.answers.settled(this.queue.id, through);
+    this.session()?.laneOf(this.queue.id).answers.settled(this.queue.id, through);
     if (this.through > through) this.ask();
   }
 }

@@ -14,9 +14,10 @@ import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/
 import type { PositionSet } from '../../../proto/base/position-set.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { type HeldMessage, QueueQuestion } from '../../../proto/peer/queue-frames.ts';
+import { oneLane } from '../support/one-lane.ts';
 
 const held = (...positions: number[]): HeldMessage[] => positions.map((position) => ({ epoch: 1, position }));
-const session = (): QueueSession => ({ answers: { reply: () => {} }, isOpen: true }) as unknown as QueueSession;
+const session = (): QueueSession => oneLane({ answers: { reply: () => {} } });
 
 /** Queue 1, led here since epoch 2; node b has clients. */
 class Opening {

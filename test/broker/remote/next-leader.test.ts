@@ -11,6 +11,7 @@ import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeConsumer, FakeOwner, FakeReplies, SUBSCRIBE_DEFAULTS } from '../../support/queues/test-bench.ts';
 import { message as messageTo } from '../support/messages.ts';
+import { oneLane } from '../support/one-lane.ts';
 
 /** A fake leader that records the names of the requests. */
 class Leader implements RemoteLeader {
@@ -25,7 +26,7 @@ class Leader implements RemoteLeader {
 
   constructor() {
     const requests = new Proxy({}, { get: (_target, name) => () => this.said.push(String(name)) });
-    this.session = { requests, answers: requests, isOpen: true } as QueueSession;
+    this.session = oneLane({ requests, answers: requests });
   }
 
   ask(_queue: QueueClient, asker: RemoteAsker): number {

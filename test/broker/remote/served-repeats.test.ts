@@ -4,9 +4,9 @@ import { test } from 'node:test';
 import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import { PublishOutcome, type PublishSink } from '../../../node/broker/queue/queue.ts';
-import type { QueueSession } from '../../../node/broker/remote/queue-session.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
 import { message } from '../support/messages.ts';
+import { oneLane } from '../support/one-lane.ts';
 
 /** Returns node b as a publisher to a queue whose former leader accepted the sequences up to `takenUntil`. */
 function setUp(takenUntil: number) {
@@ -31,7 +31,7 @@ function setUp(takenUntil: number) {
   const published = (_queueId: number, outcome: number, sequence: number): void => {
     answers.push([sequence, outcome]);
   };
-  peer.attach({ answers: { published }, isOpen: true } as unknown as QueueSession);
+  peer.attach(oneLane({ answers: { published } }));
   const commit = (sequence: number): void => sink!.onPublished(queue, sequence, PublishOutcome.accepted);
   return { peer, taken, answers, commit };
 }

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
-import type { QueueSession } from '../../../node/broker/remote/queue-session.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
+import { oneLane } from '../support/one-lane.ts';
 
 /** Gives node b one holder for each queue. Queues with ids above 10 have no replicas. */
 function setUp(queueIds: readonly number[]) {
@@ -25,7 +25,7 @@ function setUp(queueIds: readonly number[]) {
     deadlines: { set: () => {} },
   } as unknown as ServedPeerContext;
   const peer = new ServedPeer(() => context, 'b', 1);
-  const session = { isOpen: true } as unknown as QueueSession;
+  const session = oneLane({});
   peer.attach(session);
   for (const id of queueIds) peer.onGet(0, id, 100 + id, false);
   peer.attach(session);

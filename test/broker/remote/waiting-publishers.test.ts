@@ -14,6 +14,7 @@ import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 import { FakeOwner } from '../../support/queues/test-bench.ts';
 import { message } from '../support/messages.ts';
+import { oneLane } from '../support/one-lane.ts';
 
 const nothing = (): void => {};
 
@@ -28,7 +29,7 @@ function setUp(isReplicated = true) {
     },
   };
   const leader = {
-    session: { requests, isOpen: true },
+    session: oneLane({ requests }),
     ...{ isServing: true, isDown: false, addQueue: nothing },
     ask: (_queue: QueueClient, asker: RemoteAsker) => void asker.onAnswer({ type: 'leading' }),
   };

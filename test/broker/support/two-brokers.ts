@@ -3,59 +3,32 @@
  * on it. The test decides when frames arrive. It can cut and restore the link, which loses the frames in transit.
  */
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
-import type {
-  FrameHandler,
-  PeerChannel,
-  PeerIdentity,
-  PeerListener,
-  PeerNetwork,
-} from '../../../cluster/peer-network.ts';
-import { PEER_QUEUE_LOW_BYTES } from '../../../cluster/peer-network.ts';
-import { World } from './world.ts';
+import type { FrameHandler, PeerIdentity, PeerListener } from '../../../cluster/peer-network.ts';
+import { HeldFrames } from '../../support/held-frames.ts';
+import { World, type WorldOptions } from './world.ts';
 
 export const NODE_A = 'node-a';
 export const NODE_B = 'node-b';
 
-class FakeNetwork implements PeerNetwork {
-  readonly port = 0;
+class FakeNetwork extends HeldFrames {
   other: FakeNetwork | null = null;
-  link = 0;
-  /** Frames on their way to the other end. */
-  sent: Uint8Array[] = [];
   readonly identity: PeerIdentity;
   private readonly listeners: PeerListener[] = [];
   private readonly handlers = new Map<number, FrameHandler>();
-  private drained: (() => void)[] = [];
 
   constructor(nodeId: string, incarnation: number) {
+    super();
+    this.link = 0;
     const base = { version: '0', protocolVersion: 1, clusterId: 'c', kind: 'disc' } as const;
     this.identity = { nodeId, name: `rabbit@${nodeId}`, incarnation, ...base };
   }
 
-  subscribe(listener: PeerListener): void {
+  override subscribe(listener: PeerListener): void {
     this.listeners.push(listener);
   }
 
-  handle(kind: number, handler: FrameHandler): void {
+  override handle(kind: number, handler: FrameHandler): void {
     this.handlers.set(kind, handler);
-  }
-
-  send(_nodeId: string, link: number, _channel: PeerChannel, frame: Uint8Array): boolean {
-    if (link !== this.link) return false;
-    this.sent.push(frame);
-    return true;
-  }
-
-  linkOf(): number {
-    return this.link;
-  }
-
-  queuedBytes(): number {
-    return this.sent.reduce((sum, frame) => sum + frame.length, 0);
-  }
-
-  whenDrained(_nodeId: string, call: () => void): void {
-    this.drained.push(call);
   }
 
   up(link: number): void {
@@ -65,22 +38,19 @@ class FakeNetwork implements PeerNetwork {
 
   down(): void {
     const { link } = this;
-    this.link = 0;
-    this.sent = [];
-    this.drained = [];
+    this.lose();
     for (const listener of this.listeners) listener.onLinkDown(this.other!.identity.nodeId, link, false);
   }
 
   /** Delivers one frame to the other end. */
   step(): boolean {
-    const frame = this.sent.shift();
-    if (frame === undefined) return false;
+    const frame = this.take();
+    if (frame === null) return false;
     const { other } = this;
     // The handler must not keep the frame. Overwriting it afterwards exposes a handler that does.
     const borrowed = Uint8Array.from(frame);
     other!.handlers.get(borrowed[0]!)!.onFrame(this.identity.nodeId, other!.link, borrowed);
     borrowed.fill(0xee);
-    if (this.queuedBytes() < PEER_QUEUE_LOW_BYTES) for (const call of this.drained.splice(0)) call();
     return true;
   }
 }
@@ -92,10 +62,12 @@ export class TwoBrokers {
   b: World;
   /** Runs when A has applied a command and B has not. */
   whileBIsBehind: (() => void) | null = null;
+  private readonly options: WorldOptions;
   private links = 0;
   private readonly commands: Command[] = [];
 
-  constructor() {
+  constructor(options: Pick<WorldOptions, 'windowBytesMax'> = {}) {
+    this.options = options;
     this.a = this.world(this.networkA);
     this.b = this.world(this.networkB);
     this.join();
@@ -105,6 +77,7 @@ export class TwoBrokers {
 
   private world(network: FakeNetwork): World {
     const world = new World({
+      ...this.options,
       hasRealQueues: true,
       network,
       nodeId: network.identity.nodeId,

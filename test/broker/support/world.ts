@@ -129,6 +129,8 @@ export interface WorldOptions {
   readonly incarnation?: number;
   /** The network to other brokers; none by default. */
   readonly network?: PeerNetwork;
+  /** The memory of a queue above which it pages; default 1 MB. */
+  readonly windowBytesMax?: number;
 }
 
 export class World {
@@ -172,7 +174,7 @@ export class World {
       nodeName: 'rabbit@test',
       incarnation: options.incarnation ?? 3,
       remote: options.network === undefined ? null : new RemotePeers(options.network, turn),
-      limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 1_000_000 },
+      limits: { windowBytesMax: options.windowBytesMax ?? 1_000_000, unwrittenBytesMax: 1_000_000 },
       random: (bytes) => Buffer.alloc(bytes, ++this.randomCalls),
       wake: (atMs) => this.wakes.push(atMs),
       onNote: (text) => this.notes.push(text),

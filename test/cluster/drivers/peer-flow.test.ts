@@ -4,10 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { WINDOW_BYTES } from '../../../cluster/drivers/peer/grpc-options.ts';
 import { LINK_QUEUE_BYTES_MAX } from '../../../cluster/drivers/peer-link.ts';
-import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES } from '../../../cluster/peer-network.ts';
-import { startNodes, TestNode } from './support/peer-nodes.ts';
+import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES, PEER_QUEUE_REST_BYTES } from '../../../cluster/peer-network.ts';
+import { startNodes, TestNode, untilLinked } from './support/peer-nodes.ts';
 import { framesIn, RawDialer, type RawStream } from './support/raw-peer.ts';
+import { Wire } from './support/wire.ts';
 
 const withinMs = { timeout: 60_000 };
 const RAW_ID = '0'.repeat(32);
@@ -79,6 +81,38 @@ test('whenDrained also calls back if nothing waits, but not inside the call', wi
   await told;
   node.links.whenDrained('nobody', () => assert.fail('there is no link'));
 });
+
+test('whenSent waits for the frames before it, but not for later ones', withinMs, async (context) => {
+  const { node, raw, send } = await withDeafPeer(context);
+  const fill = (): void => {
+    for (let bytes = 0; bytes < 2 * PEER_QUEUE_HIGH_BYTES; bytes += body.length + 2) send(1, body);
+  };
+  fill();
+  const left = new Promise<number>((resolve) => {
+    node.links.whenSent(RAW_ID, () => resolve(node.links.queuedBytes(RAW_ID)));
+  });
+  fill();
+  raw.bulk.call.resume();
+  assert.ok((await left) <= 2 * PEER_QUEUE_HIGH_BYTES + PEER_QUEUE_REST_BYTES);
+  assert.ok((await left) > PEER_QUEUE_HIGH_BYTES);
+});
+
+for (const who of ['dialer', 'listener'] as const) {
+  test(`the ${who} sends half a window and more without an answer from the other end`, withinMs, async (context) => {
+    const nodes = { dialer: new TestNode({ isListening: false }), listener: new TestNode() };
+    await startNodes(context, nodes.dialer, nodes.listener);
+    const wire = await Wire.to(nodes.listener.links.port);
+    context.after(() => wire.close());
+    nodes.dialer.links.setPeers([{ ...nodes.listener.address, port: wire.port }]);
+    await untilLinked(nodes.dialer, nodes.listener);
+    const [from, to] = who === 'dialer' ? [nodes.dialer, nodes.listener] : [nodes.listener, nodes.dialer];
+    wire.holdFrom(who === 'dialer' ? 'listener' : 'dialer');
+    const count = Math.ceil(WINDOW_BYTES / 2 / body.length);
+    for (let i = 0; i < count; i++) from.sendBytes(to, body, 1);
+    await to.until(() => to.received.length === count);
+    wire.thaw();
+  });
+}
 
 test('a peer that reads nothing loses its link before the memory is full', withinMs, async (context) => {
   const { node, send } = await withDeafPeer(context);

@@ -4,7 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES, type PeerNetwork } from '../../../cluster/peer-network.ts';
+import {
+  PEER_QUEUE_HIGH_BYTES,
+  PEER_QUEUE_LOW_BYTES,
+  PEER_QUEUE_REST_BYTES,
+  type PeerNetwork,
+} from '../../../cluster/peer-network.ts';
 import { Random } from '../../fuzz/core/random.ts';
 import { EventList } from '../../sim/support/event-list.ts';
 import { SimNetwork } from '../../sim/support/sim-network.ts';
@@ -159,6 +164,20 @@ test('bulk data is counted until the other node has received it, then a callback
   assert.equal(drained, 1);
   assert.equal(b.take().filter((line) => line.endsWith('xxx')).length, 8);
 });
+
+for (const bytes of [1000, 100_000, 2_000_000]) {
+  test(`whenSent calls back once when the other node has received most of ${bytes} bytes`, () => {
+    const { world, a, b } = relayed();
+    const { nodeId } = b.node;
+    for (let sent = 0; sent < bytes; sent += 1000) assert.ok(a.send(b, 'x'.repeat(1000), 1));
+    const left: number[] = [];
+    a.network.whenSent(nodeId, () => left.push(a.network.queuedBytes(nodeId)));
+    assert.equal(left.length, 0);
+    world.run(100);
+    assert.equal(left.length, 1);
+    assert.ok(left[0]! <= PEER_QUEUE_REST_BYTES);
+  });
+}
 
 test('a malformed frame ends only the relayed link, which is opened again', () => {
   const { world, a, b, c } = relayed();

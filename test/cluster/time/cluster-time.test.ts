@@ -75,6 +75,8 @@ class Member implements PeerNetwork {
 
   whenDrained(): void {}
 
+  whenSent(): void {}
+
   /** Replaces its link to `nodeId` by a new one. */
   meet(nodeId: string): void {
     this.listener?.onLinkDown(nodeId, 1, false);

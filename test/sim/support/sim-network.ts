@@ -13,6 +13,7 @@ import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import {
   type FrameHandler,
   PEER_QUEUE_LOW_BYTES,
+  PEER_QUEUE_REST_BYTES,
   type PeerChannel,
   type PeerIdentity,
   type PeerListener,
@@ -37,10 +38,23 @@ class Direction {
   readonly lastArrivalMs: [number, number] = [0, 0];
   readonly waiting: Waiting[] = [];
   queuedBytes = 0;
+  takenBytes = 0;
+  /** Calls of `whenSent`, with the `takenBytes` that they wait for, in ascending order. */
+  readonly sends: { readonly dueBytes: number; readonly call: () => void }[] = [];
 
   constructor(from: SimEndpoint, to: SimEndpoint) {
     this.from = from;
     this.to = to;
+  }
+
+  callSends(link: Link): void {
+    const { from, to, sends } = this;
+    while (sends.length > 0 && sends[0]!.dueBytes <= this.takenBytes) {
+      const { call } = sends.shift()!;
+      from.post(0, () => {
+        if (from.up.get(to.nodeId) === link) call();
+      });
+    }
   }
 }
 
@@ -132,6 +146,14 @@ export class SimEndpoint implements PeerNetwork {
     if (calls === undefined) this.drains.set(nodeId, [call]);
     else calls.push(call);
   }
+
+  whenSent(nodeId: string, call: () => void): void {
+    const up = this.up.get(nodeId);
+    if (up === undefined) return;
+    const direction = up.from(this);
+    direction.sends.push({ dueBytes: direction.takenBytes + direction.queuedBytes - PEER_QUEUE_REST_BYTES, call });
+    direction.callSends(up);
+  }
 }
 
 export class SimNetwork {
@@ -209,7 +231,7 @@ export class SimNetwork {
 
   private arrive(link: Link, { from, to }: Direction, channel: PeerChannel, frame: Buffer): void {
     const direction = link.from(from);
-    if (channel === 1) this.drain(direction, frame.length);
+    if (channel === 1) this.drain(link, direction, frame.length);
     if (to.up.get(from.nodeId) !== link) return;
     const handler = to.handlers.get(frame[0]!);
     if (handler === undefined) throw new Error(`frame of kind ${frame[0]} without a handler`);
@@ -217,8 +239,10 @@ export class SimNetwork {
     frame.fill(0xee);
   }
 
-  private drain(direction: Direction, bytes: number): void {
+  private drain(link: Link, direction: Direction, bytes: number): void {
     direction.queuedBytes -= bytes;
+    direction.takenBytes += bytes;
+    direction.callSends(link);
     const { from, to } = direction;
     if (direction.queuedBytes > PEER_QUEUE_LOW_BYTES || from.up.get(to.nodeId) === undefined) return;
     const calls = from.drains.get(to.nodeId) ?? [];

@@ -9,6 +9,7 @@ export class Wire {
   readonly port: number;
   private readonly server: Server;
   private readonly sockets = new Set<Socket>();
+  private readonly ofDialer = new WeakSet<Socket>();
   private isFrozen = false;
   private connections = 0;
   /** May change the bytes on their way to the listener. */
@@ -44,6 +45,11 @@ export class Wire {
     for (const socket of this.sockets) socket.pause();
   }
 
+  /** Stops the data of one end on the existing connections. */
+  holdFrom(end: 'dialer' | 'listener'): void {
+    for (const socket of this.sockets) if (this.ofDialer.has(socket) === (end === 'dialer')) socket.pause();
+  }
+
   /** Delivers the data that was waiting. */
   thaw(): void {
     this.isFrozen = false;
@@ -63,6 +69,7 @@ export class Wire {
 
   private join(near: Socket, far: Socket): void {
     const number = this.connections++;
+    this.ofDialer.add(near);
     for (const [from, to] of [
       [near, far],
       [far, near],

@@ -1,0 +1,53 @@
+/**
+ * Passes large frames to the bulk channel of one link in small rounds, so that the frames of other queues do not wait
+ * behind megabytes.
+ *
+ * A round begins when the previous one has nearly left. If other senders keep the link full, a round has half of what is
+ * queued. Large frames then get about a third of the link, and never starve.
+ *
+ * Source: docs/cluster-links.md, "Sharing a link".
+ */
+import type { PeerNetwork } from './peer-network.ts';
+
+/** Frames and bodies of this size are large. Full batches and parts of bodies have a little more. */
+export const LARGE_BYTES = 240 * 1024;
+/** If this much waits for its round, all senders on the link pause, not only those of large frames. */
+export const PACED_BYTES_MAX = 256 * 1024 * 1024;
+const ROUND_BYTES_MIN = 256 * 1024;
+
+export interface PacedFrames {
+  /** Sends one frame and returns its size, or 0 if there is none. */
+  sendNext(): number;
+  /** Called after a round that `run` had to postpone. */
+  onRound(): void;
+}
+
+export class LinkPace {
+  private readonly network: PeerNetwork;
+  private readonly nodeId: string;
+  private readonly frames: PacedFrames;
+  /** The rest of the current round. While it is not positive, a call of `onSent` is pending. */
+  private leftBytes = ROUND_BYTES_MIN;
+
+  constructor(network: PeerNetwork, nodeId: string, frames: PacedFrames) {
+    this.network = network;
+    this.nodeId = nodeId;
+    this.frames = frames;
+  }
+
+  /** Sends what the current round allows. The other frames follow without a further call. */
+  run(): void {
+    while (this.leftBytes > 0) {
+      const bytes = this.frames.sendNext();
+      if (bytes === 0) return;
+      this.leftBytes -= bytes;
+      if (this.leftBytes <= 0) this.network.whenSent(this.nodeId, this.onSent);
+    }
+  }
+
+  private readonly onSent = (): void => {
+    this.leftBytes = Math.max(ROUND_BYTES_MIN, this.network.queuedBytes(this.nodeId) / 2);
+    this.run();
+    this.frames.onRound();
+  };
+}

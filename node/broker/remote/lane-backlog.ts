@@ -1,0 +1,75 @@
+/**
+ * The writers of one lane of a `PeerSession`, and their frames until they are sent. Large bodies are cut into frames only
+ * then.
+ */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
+import type { BodyFrames, FrameSink } from '../../../proto/peer/queue-frames.ts';
+
+export class LaneBacklog implements FrameSink {
+  readonly requests: QueueRequestWriter;
+  readonly answers: QueueAnswerWriter;
+  /** Number of frames and bodies that were ever added. */
+  addedCount = 0;
+  private readonly waiting = new RingQueue<Buffer | BodyFrames>();
+  private waitingBytes = 0;
+
+  /** @param mayShare returns whether a message for several queues may be sent once */
+  constructor(requestKind: number, answerKind: number, mayShare: () => boolean) {
+    this.requests = new QueueRequestWriter(requestKind, this, mayShare);
+    this.answers = new QueueAnswerWriter(answerKind, this);
+  }
+
+  /** Includes the frames that are being written. */
+  get bytes(): number {
+    return this.waitingBytes + this.requests.pendingBytes + this.answers.pendingBytes;
+  }
+
+  /** Number of frames and bodies that have left completely. */
+  get takenCount(): number {
+    return this.addedCount - this.waiting.length;
+  }
+
+  get hasFrames(): boolean {
+    return this.waiting.length > 0;
+  }
+
+  /** Finishes the frames that are being written. */
+  flush(): void {
+    this.requests.forget();
+    this.requests.flush();
+    this.answers.flush();
+  }
+
+  clear(): void {
+    this.waiting.clear();
+    this.waitingBytes = 0;
+  }
+
+  onFrame(frame: Buffer): void {
+    this.add(frame, frame.length);
+  }
+
+  onBody(body: BodyFrames): void {
+    this.add(body, body.bytes);
+  }
+
+  /** Removes and returns the next finished frame. */
+  take(): Buffer | null {
+    for (let next = this.waiting.peek(); next !== null; next = this.waiting.peek()) {
+      const frame = Buffer.isBuffer(next) ? next : next.next();
+      if (frame === null || frame === next) this.waiting.shift();
+      if (frame === null) continue;
+      this.waitingBytes = Math.max(0, this.waitingBytes - frame.length); // the parts of a body have headers
+      return frame;
+    }
+    this.waitingBytes = 0;
+    return null;
+  }
+
+  private add(item: Buffer | BodyFrames, bytes: number): void {
+    this.waiting.push(item);
+    this.waitingBytes += bytes;
+    this.addedCount++;
+  }
+}
