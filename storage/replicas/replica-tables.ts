@@ -66,7 +66,9 @@ export class ReplicaTables {
   dropOperations(first: number, last: number): void {
     const isKept = (position: number): boolean => position < first || position > last;
     if (this.operationsAt.every(isKept)) return;
-    for (const position of this.operationsAt) if (!isKept(position)) this.goneOperations.push(position);
+    // The new operations are the last ones, and have no row to delete.
+    const written = this.operationsAt.slice(0, this.operationsAt.length - this.newOperations.length);
+    for (const position of written) if (!isKept(position)) this.goneOperations.push(position);
     this.operationsAt = this.operationsAt.filter(isKept);
     this.newOperations = this.newOperations.filter(({ position }) => isKept(position));
     this.unsynced = this.unsynced.filter(({ position }) => isKept(position));
