@@ -1,0 +1,64 @@
+// Compares a durable queue with one copy in a cluster with the same queue on a node without a cluster:
+// `node bench/one-copy.mjs`, after `npm run build`. The load is scenario C, and its clients use the queue's
+// node. Prints medians as a Markdown table on standard output, and progress on standard error.
+import { parseArgs } from 'node:util';
+import { WarrenNode } from './support/broker-node.mjs';
+import { clusterKinds } from './support/clusters.mjs';
+import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { LoadGenerator } from './support/load.mjs';
+import { Workshop } from './support/workshop.mjs';
+
+const usage = `node bench/one-copy.mjs [options]
+  --rounds N      runs of each (5)
+  --seconds S     measured seconds per run (4)`;
+
+const { values: options } = parseArgs({
+  options: {
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '4' },
+    help: { type: 'boolean' },
+  },
+});
+const [rounds, seconds] = [options.rounds, options.seconds].map(Number);
+if (options.help || ![rounds, seconds].every((value) => Number.isInteger(value) && value >= 1)) {
+  console.log(usage);
+  process.exit(options.help ? 0 : 64);
+}
+
+const warmupSeconds = 2;
+const stored = ['--size', 1024, '--ack-every', 50, '--prefetch', 500, '--durable', '--persistent'];
+const scenario = [...stored, '--confirm', 200, '--warmup', warmupSeconds, '--duration', seconds];
+const figures = [
+  { name: 'delivered/s', field: 'consumed_per_s', isMoreBetter: true },
+  { name: 'CPU us per message', field: 'broker_cpu_us_per_msg', isMoreBetter: false },
+  { name: 'confirm p50 us', field: 'confirm_p50_us', isMoreBetter: false },
+];
+
+const workshop = new Workshop();
+const load = new LoadGenerator(workshop, 'amqpbench');
+const single = new WarrenNode(workshop);
+const cluster = new clusterKinds.warren(workshop, 3);
+const runs = { standalone: [], cluster: [] };
+try {
+  await single.start();
+  await cluster.start();
+  const nodes = Object.entries({ standalone: single, cluster: { port: cluster.ports[0], pid: cluster.pids[0] } });
+  for (let round = 1; round <= rounds; round++) {
+    for (const [name, node] of round % 2 === 1 ? nodes : nodes.toReversed()) {
+      const run = await load.run(node, scenario, { withinMs: (seconds + 60) * 1000 });
+      runs[name].push(run);
+      process.stderr.write(`${name}, round ${round}: ${number(run.consumed_per_s)} delivered/s\n`);
+    }
+  }
+} finally {
+  await single.discard();
+  await cluster.discard();
+  workshop.close();
+}
+
+const rows = figures.map(({ name, field, isMoreBetter }) => {
+  const [alone, member] = [runs.standalone, runs.cluster].map((all) => median(all.map((run) => run[field])));
+  return [name, number(alone), number(member), `${number(isMoreBetter ? alone / member : member / alone)}x`];
+});
+console.log(`${describeMachine()}; ${rounds} rounds of ${seconds} s, medians.\n`);
+console.log(markdownTable(['figure', 'standalone', 'cluster', 'cluster worse by'], rows));
