@@ -16,6 +16,8 @@ import type { LeaderLog } from '../replication/leader-log.ts';
 export interface CommitListener {
   /** Everything up to `watermark` is committed: confirm, deliver and release it. The watermark never decreases. */
   onCommitted(watermark: number): void;
+  /** The leadership is about to end. This is the last call in which the log accepts operations. */
+  onEnding?(): void;
 }
 
 export interface LeadershipListener {

@@ -143,6 +143,7 @@ export class QueueCopy implements LeaderOutput {
 
   /** Ends the current role. Nothing is accepted or answered until the next one begins. */
   endRole(): void {
+    this.commits?.onEnding?.();
     this.leader?.stop();
     this.follower?.stop();
     this.leader = null;

@@ -2,6 +2,7 @@
  * The log of a replicated queue, as the broker's queue uses it: a QueueLog on top of the leader's log.
  *
  *   append    -> an operation. `onStored` reaches its position when every required replica has stored it
+ *                Without followers, it is deferred while a commit is running (see deferred-publishes)
  *   settle    -> collected, and sent with the next publish, or alone if no other settle is in progress, because
  *                every operation costs each replica a sync
  *   read      -> the live messages of one lane, with complete bodies
@@ -28,6 +29,7 @@ import type {
   RecoveredQueue,
 } from '../../storage/messages/message-store.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
+import { DeferredPublishes, type DeferredTarget, type WaitingPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
 
@@ -45,12 +47,12 @@ const RUN_GAP_MAX = 256;
  */
 const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
 
-/** Keeps publisher and sequence, because the next queue that gets the same `Message` overwrites them there. */
-interface WaitingPublish {
-  readonly item: QueuedMessage;
-  readonly publisherId: number;
-  readonly sequence: number;
-}
+/**
+ * Messages are deferred only while the uncommitted ones are smaller than this. Further publishers wait for the commit,
+ * so a slow disk causes back-pressure even if every message is settled immediately.
+ */
+export const DEFERRING_BYTES_MAX = 4 * 1024 * 1024;
+const NO_RANGES: readonly number[] = [];
 
 interface WaitingBarrier {
   readonly barrier: LogBarrier;
@@ -59,7 +61,7 @@ interface WaitingBarrier {
   position: number;
 }
 
-export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListener, Flushable {
+export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListener, DeferredTarget, Flushable {
   // Before the stores, so that settles are written with the publishes of their turn.
   readonly turnStage = TurnStage.queues;
   isDirty = false;
@@ -93,6 +95,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /** Size of the parts that are not committed, and the position of the last one. */
   private slicedBytes = 0;
   private sliceEnd = -1;
+  /** Empty if `waiting` is not. Their positions are already assigned. */
+  private readonly deferred = new DeferredPublishes();
+  /** True if a publisher may be waiting for a deferred message. */
+  private isDeferredAwaited = false;
   /** Messages that clients held when this leader began. They stay with their holders and do not count as ready. */
   private claimed = new PositionSet();
   private isEnded = false;
@@ -136,7 +142,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   get next(): number {
-    return this.leader.nextPosition + this.reserved;
+    return this.leader.nextPosition + this.reserved + this.deferred.length;
   }
 
   placeOf(bodyBytes: number): number {
@@ -166,13 +172,43 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.uncommitted.push(item);
     this.uncommittedBytes += MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
     const { publisherId, sequence } = item.message!;
-    if (this.waiting.length === 0 && !hasParts(item.bodyBytes)) {
+    const isNext = this.waiting.length === 0 && !hasParts(item.bodyBytes);
+    if (isNext && item.isPersistent && this.leader.isWritingAlone && this.uncommittedBytes <= DEFERRING_BYTES_MAX) {
+      this.deferred.add({ item, publisherId, sequence });
+      return;
+    }
+    this.endDeferring();
+    if (isNext) {
       this.write(item, publisherId, sequence);
       return;
     }
     this.waiting.push({ item, publisherId, sequence });
     this.reserved += 1 + partEntryCount(item.bodyBytes);
     this.writeWaiting();
+  }
+
+  /** Commits without delay, because a publisher may be waiting. */
+  hurry(): void {
+    if (this.deferred.length > 0) this.isDeferredAwaited = true;
+    this.leader.hurry();
+  }
+
+  /** Appends the deferred messages to the log. */
+  private endDeferring(): void {
+    if (this.deferred.length === 0) return;
+    this.deferred.moveTo(this);
+    if (this.isDeferredAwaited || this.barriers.length > 0) this.leader.hurry();
+    this.isDeferredAwaited = false;
+  }
+
+  appendDeferred({ item, publisherId, sequence }: WaitingPublish): void {
+    this.write(item, publisherId, sequence);
+    if (item.storeState === StoreState.settled) this.addSettling(item);
+    else item.storeState = StoreState.writing;
+  }
+
+  skipPosition(): void {
+    this.leader.settle(false, NO_RANGES);
   }
 
   hasPublish(publisherId: number, sequence: number): boolean {
@@ -182,9 +218,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private write(item: QueuedMessage, publisherId: number, sequence: number): void {
     this.hasPublished = true;
     this.turn.markDirty(this);
-    const message = item.message!;
-    const entry = Buffer.allocUnsafe(entryBytes(item, message));
-    writeEntry(entry, 0, item, message, 0);
+    const entry = entryOf(item, publisherId, sequence);
     const position = this.leader.publish(item.isPersistent, publisherId, sequence, entry);
     invariant(position === item.position, 'a message goes where it was told that it goes');
   }
@@ -219,7 +253,12 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   settle(item: QueuedMessage): void {
     if (item.storeState === StoreState.settled || this.isEnded) return;
+    const isDeferred = item.storeState === StoreState.pending;
     item.storeState = StoreState.settled;
+    if (!isDeferred) this.addSettling(item);
+  }
+
+  private addSettling(item: QueuedMessage): void {
     const { position } = item;
     const first = this.firstOf(item);
     if (item.isPersistent) this.isSettlingPersistent = true;
@@ -244,6 +283,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /** Settles all messages of a lane in a range that are only on disk, except those that clients hold. */
   settleRange(lane: number, first: number, last: number, count: number): void {
     if (count === 0 || this.isEnded) return;
+    this.endDeferring();
     const { log } = this.leader.replica;
     const parts = log.live(last, PART_LANE);
     const ranges = PositionSet.of([startWithParts(parts, first), last]);
@@ -257,6 +297,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   read(lane: number, from: number, until: number, maxCount: number, maxBytes: number): void {
+    if (until > this.leader.nextPosition) this.endDeferring();
     const bytesMax = Math.min(maxBytes, maxCount * READ_BYTES_PER_MESSAGE);
     const reading = new LaneReading(this.leader, this.addresses, maxCount, bytesMax, (items, isEnd) => {
       if (!this.isEnded) this.listener?.onRead(lane, items, isEnd);
@@ -302,9 +343,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   flush(): void {
     if (this.isEnded) return;
+    if (!this.leader.isWritingAlone) this.endDeferring();
     this.writeWaiting();
-    // The next positions are reserved for the waiting messages, so no other operation can be appended yet.
-    if (this.waiting.length > 0) return;
+    // The next positions are reserved for these messages, so no other operation can be appended yet.
+    if (this.waiting.length > 0 || this.deferred.length > 0) return;
     const { isAlone } = this.leader; // a single replica needs no extra sync for a settle
     const isWorthIt = isAlone || this.hasPublished || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
     this.hasPublished = false;
@@ -338,7 +380,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
       if (item.storeState === StoreState.writing) item.storeState = StoreState.stored;
     }
     if (watermark >= this.sliceEnd) this.slicedBytes = 0;
-    if (this.waiting.length > 0 || this.settling.length > 0) this.turn.markDirty(this);
+    if (this.waiting.length > 0 || this.deferred.length > 0 || this.settling.length > 0) this.turn.markDirty(this);
     this.listener?.onStored(watermark);
     this.tellBarriers();
   }
@@ -353,6 +395,11 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     for (const { barrier, token } of told) barrier.onBarrier(token);
   }
 
+  /** Appends the deferred messages while the log still accepts them. The next leader then recognises them. */
+  onEnding(): void {
+    if (this.deferred.length > 0) this.end();
+  }
+
   /** The queue was deleted. The other replicas learn this from the metadata. */
   remove(): void {
     this.end();
@@ -363,13 +410,30 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * hand-over, everything that was appended before is still committed.
    */
   end(): void {
-    if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) this.appendSettles();
+    if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) {
+      this.endDeferring();
+      this.appendSettles();
+    }
     this.isEnded = true;
     this.uncommitted.clear();
     this.uncommittedBytes = 0;
     this.waiting.clear();
+    this.deferred.clear();
     this.barriers = [];
   }
+}
+
+/** Encodes a message with the publisher and sequence that it had for this queue. A start reads them from the entry. */
+function entryOf(item: QueuedMessage, publisherId: number, sequence: number): Buffer {
+  const message = item.message!;
+  const { publisherId: latestId, sequence: latestSequence } = message;
+  message.publisherId = publisherId;
+  message.sequence = sequence;
+  const entry = Buffer.allocUnsafe(entryBytes(item, message));
+  writeEntry(entry, 0, item, message, 0);
+  message.publisherId = latestId;
+  message.sequence = latestSequence;
+  return entry;
 }
 
 /** Returns the first position of a message with its parts, which are directly before `position`. */

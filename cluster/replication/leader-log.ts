@@ -136,6 +136,11 @@ export class LeaderLog implements ReplicaOwner {
     return this.role.replicas.length === 1 && !this.role.isUncleanAllowed;
   }
 
+  /** True while a commit is running and there are no followers. New operations would only wait for its end. */
+  get isWritingAlone(): boolean {
+    return this.replica.applied > this.replica.watermark && this.isAlone;
+  }
+
   /** Returns whether new operations will probably be committed soon (rule 8). */
   get isFlowing(): boolean {
     return this.nowMs - this.flowedMs <= FLOWING_MS;

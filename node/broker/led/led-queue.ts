@@ -74,7 +74,7 @@ export class LedQueue implements DeadlineItem {
 
   /** Commits without delay, because a publisher may be waiting. */
   hurry(): void {
-    this.leader.hurry();
+    this.log.hurry();
   }
 
   /** Runs `run` now if the queue is open, and otherwise after the claims. */
@@ -105,7 +105,8 @@ export class LedQueue implements DeadlineItem {
 
   /** Chooses between two epochs that used one position. Returns false if the log has the message of `other`. */
   private isNewer(epoch: number, other: number, position: number): boolean {
-    return epoch === other || !this.leader.isCurrent(other, position);
+    // A message of this epoch may have been delivered before it enters the log.
+    return epoch === other || (other !== this.epoch && !this.leader.isCurrent(other, position));
   }
 
   /** Returns the messages with one epoch for each position, preferably the one that the log has. */

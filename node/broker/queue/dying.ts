@@ -77,7 +77,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   bury(item: QueuedMessage, reason: DeathReason): void {
     this.items.set(item.position, item);
     this.totalBytes += item.bodyBytes;
-    if (this.isReplicated && item.storeState === StoreState.writing) {
+    if (this.isReplicated && isUncommitted(item)) {
       this.reasons.set(item.position, reason);
       this.uncommitted.push(item);
     } else this.enter(item, reason);
@@ -92,9 +92,9 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   onStored(): void {
     if (this.uncommitted.length === 0) return;
     const items = this.uncommitted;
-    this.uncommitted = items.filter((item) => item.storeState === StoreState.writing);
+    this.uncommitted = items.filter(isUncommitted);
     for (const item of items) {
-      if (item.storeState === StoreState.writing) continue;
+      if (isUncommitted(item)) continue;
       const reason = this.reasons.get(item.position) ?? 'rejected';
       this.reasons.delete(item.position);
       this.enter(item, reason);
@@ -206,4 +206,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     const isSecond = isRepeated || epoch !== this.queue.definition.epoch;
     this.deadLetters.publish(this.queue, item.message!, reason, isSecond, this, position);
   }
+}
+
+function isUncommitted({ storeState }: QueuedMessage): boolean {
+  return storeState === StoreState.pending || storeState === StoreState.writing;
 }

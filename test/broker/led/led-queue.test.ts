@@ -35,6 +35,8 @@ test('of several claims for one position, the one that matches the log wins, in 
     assert.deepEqual(claimed, ['7: 2/5']);
   }
   assert.deepEqual(led([]).withoutLost([lost[0]!, kept, lost[1]!]), [kept]);
+  const deferred = { epoch: 4, position: 5 }; // delivered, but not in the log yet
+  assert.deepEqual(led([]).withoutLost([deferred, lost[0]!]), [deferred]);
   const held = [kept, { epoch: 1, position: 6 }];
   assert.equal(led([]).withoutLost(held), held);
 });

@@ -48,15 +48,13 @@ class Opening {
     } as unknown as LocalQueue;
     const log = {
       recovered: { lanes: [{}] },
+      hurry: note('hurry'),
       claim: (positions: PositionSet, done: (items: readonly QueuedMessage[]) => void) => {
         this.lookUp = { positions, done };
       },
     } as unknown as ReplicatedQueueLog;
     const deadlines = { set: () => {} };
-    this.led = new LedQueue(queue, { epoch: 2, hurry: note('hurry') } as unknown as LeaderLog, log, deadlines, [
-      'b',
-      'c',
-    ]);
+    this.led = new LedQueue(queue, { epoch: 2 } as unknown as LeaderLog, log, deadlines, ['b', 'c']);
     this.led.begin(0);
     let holders = 0;
     const context = {
