@@ -1,4 +1,5 @@
 /** The leader's side of a RemoteHolder. Sends deliveries to the client's node, and records the unsettled ones. */
+import { RunMap } from '../../../proto/base/run-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
@@ -36,7 +37,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   /** Whether the client's node has reported this holder on the current link. */
   isAttached = true;
   /** Delivered and not settled: position -> epoch. */
-  readonly held = new Map<number, number>();
+  readonly held = new RunMap();
   private readonly clients: ServedClients;
   /** Whether the queue has been told that it may deliver. */
   private isQueueOpen = true;

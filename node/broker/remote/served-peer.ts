@@ -442,8 +442,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   }
 }
 
+const SETTLE_OUTCOMES = Object.values(SettleOutcome);
+
 function settleOutcomeOf(value: number): SettleOutcome {
-  for (const outcome of Object.values(SettleOutcome)) if (outcome === value) return outcome;
+  for (const outcome of SETTLE_OUTCOMES) if (outcome === value) return outcome;
   throw new RangeError(`unknown outcome ${value} of a settle`);
 }
 

@@ -3,6 +3,7 @@
  *
  * Source: replication rules 20 and 22.
  */
+import { RunMap } from '../../../proto/base/run-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
@@ -16,8 +17,8 @@ const REPEATED_BEHIND_MAX = 131_072;
 export class ServedPublisher implements PublishSink {
   readonly queue: Queue;
   lastSequence: number;
-  /** Sequences that the queue has not answered yet. */
-  readonly pending = new Set<number>();
+  /** Sequences that the queue has not answered yet. The values are not used. */
+  readonly pending = new RunMap();
   /**
    * False if the first publish that this object saw was a repetition. The history may then be incomplete, because this
    * node may have accepted earlier publishes before a restart.
@@ -39,11 +40,11 @@ export class ServedPublisher implements PublishSink {
 
   /** Hot path. Transient messages are answered immediately, so they never enter `pending`. */
   publish(queue: Queue, message: Message, sequence: number): void {
-    if (this.current !== 0) this.pending.add(this.current); // a nested call, as for a dead letter
+    if (this.current !== 0) this.pending.set(this.current, 0); // a nested call, as for a dead letter
     this.current = sequence;
     const outcome = queue.publish(message, this, sequence);
     if (outcome !== PublishOutcome.pending) this.onPublished(queue, sequence, outcome);
-    else if (this.current === sequence) this.pending.add(sequence);
+    else if (this.current === sequence) this.pending.set(sequence, 0);
     this.current = 0;
   }
 
