@@ -1,6 +1,6 @@
 /**
  * Keeps the memory and disk alarms that block publishers, and notifies listeners (behaviour 150). Several sources can
- * raise the alarm of one resource. It ends when all of them have cleared it.
+ * raise the alarm of one resource. The alarm ends when all sources have cleared it.
  */
 import type { AlarmBoard, AlarmListener } from './front-end.ts';
 

@@ -2,7 +2,7 @@
  * Publishes messages of the broker itself, such as events and log lines, to exchanges.
  *
  * Publishing happens at the end of the turn, so any code may announce a message. The number per turn is limited. There
- * is no back-pressure: if there are too many, or the queues do not keep up, they are dropped, and the log says so.
+ * is no back-pressure: messages are dropped if too many wait or the queues do not keep up. Drops are logged.
  */
 import { encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
@@ -17,9 +17,9 @@ import type { Topology } from './topology.ts';
 import type { Vhost } from './vhost.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
-/** Announcements that wait to be published. */
+/** Maximum number of announcements that wait to be published. */
 export const WAITING_MAX = 10_000;
-/** Takes about a millisecond. */
+/** Maximum number of announcements published in one turn: about a millisecond of work. */
 const PER_TURN_MAX = 100;
 
 export interface AnnouncedMessage {

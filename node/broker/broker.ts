@@ -76,15 +76,15 @@ export interface BrokerParts {
   readonly remote: RemotePeers | null;
   /** Adds headers to what clients publish. Absent: none. */
   readonly stamp?: MessageStamp | null;
-  /** Cryptographically strong. */
+  /** Returns cryptographically strong random bytes. */
   readonly random: (bytes: number) => Buffer;
-  /** Requests a call of `advance` at an earlier time than `advance` last returned. */
+  /** Asks the owner to call `advance` at this time, which is earlier than the time that `advance` last returned. */
   readonly wake: (atMonotonicMs: number) => void;
   /** Writes a line to the log. Never called per message. */
   readonly onNote: (text: string) => void;
 }
 
-/** Rows that `load` processes between two yields, in about 10 ms. */
+/** Number of rows that `load` processes between two yields: about 10 ms of work. */
 const ROWS_PER_SLICE = 2000;
 
 export class Broker implements BrokerForFrontEnds, MetadataListener {
@@ -297,7 +297,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     return new BrokerSession({ ...this.session, nodeId, incarnation }, identity, vhost);
   }
 
-  /** Creates a publisher for the broker's own messages. Each one has its own limits. */
+  /** Creates a publisher for the broker's own messages. Each announcer has its own limits. */
   createAnnouncer(): Announcer {
     return new Announcer(this.session, this.topology, this.session.router, this.parts.onNote);
   }

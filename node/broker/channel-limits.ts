@@ -19,7 +19,10 @@ export class ChannelLimits {
     return this.countByUser.get(user) ?? 0;
   }
 
-  /** @throws Refusal not-allowed */
+  /**
+   * Counts a new channel.
+   * @throws Refusal not-allowed if a limit is reached
+   */
   open(user: string): void {
     const count = this.countOf(user);
     const max = this.view.get('users', user)?.maxChannels ?? -1;
@@ -35,7 +38,10 @@ export class ChannelLimits {
     this.countByUser.set(user, count + 1);
   }
 
-  /** @param channels number of channels that have closed */
+  /**
+   * Subtracts closed channels from the counts.
+   * @param channels number of channels that have closed
+   */
   close(user: string, channels: number): void {
     this.total -= channels;
     const left = this.countOf(user) - channels;

@@ -1,6 +1,6 @@
 /**
- * Reports logins, connections, channels and consumers of this node to the event exchange. While that is unused,
- * `listener` is null and an event costs one comparison. There are no events per message.
+ * Reports logins, connections, channels and consumers of this node to the event exchange. While that exchange is
+ * unused, `listener` is null and an event costs one comparison. There are no events per message.
  */
 import type { ClientConnection } from './front-end.ts';
 import type { SubscribeRequest } from './queue/queue.ts';
@@ -14,7 +14,7 @@ export interface LoginEvent {
   readonly peerPort: number;
   readonly host: string;
   readonly isTls: boolean;
-  /** Null: the login succeeded. */
+  /** Why the login failed, or null if it succeeded. */
   readonly error: string | null;
 }
 

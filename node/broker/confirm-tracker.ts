@@ -21,7 +21,7 @@ const NO_COUNTS = new Int32Array(0);
 const NO_FLAGS = new Uint8Array(0);
 const NO_MESSAGES: null[] = new Array<null>(1).fill(null);
 const NO_SLOTS_MASK = -1;
-/** Answers that a publish to one queue needs: that of the queue, and the extra one of `QueueWriter.write`. */
+/** Number of answers for a publish to one queue: the queue's answer, and the extra one of `QueueWriter.write`. */
 const PLAIN_ANSWERS = 2;
 
 export class ConfirmTracker {
@@ -61,7 +61,7 @@ export class ConfirmTracker {
     return this.liveBytes;
   }
 
-  /** Adds a token that needs `answers` answers. It must be greater than all earlier tokens. */
+  /** Adds a token that needs `answers` answers. The token must be greater than all earlier tokens. */
   open(token: number, message: Message, answers: number): void {
     invariant(token > this.lastToken, 'the tokens of a publisher rise');
     if (this.span > this.mask) this.makeRoom();
@@ -85,7 +85,7 @@ export class ConfirmTracker {
     if (++this.remaining[slot]! > PLAIN_ANSWERS) this.countCopies(slot, 1);
   }
 
-  /** @returns true when this was the last answer: read `wasRejected`, then `close`. */
+  /** Counts an answer. Returns true if it was the last one: the caller then reads `wasRejected` and calls `close`. */
   answer(token: number, isRejected: boolean): boolean {
     const slot = this.slotOf(token);
     if (isRejected) this.rejected[slot] = 1;

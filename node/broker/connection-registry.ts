@@ -1,7 +1,6 @@
 /**
- * The client connections of this node, of all protocols, counted by vhost and
- * user for limits, and closed together when their user or vhost is deleted
- * (behaviour 149).
+ * The client connections of this node, of all protocols. Counts them by vhost and user for the limits, and closes them
+ * when their user or vhost is deleted (behaviour 149).
  */
 
 import type { Churn } from './churn.ts';
@@ -29,7 +28,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   endedCounters: EndedCounters | null = null;
   /** The sums of the counters of closed connections and channels, for metrics. */
   readonly closedConnections = sumsOf(new ConnectionCounters());
-  /** By protocol. */
+  /** The sums for closed channels, by protocol. */
   readonly closedChannels = new Map([[DEFAULT_PROTOCOL, sumsOf(new ChannelCounters())]]);
 
   constructor(churn: Churn, events = new ClientEvents()) {
@@ -110,7 +109,7 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   }
 }
 
-/** Iterates over a copy, because closing a connection can remove it from the set. */
+/** Closes the connections. Iterates over a copy, because closing a connection can remove it from the set. */
 function closeAll(connections: ReadonlySet<ClientConnection> | undefined, text: string): void {
   for (const connection of [...(connections ?? [])]) connection.close(text);
 }

@@ -1,6 +1,6 @@
 /**
- * Checks stored and imported definitions. An import refuses a definition with a problem. A stored one, which an earlier
- * release accepted, causes a warning (see `alarms/metadata-warnings`).
+ * Checks stored and imported definitions. An import refuses a definition with a problem. A stored definition with a
+ * problem was accepted by an earlier release, and only causes a warning (see `alarms/metadata-warnings`).
  *
  * Each check returns null, or the text that follows "exchange 'e' in vhost '/': ". Pure.
  */

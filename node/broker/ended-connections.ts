@@ -26,7 +26,7 @@ export class EndedConnections implements DeadlineItem {
     this.nodeId = nodeId;
   }
 
-  /** Whether `connectionId`, of this process, has ended and its queues are about to be deleted. */
+  /** Returns whether a connection of this process has ended and its queues are about to be deleted. */
   isEnding(connectionId: string): boolean {
     return this.ending.has(connectionId);
   }

@@ -36,7 +36,7 @@ function isSameBytes(a: Bytes, b: Bytes): boolean {
   return bytesOfField(a).equals(bytesOfField(b));
 }
 
-/** Same type and same value, nested ones included. */
+/** Returns whether two values have the same type and value, including nested values. */
 function isSameValue(a: FieldValue, b: FieldValue): boolean {
   switch (a.t) {
     case 'V':
@@ -56,7 +56,7 @@ function isSameTable(a: FieldTable, b: FieldTable): boolean {
   return a.length === b.length && a.every(([name, value], i) => b[i]![0] === name && isSameValue(value, b[i]![1]));
 }
 
-/** A value as RabbitMQ prints it in its texts: a string as it is, anything else as an Erlang term. */
+/** Formats a value as RabbitMQ does in its texts: a string as it is, anything else as an Erlang term. */
 export function valueText(value: FieldValue): string {
   if (value.t === 'S') return value.v;
   return value.t === 'x' ? bytesOfField(value).toString() : formatField(value);

@@ -1,7 +1,7 @@
 /**
  * The firehose reports every publish and delivery of a traced vhost (behaviour 155). With `trace_on`, it publishes a
  * copy to the exchange amq.rabbitmq.trace, with the key `publish.EXCHANGE` or `deliver.QUEUE`. Trace files get the
- * messages through taps.
+ * messages directly (`FirehoseTap`).
  *
  * Copies are transient and unconfirmed, so a full queue loses them. The copies themselves are not traced.
  *
@@ -54,7 +54,7 @@ export interface TracedMessage {
 
 /** Gets the traced messages of a vhost directly, without the trace exchange. */
 export interface FirehoseTap {
-  /** The bytes of the message are valid only during the call. */
+  /** Called for each traced message. Its bytes are valid only during the call. */
   onMessage(traced: TracedMessage): void;
 }
 
@@ -71,7 +71,10 @@ export class Firehose implements PublisherSink {
     this.nodeName = nodeName;
   }
 
-  /** @param queues names of the queues to which the message was routed */
+  /**
+   * Traces a published message.
+   * @param queues names of the queues to which the message was routed
+   */
   onPublished(
     identity: Identity,
     channelNumber: number,
@@ -108,7 +111,7 @@ export class Firehose implements PublisherSink {
   onPublisherFlow(): void {}
 
   private trace(vhost: Vhost, traced: TracedMessage, extra: FieldTable): void {
-    // Tracing the delivery of a copy, or a delivery that a copy causes, would never end.
+    // Deliveries of trace copies, and deliveries that a copy causes, are not traced. That would be an endless loop.
     if (this.isTracing || traced.message.address.exchange === TRACE_EXCHANGE) return;
     for (const tap of vhost.taps) tap.onMessage(traced);
     if (vhost.definition.isTracing) this.send(vhost, traced.key, traced.message, extra);
@@ -156,8 +159,8 @@ export class Firehose implements PublisherSink {
 }
 
 /**
- * Encodes the properties of a copy. They contain the original headers, and can therefore exceed the limits of a table.
- * In that case, the original headers are omitted and long lists are cut.
+ * Encodes the properties of a copy. These properties contain the original headers, and can therefore exceed the limits
+ * of a table. In that case, the original headers are omitted and long lists are cut.
  */
 function propertiesOf(headers: FieldTable): Buffer {
   const whole = encodeProperties({ headers });
@@ -195,8 +198,9 @@ export function propertiesTable(message: Message): FieldTable {
 }
 
 /**
- * RabbitMQ sends all numbers as signed 32-bit integers, even timestamps. Warren uses 64 bits if a number does not fit.
- * Type B is avoided because the Java client 5.0 closes the connection when it gets one.
+ * Returns a number as a field value. RabbitMQ sends all numbers as signed 32-bit integers, even timestamps. Warren uses
+ * 64 bits if a number does not fit. Type B is avoided because the Java client 5.0 closes the connection when it gets
+ * one.
  */
 function integer(value: number | string): FieldValue {
   return typeof value === 'number' && value === (value | 0) ? { t: 'I', v: value } : { t: 'l', v: value };

@@ -14,7 +14,10 @@ export interface BrokerForFrontEnds {
   readonly alarms: AlarmBoard;
   readonly events: ClientEvents;
   readonly connections: ConnectionRegistry;
-  /** @throws Refusal not-found (no such vhost), access-refused, limit-reached: texts as in behaviours 13, 14, 146, 147. */
+  /**
+   * Opens the session of a client that has logged in.
+   * @throws Refusal not-found (no such vhost), access-refused, limit-reached: texts as in behaviours 13, 14, 146, 147.
+   */
   openSession(identity: Identity): Session;
   nextHolderId(): HolderId;
   /** Returns a new `Identity.connectionId`. */
@@ -38,7 +41,7 @@ export interface AlarmListener {
   onAlarm(reason: string | null): void;
 }
 
-/** The protocol increments these fields directly. */
+/** The counters of one connection. The protocol increments these fields directly. */
 export class ConnectionCounters {
   receivedBytes = 0;
   receivedFrames = 0;
@@ -64,7 +67,7 @@ export class ChannelCounters {
   redeliver = 0;
 }
 
-/** TLS of a connection, in RabbitMQ's words. */
+/** The TLS details of a connection, with the names that RabbitMQ uses. */
 export interface TlsStatus {
   /** `tlsv1.3` */
   readonly protocol: string;
@@ -74,7 +77,7 @@ export interface TlsStatus {
   readonly cipher: string;
   /** `aead`, or the hash of the message authentication code. */
   readonly hash: string;
-  /** Null if the client sent none. */
+  /** The client's certificate, or null if it sent none. */
   readonly peerCertificate: { readonly subject: string; readonly issuer: string; readonly validity: string } | null;
 }
 
@@ -102,7 +105,7 @@ export interface ConnectionStatus {
   readonly connectedAtMs: number;
   readonly sendPendingBytes: number;
   readonly counters: ConnectionCounters;
-  /** As sent, converted to plain JSON. */
+  /** The properties that the client sent, converted to plain JSON. */
   readonly clientProperties: Readonly<Record<string, unknown>>;
   /** Returns the list columns that only this protocol has, as plain JSON. */
   readonly details?: () => Readonly<Record<string, unknown>>;

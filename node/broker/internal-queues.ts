@@ -4,7 +4,7 @@
  * An internal queue is a quorum queue, so it stores every message and gets up to three replicas as the cluster grows.
  * It belongs to a vhost and is deleted with it. Clients cannot reach it, policies and the queue limit do not apply to
  * it, and lists and exported definitions omit it. Its users must limit its size.
- * A body above 64 KiB that was stored on a single node keeps new replicas from joining until it is settled.
+ * If a single node has stored a body above 64 KiB, new replicas cannot join until that message is settled.
  *
  * Names in this interface have no prefix: `mqtt-retained` is the queue `amq.warren.mqtt-retained`.
  */
@@ -33,8 +33,8 @@ export interface InternalWriter {
 }
 
 /**
- * Receives a queue that this node has begun to lead. It is called while the broker applies a change, so it must use the
- * queue only later. The leadership has ended when `queue.isDeleted` is true.
+ * Receives a queue that this node has begun to lead. The listener is called while the broker applies a change, so it
+ * must not use the queue during the call. The leadership has ended when `queue.isDeleted` is true.
  */
 export type LeadingListener = (queue: LocalQueue) => void;
 
@@ -108,7 +108,7 @@ export class InternalQueues {
     }
   }
 
-  /** The broker calls this for every queue that it begins to lead. */
+  /** Notifies the listener of an internal queue. The broker calls this for every queue that it begins to lead. */
   onLeading(queue: LocalQueue): void {
     if (isInternalQueue(queue.definition)) this.listeners.get(queue.definition.name)?.(queue);
   }

@@ -41,7 +41,7 @@ export class MessageStamp {
     }
     if (this.node !== null) headers = withHeader(headers, NODE_HEADER, { t: 'S', v: this.nodeName }, this.node);
     const stamped = rewriteProperties(bytes, start, end, { ...changes, headers });
-    // Each value takes at least one byte, so short properties can't have too many.
+    // Each value takes at least one byte, so short properties cannot exceed the limit on the number of values.
     if (stamped.length < TABLE_VALUES_MAX || isReadable(stamped)) return stamped;
     // The table is full: existing headers are still overwritten, but none is added.
     const ownNames = new Set(own?.map(([name]) => name));

@@ -107,7 +107,7 @@ export class MessageValidator {
     );
   }
 
-  /** The checks run in RabbitMQ's order: reply-to, user id, expiration, CC and BCC, delivery mode. */
+  /** Validates the properties in RabbitMQ's order: reply-to, user id, expiration, CC and BCC, delivery mode. */
   private check(bytes: Buffer, scan: PropertyScan): Refusal | Admission {
     let replyTo: string | null = null;
     if (scan.replyToStart >= 0 && bytes.toString('utf8', scan.replyToStart, scan.replyToEnd) === REPLY_NAME) {
@@ -139,7 +139,7 @@ export class MessageValidator {
 }
 
 interface Admission {
-  /** Null: the bytes stay as they are. */
+  /** The changed properties, or null if the encoded properties stay as they are. */
   readonly properties: Partial<Properties> | null;
   readonly extraRoutingKeys: readonly string[];
 }

@@ -51,7 +51,7 @@ export class Policies implements Flushable {
     return this.source.ofExchange(definition);
   }
 
-  /** Starts updating the objects of a vhost. Objects may be added and deleted during the update. */
+  /** Starts updating the objects of a vhost. Queues and exchanges may be added and deleted during the update. */
   refresh(vhost: Vhost, target: PolicyTarget): void {
     this.refreshes.delete(vhost);
     this.refreshes.set(vhost, { target, exchanges: vhost.exchanges.values(), queues: vhost.queues.values() });
@@ -69,7 +69,7 @@ export class Policies implements Flushable {
   }
 }
 
-/** Updates up to `left` objects. Returns the unused part of `left`; with 0, more objects may remain. */
+/** Updates up to `left` objects and returns the unused part of `left`. If the result is 0, more objects may remain. */
 function refreshSome(refresh: Refresh, left: number): number {
   for (; left > 0; left--) {
     const exchange = refresh.exchanges.next();

@@ -107,7 +107,7 @@ export class BrokerPublisher implements Publisher {
     const topicDenied = isChecked ? topicRefusal(this.identity, 'write', exchange, routingKey) : null;
     if (topicDenied !== null) return topicDenied;
     const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null);
-    // Starting or stopping a trace increases the generation, so this flag is never stale.
+    // Starting or stopping a trace increases the generation of routes, so this flag is never stale.
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
     const targets = isPerMessage ? [] : matches.queues.map((queue) => this.writer.target(queue));
     const address = addressOf(targets, exchangeName, routingKey);
@@ -156,7 +156,7 @@ export class BrokerPublisher implements Publisher {
   }
 
   private publishByMessage(route: PublisherRoute, message: Message, token: number): PublishResult {
-    message.lentParts = NO_PARTS; // reply consumers and the firehose may have it too
+    message.lentParts = NO_PARTS; // keep its buffers out of the pool: reply consumers and the firehose may use them too
     const matches = this.walk(route, message);
     // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
     const targets = this.targetBuffer;
@@ -190,7 +190,7 @@ export class BrokerPublisher implements Publisher {
 
 /**
  * Returns the Address for a route. Routes to a single queue with the same exchange and key share one object, because
- * consumers cache their encoded delivery method by it.
+ * consumers use that object as the cache key for their encoded delivery method.
  */
 function addressOf(targets: readonly PublishTarget[], exchange: string, routingKey: string): Address {
   const only = targets.length === 1 ? targets[0]!.destination : null;

@@ -7,7 +7,7 @@
  * publishes are pending, the publisher is paused.
  *
  * If a queue has no leader, publishes of clients are rejected. A queue writer with `isPatient`, as for dead letters,
- * retries a limited number of them instead.
+ * retries a limited number of such publishes instead.
  *
  * Hot path: `write` and `onPublished`.
  */
@@ -27,17 +27,20 @@ import type { PublisherSink } from './session.ts';
 import { PublishResult } from './session.ts';
 import type { QueueDestination } from './vhost.ts';
 
-/** Limits of pending publishes, about 100 ms of a fast publisher. It pauses above them and resumes at half of them. */
+/**
+ * Limits of pending publishes: about 100 ms of a fast publisher. The publisher is paused above these limits and resumes
+ * at half of them.
+ */
 export const PENDING_COUNT_MAX = 65_536;
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 /**
- * The limit for copies of transient messages that go to many queues. Copies take almost no room on a link, so the
- * link's back-pressure does not limit their work per turn. Persistent messages are exempt, because they gain from large
- * commits.
+ * Limit on the memory of pending copies of transient messages that go to many queues. Copies take almost no room on a
+ * link, so the link's back-pressure does not limit the work that they cause per turn. Persistent messages are exempt,
+ * because they gain from large commits.
  */
 export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Limits of dead letters that wait for a queue without a leader. More could stall the queue that they come from. */
+/** Limits of dead letters that wait for a queue without a leader. Higher limits could stall the source queue. */
 const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
 const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
 
@@ -140,7 +143,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     const told = outcome === PublishOutcome.unavailable ? this.whileAway() : outcome;
     if (told === PublishOutcome.moved) {
       const message = this.tracker.message(token);
-      if (told !== outcome) message.isRepeated = true; // the failed leader may have accepted it
+      if (told !== outcome) message.isRepeated = true; // the failed leader may have accepted the message
       target.buffer(token, message);
       this.markMoved(target);
     } else {
@@ -172,7 +175,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
       target.buffer(token, message);
       return PublishOutcome.pending;
     }
-    // Count before the call, because the call may deliver the answer to an earlier token.
+    // Count the publish before the call, because the queue may answer an earlier token during the call.
     target.outstanding++;
     const told = target.destination.queue.publish(message, this, token);
     if (told === PublishOutcome.pending) return told;

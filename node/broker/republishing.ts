@@ -1,5 +1,5 @@
 /**
- * Republishes messages that a local replica has and its leader lacks. They are appended to the queue and delivered as
+ * Republishes messages that a local replica has and its leader lacks. They are appended to the queue and marked as
  * redelivered.
  *
  * In: a replica's log to read from. Out: the number of messages, when the queue has confirmed all of them. Reads and
@@ -39,7 +39,7 @@ export class Republishing implements PublisherSink {
   private next: number;
   private isEnd = false;
 
-  /** @param done with the number of messages that were published */
+  /** @param done called with the number of messages that were published */
   constructor(
     context: QueueWriterContext,
     destination: QueueDestination,

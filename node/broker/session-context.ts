@@ -38,7 +38,10 @@ export interface SessionContext extends PublisherContext {
   nextPublisherId(): number;
 }
 
-/** Guards the creation of a long-lived object. @throws Refusal unavailable if memory is critically low */
+/**
+ * Checks that there is enough memory for a new long-lived object.
+ * @throws Refusal unavailable if memory is critically low
+ */
 export function checkRoom(context: SessionContext, what: string): void {
   if (!context.alarms.isMemoryCritical) return;
   throw new Refusal('unavailable', `low on memory: no ${what} until some is freed`);
@@ -56,7 +59,10 @@ export async function propose(context: SessionContext, command: Command): Promis
   }
 }
 
-/** @throws Refusal not-found: the vhost was deleted, its connections are being closed */
+/**
+ * Returns the vhost with this name.
+ * @throws Refusal not-found if the vhost was deleted. Its connections are then being closed.
+ */
 export function vhostOf(context: SessionContext, name: string): Vhost {
   const vhost = context.topology.vhosts.get(name);
   if (vhost === undefined) throw new Refusal('not-found', `vhost ${name} not found`);

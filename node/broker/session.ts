@@ -6,8 +6,8 @@
  * A protocol implements `PublisherSink`.
  *
  * Declarations return promises and reject with a `Refusal`. Publishing, consuming and settling are synchronous and use
- * `Publisher` and `Queue`. A synchronous method throws `Undecided` while an external backend checks a permission;
- * nothing has changed then, and the caller repeats the call after the answer (`whenDecided` in access.ts).
+ * `Publisher` and `Queue`. A synchronous method throws `Undecided` while an external backend checks a permission. Such
+ * a call changes nothing, and the caller repeats it after the backend has answered (`whenDecided` in access.ts).
  */
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';
 import type { Address } from '../../proto/entry/address.ts';
@@ -103,7 +103,10 @@ export interface Publisher {
    * @throws Undecided
    */
   route(exchange: string, routingKey: string): Route | Refusal;
-  /** Like `route`, without permission checks. For the commit of a message that `route` has allowed before. */
+  /**
+   * Like `route`, without permission checks. Used when a transaction commits a message that `route` has already
+   * allowed.
+   */
   routeAgain(exchange: string, routingKey: string): Route | Refusal;
   /** Returns false after a change of users, permissions, policies or the topology. Call `route` again then. */
   isCurrent(route: Route): boolean;
@@ -133,8 +136,8 @@ export interface Session {
 
   /**
    * Declares a queue and resolves with it. With `isPassive`, only looks it up.
-   * @param gone the result of an earlier call, if its leader has reported it as deleted. The metadata of this node may
-   *   still contain it.
+   * @param gone a queue that an earlier call returned and whose leader has since reported it as deleted. The metadata
+   * of this node may still contain that queue.
    */
   declareQueue(request: DeclareQueue, gone?: Queue | null): Promise<Queue>;
   /**
@@ -152,7 +155,10 @@ export interface Session {
   /** Looks a queue up after it answered `moved` or `gone`, first by id, then by name. Returns null if it is deleted. */
   findAgain(queue: Queue): Queue | null;
 
-  /** @param channelNumber appears in traces; 0 if the protocol has no channels */
+  /**
+   * Creates the publisher of one channel.
+   * @param channelNumber appears in traces; 0 if the protocol has no channels
+   */
   createPublisher(sink: PublisherSink, channelNumber: number): Publisher;
   /** While this is true, the protocol must call `traceDelivery` for every delivery. */
   readonly isTraced: boolean;
@@ -162,7 +168,10 @@ export interface Session {
   /** Returns whether the name is `amq.rabbitmq.reply-to`, or a reply address that can be reached. */
   isReplyAddress(name: string): boolean;
 
-  /** Call it before creating a long-lived object. @throws Refusal unavailable if memory is critically low */
+  /**
+   * Checks that there is enough memory. Call it before creating a long-lived object.
+   * @throws Refusal unavailable if memory is critically low
+   */
   checkRoom(what: string): void;
   /** The message interceptors, for `MessageValidator`. Null if none is configured. */
   readonly stamp: MessageStamp | null;

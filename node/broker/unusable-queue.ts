@@ -93,7 +93,7 @@ export class UnusableQueue implements LiveQueue {
     return [];
   }
 
-  // There are neither consumers nor deliveries.
+  // Does nothing, because this queue has no consumers and no deliveries.
   setFlow(): void {}
   settle(): void {}
   release(): void {}

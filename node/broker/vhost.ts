@@ -50,7 +50,7 @@ export class Vhost {
     return this.definition.isTracing || this.taps.length > 0;
   }
 
-  /** Returns the map in which a queue belongs. */
+  /** Returns the map in which a queue belongs: `queues` or `internalQueues`. */
   queuesLike(queue: QueueDefinition): Map<string, QueueDestination> {
     return isInternalQueue(queue) ? this.internalQueues : this.queues;
   }

@@ -1,10 +1,10 @@
 /**
  * Publishes dead letters to the dead-letter exchange of their queue, with x-death (behaviours 131 to 136).
  *
- * The source keeps a message until all targets have answered. A repetition after a failover is marked as redelivered.
- * If a target rejects its copy, the copy is lost as in RabbitMQ, unless the strategy is at-least-once
- * (`PatientLetters`). A target without a leader is retried while there is room. A message is dropped and counted if
- * it has no exchange or queue, would cycle for ever, or has a full x-death.
+ * The source queue keeps a message until all targets have answered. A repetition after a failover is marked as
+ * redelivered. If a target rejects its copy, the copy is lost as in RabbitMQ, unless the strategy is at-least-once
+ * (`PatientLetters`). If a target has no leader, a limited number of messages are retried. A message is dropped and
+ * counted if it has no exchange or queue, would cycle for ever, or has a full x-death.
  *
  * A target can overflow and dead-letter in turn. Such nested calls are queued, which bounds the depth of the stack.
  */
@@ -115,7 +115,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     waiting.sink.onDeadLettered(waiting.token);
   }
 
-  /** During back-pressure, the sources keep their messages and send no more. */
+  /** Passes back-pressure on to the source queues, which then keep their messages and send no more. */
   onPublisherFlow(isOpen: boolean): void {
     this.isWriterOpen = isOpen;
     this.tellRoom();
@@ -158,7 +158,10 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     return 'done';
   }
 
-  /** @returns `pending` if a target has not answered yet; `patient` if `PatientLetters` will answer the source */
+  /**
+   * Publishes one dead letter to its targets.
+   * @returns `pending` if a target has not answered yet; `patient` if `PatientLetters` will answer the source
+   */
   private route(dead: DeadMessage, token: number): 'done' | 'pending' | 'patient' {
     const { definition } = dead.queue;
     const settings = this.topology.queuesById.get(dead.queue.id)?.queue.settings ?? null;
@@ -206,8 +209,8 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
       expiration: properties.expiration,
     };
     const former = properties.headers ?? [];
-    // Members of an earlier release cannot read this number. While the cluster has such members, all entries of x-death
-    // are checked.
+    // Members of an earlier release cannot read `Message.deaths`. While the cluster has such members, all entries of
+    // x-death are checked.
     const isCounted = this.topology.countsDeaths;
     const ownCount = isCounted ? countDeaths(former, death, message.deaths) : Number.POSITIVE_INFINITY;
     const headers = withDeath(former, death, keepsKeys, ownCount);
@@ -236,7 +239,7 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
   }
 }
 
-/** Returns null if the exchange or the routing key is too long for a delivery. */
+/** Returns the address of a dead letter, or null if the exchange or the routing key is too long for a delivery. */
 function deadAddress(exchange: string, routingKey: string | null, message: Message): Address | null {
   const key = routingKey ?? message.address.routingKey;
   const isTooLong =

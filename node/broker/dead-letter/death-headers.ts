@@ -15,9 +15,9 @@ import type { DeathReason } from '../queue/context.ts';
 export interface Death {
   readonly queue: string;
   readonly reason: DeathReason;
-  /** Where the message had been published to. */
+  /** The exchange to which the message was published. */
   readonly exchange: string;
-  /** Its routing key. */
+  /** The routing key with which the message was published. */
   readonly routingKey: string;
   readonly timeSeconds: number;
   /** Property `expiration` as it was sent; null without one. */
@@ -131,7 +131,9 @@ function hasRoom(deaths: readonly FieldValue[]): boolean {
   return deaths.length <= DEATHS_MAX && encodeTable([['x-death', { t: 'A', v: deaths }]]).length <= DEATH_BYTES_MAX;
 }
 
-/** Counts values as the decoder does, so that no table is written that it would refuse. */
+/**
+ * Counts the values of a table as the decoder does, so that the broker writes no table that the decoder would refuse.
+ */
 function valuesIn(table: FieldTable): number {
   return table.reduce((sum, [, value]) => sum + valuesOf(value), 0);
 }

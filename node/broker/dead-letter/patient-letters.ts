@@ -62,7 +62,7 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
 
   /** Publishes to all targets. Returns false if all accepted immediately; otherwise, `sink` is notified later. */
   send(destinations: readonly QueueDestination[], message: Message, sink: DeadLetterSink, token: number): boolean {
-    // The extra count keeps an answer inside the loop from completing the letter.
+    // `missing` starts one too high, so that an answer during the loop cannot complete the letter.
     const letter: Letter = { sink, token, missing: destinations.length + 1 };
     for (const destination of destinations) this.give({ letter, target: this.writer.target(destination), message });
     return --letter.missing > 0;
@@ -87,7 +87,7 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
     this.refusedBytes = 0;
     for (const copy of copies) {
       if (!copy.letter.sink.isWaitingFor(copy.letter.token)) continue;
-      copy.message.isRepeated = true; // the target may have stored it before its node failed
+      copy.message.isRepeated = true; // the target may have stored the copy before its node failed
       this.give(copy);
     }
     this.tellRoom();

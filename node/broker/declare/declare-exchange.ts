@@ -37,8 +37,8 @@ export async function declareExchange(
   checkPermission(identity, 'configure', 'exchange', name);
   const vhost = vhostOf(context, identity.vhost);
   const existing = vhost.exchanges.get(name)?.definition ?? null;
-  // An existing exchange needs no log entry, unless it is auto-delete: its deletion may be pending, and the log then
-  // orders this declaration after it.
+  // An existing exchange needs no log entry, unless it is auto-delete. The deletion of such an exchange may be pending,
+  // and the log entry then puts this declaration after the deletion.
   if (existing !== null && !existing.isAutoDelete) {
     checkExchangeEquivalent(existing, request);
     return;
@@ -102,14 +102,20 @@ export async function deleteExchange(
   if (reply.type === 'refused') throw new Refusal('access-refused', reply.reason);
 }
 
-/** @throws Refusal not-found */
+/**
+ * Returns the exchange with this name.
+ * @throws Refusal not-found
+ */
 export function existingExchange(context: SessionContext, identity: Identity, name: string): ExchangeDefinition {
   const exchange = context.topology.vhosts.get(identity.vhost)?.exchanges.get(name);
   if (exchange === undefined) throw notFound('exchange', name, identity.vhost);
   return exchange.definition;
 }
 
-/** @throws Refusal precondition-failed naming the first difference: behaviours 49 and 50 */
+/**
+ * Checks that a declaration matches the existing exchange (behaviours 49 and 50).
+ * @throws Refusal precondition-failed, which names the first difference
+ */
 export function checkExchangeEquivalent(existing: ExchangeDefinition, request: DeclareExchange): void {
   const where = resourceText('exchange', existing.name, existing.vhost);
   const differs = (argument: string, received: string, current: string): Refusal =>

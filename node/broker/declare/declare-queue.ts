@@ -26,7 +26,10 @@ import { checkPermission } from './permissions.ts';
 
 const GENERATED_PREFIX = 'amq.gen-';
 const GENERATED_BYTES = 16;
-/** Maximum attempts of one declaration. It is retried when other clients declare or delete the queue meanwhile. */
+/**
+ * Maximum attempts of one declaration. A declaration is retried when other clients declare or delete the queue
+ * meanwhile.
+ */
 const ATTEMPTS_MAX = 10;
 
 /**
@@ -142,7 +145,8 @@ function redeclareRefusal(
     return resourceLocked(definition.name, definition.vhost);
   }
   try {
-    // A classic queue may be older than the default type, and its clients must still be able to declare it.
+    // A classic queue may have been declared before the default type was set. Its clients must still be able to declare
+    // it, so the default is not applied.
     const table = definition.type === 'classic' ? request.arguments : argumentsOf(context, vhost, request);
     checkQueueEquivalent(definition, propertiesOf(request), table);
     return null;

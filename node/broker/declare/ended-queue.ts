@@ -1,7 +1,7 @@
 /**
- * Finds out whether a queue that conflicts with a declaration is being deleted: because it is auto-delete and has lost
- * its last consumer, has expired, or is exclusive and has lost its connection. The queue's leader is asked, and delays
- * its answer until such a deletion is complete.
+ * Finds out whether a queue that conflicts with a declaration is being deleted. This happens when an auto-delete queue
+ * has lost its last consumer, a queue has expired, or an exclusive queue has lost its connection. This file asks the
+ * queue's leader, which delays its answer until such a deletion is complete.
  */
 import type { DeadlineItem } from '../queue/context.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
@@ -17,7 +17,8 @@ export async function isBeingDeleted(context: SessionContext, queue: Queue): Pro
   while (context.topology.queuesById.has(queue.id)) {
     const answer = await ask(context, queue, untilMs);
     if (answer === 'gone') return true;
-    // Retry for an exclusive queue whose node does not answer: that node may be dead, and the owner with it.
+    // Retry if the node of an exclusive queue does not answer. That node may be dead, which also ends the connection
+    // that owns the queue.
     const isUnknown = answer === 'moved' || answer === 'refused';
     if (!isUnknown || !queue.definition.isExclusive || context.clock.monotonicMs() >= untilMs) return false;
     await ask(context, null, context.clock.monotonicMs() + PAUSE_MS);
@@ -25,7 +26,10 @@ export async function isBeingDeleted(context: SessionContext, queue: Queue): Pro
   return true;
 }
 
-/** Asks `queue` for its counts and returns the type of the reply, or 'late'. With null, only waits until `untilMs`. */
+/**
+ * Asks `queue` for its counts and returns the type of the reply, or 'late'. If `queue` is null, only waits until
+ * `untilMs`.
+ */
 function ask(context: SessionContext, queue: Queue | null, untilMs: number): Promise<QueueReply['type'] | 'late'> {
   return new Promise((resolve) => {
     const question: DeadlineItem & QueueReplySink = {

@@ -8,7 +8,7 @@ export type ResourceKind = 'exchange' | 'queue';
 /** The name of the default exchange in permission checks (behaviour 142). */
 export const DEFAULT_EXCHANGE_ALIAS = 'amq.default';
 
-/** `queue 'Q' in vhost 'V'` */
+/** Returns a text such as `queue 'Q' in vhost 'V'`. */
 export function resourceText(kind: ResourceKind, name: string, vhost: string): string {
   return `${kind} '${name}' in vhost '${vhost}'`;
 }
@@ -23,18 +23,24 @@ export function resourceLocked(queue: string, vhost: string): Refusal {
   return new Refusal('resource-locked', `${what}. ${why} that of the original declaration.`);
 }
 
-/** @throws Refusal: behaviour 54 */
+/**
+ * Refuses the name of the default exchange (behaviour 54).
+ * @throws Refusal
+ */
 export function checkNotDefaultExchange(name: string): void {
   if (name === '') throw new Refusal('access-refused', 'operation not permitted on the default exchange');
 }
 
-/** @throws Refusal: behaviours 47 and 65 */
+/**
+ * Refuses a reserved name (behaviours 47 and 65).
+ * @throws Refusal
+ */
 export function checkNotReserved(kind: ResourceKind, name: string): void {
   if (!name.startsWith('amq.')) return;
   throw new Refusal('access-refused', `${kind} name '${name}' contains reserved prefix 'amq.*'`);
 }
 
-/** RabbitMQ drops line ends from the names in declarations. */
+/** Removes line ends from a declared name, as RabbitMQ does. */
 export function withoutLineEnds(name: string): string {
   return /[\r\n]/.test(name) ? name.replace(/[\r\n]/g, '') : name;
 }

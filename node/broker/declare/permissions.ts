@@ -21,7 +21,10 @@ export function permissionRefusal(
   return new Refusal('access-refused', what);
 }
 
-/** @throws Refusal access-refused */
+/**
+ * Checks that the user has the permission.
+ * @throws Refusal access-refused
+ */
 export function checkPermission(
   identity: Identity,
   permission: PermissionKind,

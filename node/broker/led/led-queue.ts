@@ -5,8 +5,8 @@
  *   claiming    these messages are looked up in the log and assigned to their holders
  *   open        the other messages are ready, marked as redelivered
  *
- * A client that keeps its connection therefore keeps its unsettled messages, and its acks are valid. A node that
- * reports too late loses its claims.
+ * A client that keeps its connection therefore keeps its unsettled messages, and its acks are valid. A report of held
+ * messages is called a claim. If a node reports too late, its messages are delivered again.
  *
  * Source: docs/replication.md, consumers; replication rules 33 and 36.
  */
@@ -46,7 +46,7 @@ export class LedQueue implements DeadlineItem {
   private deferred: (() => void)[] = [];
   private isEnded = false;
 
-  /** @param nodes that may have clients of the queue, this one included */
+  /** @param nodes the nodes that may have clients of the queue, including this one */
   constructor(
     queue: LocalQueue,
     leader: LeaderLog,
@@ -77,7 +77,9 @@ export class LedQueue implements DeadlineItem {
     this.log.hurry();
   }
 
-  /** Runs `run` now if the queue is open, and otherwise after the claims. */
+  /**
+   * Runs `run` now if the queue is open, and otherwise when the claimed messages have been assigned to their holders.
+   */
   whenOpen(run: () => void): void {
     if (this.isOpen) run();
     else this.deferred.push(run);
@@ -85,7 +87,7 @@ export class LedQueue implements DeadlineItem {
 
   /** Returns whether a repeated publish is already committed, by a previous leader or by this one (rule 20). */
   hasTaken(publisherId: number, sequence: number): boolean {
-    // If the queue can reject, a later sequence in the log does not prove that this publish was accepted.
+    // If the queue can reject publishes, a later sequence in the log does not prove that this publish was accepted.
     if (this.queue.settings.overflow !== 'drop-head') return false;
     const { startLast, watermark, mayConfirm } = this.leader;
     const position = this.leader.admit(publisherId, sequence);

@@ -1,6 +1,6 @@
 /**
  * The replicated queues that this node leads. They are created and ended when replication reports a change of
- * leadership. All clients reach them through `remote/`, after asking here whether the queue is ready.
+ * leadership. All clients reach them through `remote/`, after asking this class whether the queue is ready.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -61,7 +61,7 @@ export class LedQueues implements LeadershipListener {
     return this.queues.get(queueId) ?? null;
   }
 
-  /** Registers a queue that gets replicas. `release` ends it. */
+  /** Registers a local queue that is about to become replicated. `release` later closes it. */
   retire(queue: LocalQueue): void {
     this.retiring.set(queue.id, queue);
   }
@@ -110,7 +110,10 @@ export class LedQueues implements LeadershipListener {
     this.answer(queueId);
   }
 
-  /** The answer is `leading` when the queue can be used in that epoch, and `moved` if this node will not lead it. */
+  /**
+   * Handles a `lead` request. The answer is `leading` when the queue can be used in that epoch, and `moved` if this
+   * node will not lead it.
+   */
   ask(asker: LeadAsker, request: number, queueId: number, epoch: number): void {
     const ask = { asker, request, epoch };
     if (this.tell(queueId, ask)) return;

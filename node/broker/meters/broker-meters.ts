@@ -34,7 +34,7 @@ export class BrokerMeters {
   /** Null unless spans are exported. */
   observer: MessageObserver | null = null;
 
-  /** Returns the meters that a queue adds to. Those of an internal queue are not reported. */
+  /** Returns the meters that a queue updates. The meters of an internal queue are not reported. */
   ofQueue(queue: QueueDefinition): QueueTypeMeters {
     return (isInternalQueue(queue) ? new BrokerMeters() : this).queueTypes[queue.type];
   }
@@ -74,7 +74,7 @@ export class QueueTypeMeters {
   readonly discarded = noDeaths();
   /** The counters of queues that were deleted, or that another node took over. */
   readonly ended = sumsOf(new QueueCounters());
-  /** The same without subscription queues, whose deliveries belong to another protocol. */
+  /** Like `ended`, but without the queues of MQTT subscriptions, whose deliveries belong to another protocol. */
   readonly endedOfDefaultProtocol = sumsOf(new QueueCounters());
   private readonly broker: BrokerMeters;
 
@@ -90,7 +90,10 @@ export class QueueTypeMeters {
     this.broker.observer?.onDelivery(queue.definition, item.message!, waitedMs, item.isRedelivered);
   }
 
-  /** @param message null if its content is only on disk */
+  /**
+   * Counts a message that was dropped or dead-lettered.
+   * @param message null if its content is only on disk
+   */
   onDeath(queue: Queue, message: Message | null, waitedMs: number, reason: DeathReason, isDeadLettered: boolean): void {
     (isDeadLettered ? this.deadLettered : this.discarded)[reason]++;
     if (message !== null) this.broker.observer?.onDeath(queue.definition, message, waitedMs, reason);

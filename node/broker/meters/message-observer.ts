@@ -4,10 +4,10 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { DeathReason } from '../queue/context.ts';
 
 export interface MessageObserver {
-  /** A client of this node published the message, and it was routed to `queueCount` queues. */
+  /** Called when a client of this node has published the message, and it was routed to `queueCount` queues. */
   onPublish(vhost: string, message: Message, queueCount: number): void;
-  /** A queue led by this node delivers the message, `waitedMs` after it arrived in the queue. */
+  /** Called when a queue led by this node delivers the message, `waitedMs` after it arrived in the queue. */
   onDelivery(queue: QueueDefinition, message: Message, waitedMs: number, isRedelivered: boolean): void;
-  /** A queue led by this node drops or dead-letters the message. Not called if its content is only on disk. */
+  /** Called when a queue led by this node drops or dead-letters the message, unless its content is only on disk. */
   onDeath(queue: QueueDefinition, message: Message, waitedMs: number, reason: DeathReason): void;
 }

@@ -80,7 +80,7 @@ const BOTH: readonly QueueTypeName[] = ['classic', 'quorum'];
 const CLASSIC: readonly QueueTypeName[] = ['classic'];
 const QUORUM: readonly QueueTypeName[] = ['quorum'];
 const NEITHER: readonly QueueTypeName[] = [];
-/** 4,400 years. A message's deadline has 48 bits on disk. */
+/** Maximum message TTL: about 4,400 years, because a message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
 /** In RabbitMQ's order, because the client gets the error for the first invalid argument. */
@@ -157,7 +157,10 @@ export function queueTypeOf(name: string, vhost: string, table: FieldTable, defa
   return value.t === 'S' && value.v === 'quorum' ? 'quorum' : 'classic';
 }
 
-/** @throws Refusal precondition-failed for the first thing that is wrong (behaviours 80 to 91). */
+/**
+ * Checks the arguments of a new queue (behaviours 80 to 91).
+ * @throws Refusal precondition-failed for the first invalid argument
+ */
 export function checkQueueArguments(
   name: string,
   vhost: string,
@@ -253,7 +256,7 @@ function checkQuorumProperties(name: string, vhost: string, properties: QueuePro
 
 // Equivalence
 
-/** A missing type means classic. */
+/** Returns whether a value of x-queue-type means classic. A missing value does. */
 function isClassicType(value: FieldValue | null): boolean {
   return value === null || (value.t === 'S' && value.v === 'classic');
 }
@@ -281,7 +284,10 @@ function valueAndType(value: FieldValue | null): string {
 
 // Settings
 
-/** @param least a value below it counts as absent */
+/**
+ * Returns a numeric setting from the argument and the policy.
+ * @param least a value below this one counts as absent
+ */
 function numberSetting(table: FieldTable, policy: EffectivePolicy, name: string, least = 0): number | null {
   const own = findField(table, name);
   const fromArgument = numberFrom(least, own === null ? null : integerOf(own));

@@ -45,7 +45,7 @@ export class AwaitingStore {
     }
   }
 
-  /** `item` is settled and will never be written. */
+  /** Confirms the publish of a message that was settled before its commit and will never be written. */
   onSettledEarly(item: QueuedMessage): void {
     this.answer(item, PublishOutcome.accepted);
     this.trim();
@@ -63,7 +63,8 @@ export class AwaitingStore {
   }
 
   private answer(item: QueuedMessage, outcome: PublishOutcome): void {
-    // The entry layer must not know the type of publishers. Only this class writes and reads the field.
+    // The cast is safe: only this class writes and reads `item.sink`. The field has no precise type because
+    // `proto/entry` must not know publishers.
     const sink = item.sink as PublishSink | null;
     if (sink === null) return;
     item.sink = null;

@@ -24,7 +24,7 @@ export interface Place {
 export interface BrowsedMessage {
   readonly item: QueuedMessage;
   readonly message: Message;
-  /** The flag that its next delivery would have. */
+  /** The redelivered flag that the message's next delivery would have. */
   readonly isRedelivered: boolean;
 }
 
@@ -42,7 +42,10 @@ export interface BrowseRequest {
   readonly countMax: number;
   /** Chooses the messages of the slice that are removed from the queue. */
   shouldRemove(item: QueuedMessage): boolean;
-  /** @param slice null if the queue was deleted or has another leader */
+  /**
+   * Receives the result.
+   * @param slice null if the queue was deleted or has another leader
+   */
   done(slice: Slice | null): void;
 }
 
@@ -97,7 +100,10 @@ export class Browser {
     }
   }
 
-  /** Keeps only messages that are still ready: the log also returns unsettled ones, and the lane may have changed. */
+  /**
+   * Handles the result of a read. Keeps only messages that are still ready, because the log also returns unsettled
+   * ones, and the lane may have changed.
+   */
   private onRead(request: BrowseRequest, lane: ReadyLane, from: number, read: QueuedMessage[], until: number): void {
     this.state = 'yielding';
     const inGap = read.filter(({ position }) => lane.isInGap(position));
@@ -106,7 +112,10 @@ export class Browser {
     this.complete(request, lane, items, new Map(read.map((item) => [item.position, item.message])), until);
   }
 
-  /** @param knownUntil ready messages at or after this position may be missing in `items` */
+  /**
+   * Completes a request with the messages that were found.
+   * @param knownUntil ready messages at or after this position may be missing in `items`
+   */
   private complete(
     request: BrowseRequest,
     lane: ReadyLane,
@@ -124,7 +133,7 @@ export class Browser {
         position = item.position;
         break;
       }
-      message.lentParts = NO_PARTS; // the caller may still read the body after a consumer has received it
+      message.lentParts = NO_PARTS; // keep its buffers out of the pool: the caller may read the body after its delivery
       bytes += message.memoryBytes;
       messages.push({ item, message, isRedelivered: item.isRedelivered });
     }

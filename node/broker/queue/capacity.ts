@@ -1,6 +1,6 @@
 /**
  * RabbitMQ's consumer_capacity: the share of time in which a queue's consumers could take more messages, as a moving
- * average over about a second. 1 means that they are faster than the publishers.
+ * average over about a second. A value of 1 means that the consumers are faster than the publishers.
  */
 const SAMPLE_MS = 100;
 const SAMPLE_WEIGHT = 0.2;

@@ -25,7 +25,11 @@ const consumerArguments: readonly ConsumerArgument[] = [
   { name: 'x-stream-offset', types: [], check: () => null },
 ];
 
-/** @throws Refusal precondition-failed: first for a value that is wrong, then for an argument of another queue type. */
+/**
+ * Returns the checked arguments of a consumer.
+ * @throws Refusal precondition-failed for an invalid value. An argument of another queue type is reported only after
+ * that.
+ */
 export function readConsumerArguments(
   queue: { readonly name: string; readonly vhost: string; readonly type: QueueTypeName },
   table: FieldTable,

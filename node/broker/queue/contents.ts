@@ -2,7 +2,7 @@
  * The messages of a queue that this node leads: ready messages, publishes that wait for the disk, and dead letters in
  * flight. Writes them to the log, answers publishers, and keeps the queue within its memory window.
  *
- * It knows no consumers. If they must be served first, it calls `dispatch` of its owner.
+ * This class knows no consumers. When consumers must be served first, it calls `dispatch` of its owner.
  *
  * A replicated queue gets its positions from the log. A message that may not be delivered before its commit waits in
  * `uncommitted`.
@@ -32,7 +32,7 @@ export interface ContentsOwner extends Queue {
   wake(): void;
   /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */
   dispatch(): boolean;
-  /** Everything persistent up to this position is on disk. */
+  /** Called when all persistent messages up to this position are on disk. */
   onStored(position: number): void;
 }
 
@@ -54,13 +54,13 @@ export class Contents implements QueueLogListener, DyingOwner {
   private readonly returns: ReturnRule;
   private readonly awaiting: AwaitingStore;
   private readonly isStoring: boolean;
-  /** Null: the queue counts its positions itself. */
+  /** Assigns the positions in a replicated queue. If null, this class assigns them. */
   private readonly positions: LogPositions | null;
   private ownNext: number;
-  /** Null where messages are ready at once. */
+  /** Messages that wait for their commit. Null if messages are ready immediately. */
   readonly uncommitted: Uncommitted | null;
   private readonly epoch: number;
-  /** Messages expired or were dropped in this turn, so the next ones on disk are needed soon. */
+  /** True if messages expired or were dropped in this turn. The next messages on disk are then needed soon. */
   private isDyingOff = false;
   /** Null until the first idempotent publish. */
   private repeats: Repeats | null = null;
@@ -147,7 +147,10 @@ export class Contents implements QueueLogListener, DyingOwner {
     return PublishOutcome.pending;
   }
 
-  /** Pauses a publisher. Dead letters are not paused because of other dead letters, which could deadlock. */
+  /**
+   * Pauses a publisher. The publisher of dead letters is not paused if the only reason is that too many dead letters
+   * are in flight, because that could deadlock.
+   */
   private pausePublisher(sink: PublishSink): void {
     if (!this.flow.isHeldForDeaths || !this.context.deadLetters.isOwn(sink)) this.flow.pausePublisher(this.queue, sink);
   }
@@ -216,7 +219,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   // Removing and requeuing
 
-  /** Removes a message for good. It must have left its lane already. */
+  /** Removes a message permanently. The message must have left its lane already. */
   finish(item: QueuedMessage): void {
     if (item.isPersistent) {
       this.persistentCount--;
@@ -296,7 +299,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   // End of the turn
 
-  /** Expiry (at the head only, behaviour 129) and limits, after consumers have had their turn. */
+  /** Applies expiry (at the head only, behaviour 129) and the length limits. Call it after consumers were served. */
   endTurn(): void {
     this.eviction.expire();
     if (this.eviction.limits.isSet) this.eviction.enforceLimits();

@@ -13,11 +13,11 @@ import type { PublishSink, Queue } from './queue.ts';
 export type DeathReason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit';
 
 export interface DeadLetterSink {
-  /** The source may remove the message: all targets have it, or it was dropped. */
+  /** Called when the source queue may remove the message: all targets have it, or it was dropped. */
   onDeadLettered(token: number): void;
   /** Returns false if the source was deleted or has another leader. */
   isWaitingFor(token: number): boolean;
-  /** Answer to `waitForRoom`. */
+  /** Called when there is room again, after `waitForRoom`. */
   onDeadLetterRoom(): void;
 }
 
@@ -40,14 +40,14 @@ export interface DeadLetters {
   readonly isOpen: boolean;
   /** Notifies the sink once when there is room again. */
   waitForRoom(sink: DeadLetterSink): void;
-  /** True for the sink with which dead letters themselves are published. */
+  /** Returns true if `sink` is the publisher of dead letters. */
   isOwn(sink: PublishSink): boolean;
 }
 
 export interface QueueOwner {
   /**
    * Proposes the deletion of the queue. The queue gets `onDeleted` when this node applies it.
-   * @param onEnd receives null when all running nodes have applied it, or the reason why the queue stays
+   * @param onEnd receives null when all running nodes have applied it, or the reason why the queue was not deleted
    */
   requestDelete(queue: Queue, reason: 'removed' | 'unused' | 'expired', onEnd: (failure: string | null) => void): void;
   /** Returns whether the connection that owns an exclusive queue has ended. The queue is then about to be deleted. */
@@ -59,7 +59,8 @@ export interface QueueOwner {
 /** Calls `advance` of each item at its deadline. An item must tolerate an earlier call. */
 export interface Deadlines {
   /**
-   * @param atMonotonicMs a time on the monotonic clock, or Infinity for none. It replaces the item's previous deadline.
+   * Sets the item's deadline, and replaces the previous one.
+   * @param atMonotonicMs a time on the monotonic clock, or Infinity for none
    */
   set(item: DeadlineItem, atMonotonicMs: number): void;
 }
@@ -73,7 +74,7 @@ export interface DeadlineItem {
 
 export interface QueueContext {
   readonly clock: Clock;
-  /** Messages expire by this time. */
+  /** The clock that decides when messages expire. */
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
   readonly store: Pick<MessageStore, 'open' | 'unwrittenBytes'>;

@@ -65,7 +65,7 @@ export class Dispatcher {
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
     const deliveryCount = this.returns.showsDeliveryCount ? item.deliveryCount : 0;
-    this.contents.eviction.expire(); // the count excludes expired messages that are now at the head
+    this.contents.eviction.expire(); // so that `ready` does not count expired messages at the head
     const ready = this.queue.readyCount;
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
     if (isRedelivered) this.counters.redeliver++;

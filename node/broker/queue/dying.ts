@@ -202,7 +202,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   private publish(item: QueuedMessage, reason: DeathReason): void {
     const { epoch, position, isRepeated } = item;
-    // A previous leader may have published it and failed before the settle.
+    // A previous leader may have dead-lettered this message, and failed before it settled the message.
     const isSecond = isRepeated || epoch !== this.queue.definition.epoch;
     this.deadLetters.publish(this.queue, item.message!, reason, isSecond, this, position);
   }

@@ -51,7 +51,10 @@ export class Eviction {
     this.hasDeadlines = lanes.length > 0;
   }
 
-  /** The smaller of queue TTL and message expiration counts (behaviour 129). */
+  /**
+   * Returns when a message expires. The smaller of the queue's TTL and the message's expiration applies (behaviour
+   * 129).
+   */
   deadlineOf(expirationMs: number, messageTtlMs: number | null): number {
     this.hasDeadlines = true;
     if (messageTtlMs === null) return this.contents.timeMs + expirationMs;
@@ -195,7 +198,7 @@ export class Eviction {
     this.queue.wake();
   }
 
-  /** Returns the `MessageTime` at which the first head of a lane expires, or 0. */
+  /** Returns the earliest `MessageTime` at which the first message of a lane expires, or 0 if none expires. */
   firstDeadlineMs(): number {
     let first = 0;
     if (!this.hasDeadlines || !this.mayDie) return first;

@@ -1,9 +1,9 @@
 /**
  * Schedules the first read of recovered queues, which finds expired messages and fills the head.
  *
- * A start or a failover recovers thousands of queues together. If all read immediately, the queues that clients need
- * would wait for the others. So only some read immediately, and the rest follows one by one after a delay. A queue
- * with a client or a length limit ignores the delay. All queues of a node share one instance.
+ * A start or a failover recovers thousands of queues together. If all of them read from disk immediately, the queues
+ * that clients need would wait for the others. So only some queues read immediately. The others follow one by one after
+ * a delay. A queue with a client or a length limit ignores the delay. All queues of a node share one instance.
  */
 
 /** Number of queues per `REST_MS` that may read immediately. */
@@ -18,7 +18,7 @@ export class FirstReads {
   private count = 0;
   private lastMs = 0;
 
-  /** @returns the time at which the queue may read; `nowMs` means immediately */
+  /** Returns the time at which the queue may read. `nowMs` means immediately. */
   plan(nowMs: number): number {
     if (nowMs - this.countingSinceMs >= REST_MS) {
       this.countingSinceMs = nowMs;

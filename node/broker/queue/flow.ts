@@ -100,7 +100,7 @@ export class QueueFlow {
     const elapsedMs = nowMs - this.drainedSinceMs;
     if (elapsedMs < RATE_WINDOW_MS) return;
     if (elapsedMs > RATE_WINDOW_MS * 2 && this.drainedBytes > 0) {
-      this.drainedPerMs = 0; // after an idle time, the bytes belong to the last moment
+      this.drainedPerMs = 0; // the queue was idle, so assume that these bytes were delivered just now
       this.drainedSinceMs = nowMs - RATE_WINDOW_MIN_MS;
       return;
     }

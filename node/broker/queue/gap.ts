@@ -13,8 +13,8 @@ export class Gap {
   persistentCount = 0;
   persistentBytes = 0;
   /**
-   * Positions that a read may return although they are not ready: messages that clients have held since the previous
-   * leader, and messages that an operator removed, because a replicated log applies settles with a delay.
+   * Positions that a read may return although they are not ready. Clients may have held these messages since the
+   * previous leader. Or an operator has removed them, and the replicated log has not applied the settle yet.
    */
   private excluded: PositionSet | null = null;
 

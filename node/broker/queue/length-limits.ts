@@ -15,7 +15,10 @@ export class LengthLimits {
     this.isSet = maxLength !== null || maxBytes !== null;
   }
 
-  /** @param bytes the total size of the message bodies */
+  /**
+   * Returns whether a queue of this size exceeds a limit.
+   * @param bytes the total size of the message bodies
+   */
   isOver(count: number, bytes: number): boolean {
     return count > this.countMax || bytes > this.bytesMax;
   }

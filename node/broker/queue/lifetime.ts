@@ -25,7 +25,7 @@ export class Lifetime {
   private lastUsedMs = 0;
   private isInUse = false;
   private isAsked = false;
-  /** Deletions that were asked for and have not ended. */
+  /** Number of requested deletions that have not ended. */
   private underWay = 0;
   /** The time at which a failed deletion is proposed again. */
   private retryAtMs = Number.POSITIVE_INFINITY;
@@ -81,8 +81,8 @@ export class Lifetime {
   }
 
   /**
-   * Performs queue.delete. Answers when no running node has the queue, so that the client's next declaration cannot
-   * find it on a node that lags.
+   * Performs queue.delete. Answers only when all running nodes have deleted the queue. Otherwise, the client's next
+   * declaration could find the queue on a node that lags.
    * @param count the number of messages for the answer
    */
   remove(

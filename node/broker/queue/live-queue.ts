@@ -12,11 +12,11 @@ import type { Queue } from './queue.ts';
 export type EffectivePolicy = Readonly<Record<string, unknown>> | null;
 
 export interface LiveQueue extends Queue {
-  /** Led on this node. */
+  /** True if this node leads the queue. */
   readonly isLed: boolean;
   /** The current result of arguments and policy. */
   readonly settings: QueueSettings;
-  /** The three counts are exact on the leader's node, and 0 on other nodes. */
+  /** The number of ready messages. This count and the next two are exact on the leader's node, and 0 on other nodes. */
   readonly readyCount: number;
   readonly unsettledCount: number;
   readonly consumerCount: number;

@@ -158,7 +158,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   /**
-   * Ends this object because the queue gets replicas, and thus another log. Further calls are answered `moved`.
+   * Closes this object because the queue becomes replicated, which needs another kind of log. Further calls are
+   * answered `moved`.
    * @param done called when all publishes are stored and answered, so that the log can be closed
    */
   closeForReplication(done: () => void): void {
@@ -176,7 +177,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.contents.log.barrier({ onBarrier: end }, 0);
   }
 
-  /** Ends this node's leadership. Clients are not informed: their nodes turn to the next leader. */
+  /** Ends this node's leadership. Clients are not informed: their nodes switch to the next leader. */
   stopLeading(): void {
     if (this.isDeleted) return;
     this.isDeleted = true;
@@ -350,14 +351,17 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   // Requests
 
-  /** True during a deletion, and while earlier publishes are uncommitted: an answer must include them. */
+  /**
+   * True if a request must wait: during a deletion, and while earlier publishes are uncommitted, because the answer
+   * must include them.
+   */
   private get mustWait(): boolean {
     return this.lifetime.isEnding || (this.contents.isCommitting && !this.waiters.isAnswering);
   }
 
   /**
-   * Repeats a request when the commit or the deletion has ended. Returns true, so that a caller can test `mustWait` in
-   * the same condition and creates the closure only if it must wait.
+   * Repeats a request when the commit or the deletion has ended. Always returns true, so that a caller can write
+   * `mustWait && askAgain(...)`, which creates the closure only if the request must wait.
    */
   private askAgain(sink: QueueReplySink, token: number, ask: () => void, holder: HolderId | null = null): true {
     const nowMs = this.context.clock.monotonicMs();

@@ -36,7 +36,7 @@ export class PositionHeap {
     return first;
   }
 
-  /** In no order. Do not change the heap meanwhile. */
+  /** Returns the messages in no particular order. Do not change the heap while you use the result. */
   values(): readonly QueuedMessage[] {
     return this.items;
   }

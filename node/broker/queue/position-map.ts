@@ -37,7 +37,7 @@ export class PositionMap {
     return this.count;
   }
 
-  /** True when `values` comes in order of position. */
+  /** True if `values` yields the messages in order of position. */
   get isInOrder(): boolean {
     return this.isRising;
   }
@@ -82,13 +82,13 @@ export class PositionMap {
     if (shard.size === 0) this.drop();
   }
 
-  /** Do not add or delete messages during the iteration. */
+  /** Iterates over all messages. Do not add or delete messages during the iteration. */
   *values(): Generator<QueuedMessage> {
     yield* this.first.values();
     for (const shard of this.shards.values()) yield* shard.values();
   }
 
-  /** When the oldest delivery was made; 0 when there is none. */
+  /** Returns the time of the oldest delivery, or 0 if there is none. */
   oldestDeliveryMs(): number {
     let oldestMs = firstDeliveryMs(this.first);
     for (const shard of this.shards.values()) {

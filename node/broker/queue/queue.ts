@@ -87,7 +87,7 @@ export interface ConsumerSink {
   ): void;
   /** Called when the broker has ended the subscription. Later settles of its deliveries have no effect. */
   onCancelled(holder: HolderId, reason: CancelReason): void;
-  /** A delivery exceeded the ack timeout. All unsettled messages of the holder were requeued. */
+  /** Called when a delivery has exceeded the ack timeout. All unsettled messages of the holder were requeued. */
   onAckTimeout(holder: HolderId, timeoutMs: number): void;
 }
 
@@ -112,7 +112,7 @@ export type QueueReply =
       readonly message: Message;
       readonly isRedelivered: boolean;
       readonly deliveryCount: number;
-      /** Ready messages left. */
+      /** Number of ready messages that remain in the queue. */
       readonly ready: number;
     }
   | { readonly type: 'counts'; readonly counts: QueueCounts }

@@ -41,7 +41,7 @@ export interface PurgedFromDisk {
   readonly persistentBytes: number;
 }
 
-/** The purpose of the running read. `void` ignores its result after a purge. */
+/** The purpose of the running read. `void` means that the lane was purged, and the result is ignored. */
 type ReadPurpose = 'none' | 'gap' | 'requeued' | 'waiter' | 'void' | BrowserRead;
 type BrowserRead = (items: QueuedMessage[], isEnd: boolean) => void;
 
@@ -126,7 +126,7 @@ export class ReadyLane {
   private leaveGap(item: QueuedMessage): void {
     this.gap.subtract(item);
     if (this.gap.count > 0 || this.gap.bytes === 0) return;
-    // A replicated log may have counted the bodies of settled messages.
+    // A replicated log may have counted the bodies of settled messages, so an empty gap can still have a size.
     this.totals.bytes -= this.gap.bytes;
     this.gap.bytes = 0;
     this.gap.persistentBytes = 0;
@@ -144,7 +144,10 @@ export class ReadyLane {
     this.enter(item, memoryBytes);
   }
 
-  /** @param isKept if false, the content leaves memory if it is on disk */
+  /**
+   * Puts a delivered message back into the lane.
+   * @param isKept if false, the content leaves memory if it is on disk
+   */
   requeue(item: QueuedMessage, isKept: boolean): void {
     if (!isKept && item.storeState === StoreState.stored) item.message = null;
     if (item.message === null) {
@@ -157,7 +160,9 @@ export class ReadyLane {
     this.requeued.push(item);
   }
 
-  /** The next message, content included; null when there is none or the disk has to be read first. */
+  /**
+   * Returns the next message with its content. Returns null if there is none, or if it must be read from disk first.
+   */
   peek(): QueuedMessage | null {
     const returned = this.requeued.peek();
     if (returned !== null) return returned.message === null ? null : returned;
@@ -293,7 +298,7 @@ export class ReadyLane {
     return this.requeuedPaging.page(log, until - this.leavingBytes, headBytesMax / 2);
   }
 
-  /** Passes the oldest messages of the tail to the log, until `until` bytes are leaving. */
+  /** Passes the oldest messages of the tail to the log, until at least `until` bytes are being paged out. */
   private giveTail(log: QueueLog, until: number): void {
     while (this.leavingBytes < until && this.leavingCount < Math.min(this.tail.length, LEAVING_COUNT_MAX)) {
       const item = this.tail.at(this.leavingCount);
@@ -306,7 +311,10 @@ export class ReadyLane {
     }
   }
 
-  /** Pages out new messages behind a gap immediately. Without consumers, keeping them only costs garbage collection. */
+  /**
+   * Pages out the tail immediately if the lane has a gap. Without consumers, keeping these messages in memory would
+   * only cause garbage collection.
+   */
   pageTail(log: QueueLog): void {
     if (this.gap.count > 0) this.giveTail(log, Math.min(this.tailBytes, LEAVING_BYTES_MAX));
   }
@@ -318,7 +326,8 @@ export class ReadyLane {
     this.leavingBytes = 0;
     for (let count = 0; this.headBytes > headBytesMax && this.head.length > 1; count++) {
       const last = this.head.peekLast()!;
-      if (last.storeState === StoreState.none && last.position < this.lastPaged) break; // it cannot be paged
+      // This message cannot be paged, because the log accepts only rising positions.
+      if (last.storeState === StoreState.none && last.position < this.lastPaged) break;
       if (count === CUT_PER_TURN_MAX) return false;
       this.head.pop();
       const memoryBytes = last.message!.memoryBytes;
@@ -329,7 +338,7 @@ export class ReadyLane {
     return true;
   }
 
-  /** Moves leaving messages that are on disk from the tail into the gap. */
+  /** Moves the messages that the log has paged out from the tail into the gap. */
   freePaged(): void {
     this.requeuedPaging?.onStored();
     while (this.leavingCount > 0) {
@@ -374,7 +383,8 @@ export class ReadyLane {
   }
 
   /**
-   * Copies messages with first <= position < until out of the chunks they arrived in, at most about `countMax`.
+   * Copies at most about `countMax` messages with first <= position < until out of the socket chunks in which they
+   * arrived.
    * @returns the position at which to continue, or `until` if the work is complete
    */
   own(first: number, until: number, countMax: number): number {
@@ -442,7 +452,9 @@ export class ReadyLane {
     return this.gap.has(position);
   }
 
-  /** Removes ready messages, given in order of position. Those of the gap must come from the read that just ended. */
+  /**
+   * Removes ready messages, given in order of position. Messages of the gap must come from the read that just ended.
+   */
   remove(items: readonly QueuedMessage[]): void {
     for (const item of this.requeued.remove(items)) {
       this.requeuedPaging?.onTaken(item);
@@ -450,12 +462,12 @@ export class ReadyLane {
     }
     for (const item of removeFrom(this.head, items)) this.headBytes -= item.message!.memoryBytes;
     for (const item of removeFrom(this.tail, items)) this.tailBytes -= item.message!.memoryBytes;
-    this.leavingCount = 0; // `giveTail` counts them again
+    this.leavingCount = 0; // `giveTail` counts the leaving messages again
     this.leavingBytes = 0;
     for (const item of items) {
       if (this.gap.has(item.position)) {
         this.leaveGap(item);
-        item.message = null; // it was not counted as in memory
+        item.message = null; // its content was not counted as in memory
       }
       this.exit(item);
       this.gap.exclude(item.position);

@@ -76,7 +76,7 @@ export class ReadyLanes {
     this.laneOf(item.lane).requeue(item, !this.isOverWindow);
   }
 
-  /** The next message for a consumer; null when there is none, or it has to be read from disk first. */
+  /** Returns the next message for a consumer. Returns null if there is none, or if it must be read from disk first. */
   peek(): QueuedMessage | null {
     const lane = this.topLane();
     return lane === null ? null : lane.peek();
@@ -141,7 +141,7 @@ export class ReadyLanes {
     return isMore || (this.isOverWindow && this.totals.memoryBytes < before);
   }
 
-  /** For a queue without consumers, see `ReadyLane.pageTail`. */
+  /** Calls `ReadyLane.pageTail` for each lane. Used for a queue without consumers. */
   pageTails(log: QueueLog): void {
     for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.pageTail(log);
   }
@@ -212,7 +212,8 @@ export class ReadyLanes {
 
   private insertLane(index: number, priority: number): ReadyLane {
     const lane = new ReadyLane(priority, this.totals);
-    this.lanes = [...this.lanes.slice(0, index), lane, ...this.lanes.slice(index)]; // an array without spare slots
+    // Unlike `splice`, this allocates no spare slots.
+    this.lanes = [...this.lanes.slice(0, index), lane, ...this.lanes.slice(index)];
     this.top = 0;
     return lane;
   }

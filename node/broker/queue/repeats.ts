@@ -1,7 +1,7 @@
 /**
  * Recognises an idempotent publish that a queue has accepted before (see `Message.isIdempotent`), and answers it. The
- * log knows the publishes of earlier leaders and starts. This class also knows those that the log does not store, or
- * has not stored yet.
+ * log knows the publishes of earlier leaders and starts. This class also knows the publishes that the log does not
+ * store, or has not stored yet.
  */
 import { LastSequences } from '../../../proto/entry/last-sequences.ts';
 import type { Message } from '../../../proto/entry/message.ts';

@@ -15,7 +15,7 @@ export const RUNS_MAX = 16;
 /** Messages with increasing positions. */
 export class ReturnedRun {
   readonly items = new RingQueue<QueuedMessage>();
-  /** Owned by ReturnedPaging: the position from which it continues. */
+  /** The position from which ReturnedPaging continues to page out this run. Only that class uses the field. */
   readFrom = 0;
 }
 

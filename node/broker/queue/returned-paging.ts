@@ -69,7 +69,7 @@ export class ReturnedPaging {
     return done;
   }
 
-  /** @returns false when it has to stay */
+  /** Starts to page out one message. Returns false if the message must stay in memory. */
   private leave(log: QueueLog, item: QueuedMessage, memoryBytes: number): boolean {
     if (item.storeState === StoreState.none) log.page(item);
     if (item.storeState === StoreState.none) return false;

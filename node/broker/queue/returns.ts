@@ -14,7 +14,10 @@ export interface ReturnRule {
   readonly waitsForCommit: boolean;
   /** Whether nack, reject and recover requeue a message at the tail, with a new position. */
   readonly requeuesToTail: boolean;
-  /** @param deliveryCount how often the message has been returned, this time included */
+  /**
+   * Returns whether a message has exceeded the delivery limit.
+   * @param deliveryCount how often the message has been returned, including this time
+   */
   isOverLimit(deliveryCount: number, settings: QueueSettings): boolean;
 }
 

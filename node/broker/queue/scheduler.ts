@@ -131,7 +131,7 @@ export class Scheduler {
     this.update(consumer);
   }
 
-  /** Ends a subscription; null when the holder has none. */
+  /** Ends a subscription. Returns its consumer, or null if the holder has none. */
   remove(holder: number): QueueConsumer | null {
     const consumer = this.consumers.get(holder);
     if (consumer === undefined) return null;

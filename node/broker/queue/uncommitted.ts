@@ -4,7 +4,7 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 export class Uncommitted {
   private readonly items = new RingQueue<QueuedMessage>();
-  /** Sum of the bodies. */
+  /** Total size of the message bodies. */
   bytes = 0;
   memoryBytes = 0;
 
@@ -12,7 +12,7 @@ export class Uncommitted {
     return this.items.length;
   }
 
-  /** Position of the oldest; null when there is none. */
+  /** The position of the oldest message, or null if there is none. */
   get first(): number | null {
     return this.items.peek()?.position ?? null;
   }
@@ -23,7 +23,7 @@ export class Uncommitted {
     this.memoryBytes += item.message!.memoryBytes;
   }
 
-  /** The oldest, if its position is at or below `until`. */
+  /** Removes and returns the oldest message if its position is at or below `until`. */
   shift(until: number): QueuedMessage | null {
     const item = this.items.peek();
     if (item === null || item.position > until) return null;

@@ -29,7 +29,7 @@ export class Upkeep {
   private wantedMs = NEVER;
   private timeoutCheckMs = NEVER;
   private sweepMs = NEVER;
-  /** Positions below it have been copied; those below `sweepUntil` are next. */
+  /** Messages below this position have been copied. Messages below `sweepUntil` are copied next. */
   private ownedBelow: number;
   private sweepUntil = 0;
 
@@ -80,7 +80,8 @@ export class Upkeep {
         this.watchTimeout(oldestMs + holder.timeoutMs);
         continue;
       }
-      if (holder.consumer !== null) holder.consumer.isOpen = false; // until the next `setFlow`
+      // The consumer gets no deliveries until the next `setFlow`.
+      if (holder.consumer !== null) holder.consumer.isOpen = false;
       this.queue.giveBackAll(holder);
       holder.sink?.onAckTimeout(holder.id, holder.timeoutMs);
     }
@@ -98,7 +99,7 @@ export class Upkeep {
     this.sweepMs = nowMs + STAY_MS;
   }
 
-  /** A large backlog is copied in slices, over several turns. */
+  /** Copies old messages out of their socket chunks. A large backlog is copied in slices, over several turns. */
   private sweep(nowMs: number): void {
     const { contents, unsettled } = this.queue;
     const next = contents.lanes.own(this.ownedBelow, this.sweepUntil, OWNED_PER_SLICE_MAX);

@@ -15,7 +15,7 @@ import type { HolderId, Queue, QueueReplySink } from './queue.ts';
 const QUESTION_MS_MAX = 5000;
 
 export interface GetQueue extends Queue {
-  /** False when the next message has to be read from disk first. */
+  /** Tries to answer a basic.get. Returns false if the next message must be read from disk first. */
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean;
 }
 
@@ -49,7 +49,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   private nextBarrier = 1;
   /** Questions that came while the queue was being deleted. */
   private atEnd: { readonly sink: QueueReplySink; readonly question: DeferredQuestion }[] = [];
-  /** True while a waiting question is answered. It does not wait again for later publishes. */
+  /** True while a deferred question is being answered. The question must not wait again for later publishes. */
   isAnswering = false;
 
   private readonly deadlines: Deadlines;
@@ -59,7 +59,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.deadlines = deadlines;
   }
 
-  /** Waiting gets are served before consumers and new gets. */
+  /** True if a basic.get is waiting. Waiting gets are served before consumers and new gets. */
   get hasGets(): boolean {
     return this.gets.length > 0;
   }

@@ -1,6 +1,6 @@
 /**
- * Connects this node's clients to the replicated queues that it leads itself. It uses the same requests as a link,
- * but as direct calls, so that the leader can change without the clients noticing.
+ * Connects this node's clients to the replicated queues that it leads itself. The requests are the same as on a link,
+ * but they are direct calls. The leader can therefore change without the clients noticing.
  *
  * Publishes are answered at the end of the turn, because a publisher expects no answer inside its call.
  */
@@ -98,7 +98,7 @@ interface PublishedRun {
 }
 
 class LoopbackAnswers implements QueueAnswers, Flushable {
-  readonly turnStage = TurnStage.stores; // before the confirms of the same turn
+  readonly turnStage = TurnStage.stores; // the answers run before the confirms of the same turn
   isDirty = false;
   private readonly turn: TurnQueue;
   private readonly clients: QueueAnswerHandler;

@@ -14,7 +14,7 @@ export class ParkedQuestions {
     this.parked.push({ holder, run });
   }
 
-  /** Drops the requests of a released holder, so that it does not subscribe later. */
+  /** Drops the requests of a released holder, so that a waiting request cannot subscribe that holder later. */
   drop(holder: HolderId): void {
     if (this.parked.length > 0) this.parked = this.parked.filter((one) => one.holder !== holder);
   }

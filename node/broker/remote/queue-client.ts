@@ -2,9 +2,9 @@
  * The clients' side of a queue that has replicas or that another node leads. Every call goes to the leader, even if
  * that is this node, and the result comes back through the caller's sink.
  *
- * Publishes and settles are kept until the leader has answered them. On a new link, and for a new leader, they are
- * repeated in order, together with the messages that clients hold. Clients only see a pause. Other requests that were
- * in flight are answered `moved`, and their callers repeat them.
+ * Publishes and settles are kept until the leader has answered them. After a new link or a change of leader, this class
+ * sends them again in order. It also reports which messages its clients hold. Clients only see a pause. Other requests
+ * that were in flight are answered `moved`, and their callers repeat them.
  *
  * If the leader is considered dead and no replica can take over, the queue is unavailable: publishes are refused,
  * consumers are cancelled, and requests get an error that names the node. The queue can still be deleted.
@@ -72,7 +72,7 @@ export class QueueClient implements LiveQueue {
     this.holders = new RemoteHolders(this);
   }
 
-  /** The queue's counters. They stay 0 if another node leads the queue, because that node counts. */
+  /** The queue's counters. They stay 0 if another node leads the queue, because the leader keeps the counters. */
   get counters(): QueueCounters {
     return this.led?.counters ?? countedElsewhere;
   }
@@ -81,7 +81,7 @@ export class QueueClient implements LiveQueue {
     return this.led !== null;
   }
 
-  /** The three counts are 0 if another node leads the queue. */
+  /** The number of ready messages. This count and the next two are 0 if another node leads the queue. */
   get readyCount(): number {
     return this.led?.readyCount ?? 0;
   }
@@ -126,7 +126,9 @@ export class QueueClient implements LiveQueue {
     if (isMoved && definition.replication !== null) this.move();
   }
 
-  /** Switches to a new leader or epoch, and repeats all state there. */
+  /**
+   * Switches to a new leader or epoch, and sends the unanswered publishes, the holders and the settles to that leader.
+   */
   private move(): void {
     const former = this.leader;
     former.removeQueue(this);
@@ -230,7 +232,7 @@ export class QueueClient implements LiveQueue {
     const { session } = this;
     const known = this.holders.get(holder);
     if (this.isDeleted || session === null) {
-      // Nothing is delivered without a link, and the subscription will not be repeated.
+      // No leader has to be asked: nothing is delivered without a link, and an ended subscription is not repeated.
       known?.endSubscription();
       sink.onQueueReply(this, token, { type: 'cancelled' });
       return;
@@ -294,7 +296,10 @@ export class QueueClient implements LiveQueue {
     session.requests.question(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
   }
 
-  /** Returns whether the leader can be asked now. If not, `again` is called later, or the sink gets `moved`. */
+  /**
+   * Returns whether the leader can be asked now. If not, this method calls `again` later or answers the sink with
+   * `moved`.
+   */
   private canAsk(sink: QueueReplySink, token: number, holder: HolderId | null, again: () => void): boolean {
     if (this.session !== null) return true;
     if (this.leader.session !== null) this.parked.add(holder, again);
@@ -302,7 +307,10 @@ export class QueueClient implements LiveQueue {
     return false;
   }
 
-  /** @param onLost the reply to use instead of `moved` */
+  /**
+   * Returns the object that passes the leader's answer to `sink`.
+   * @param onLost the reply to use instead of `moved`
+   */
   private asker(
     sink: QueueReplySink,
     token: number,
@@ -340,7 +348,7 @@ export class QueueClient implements LiveQueue {
   /** Called when a link to the leader is up, and when that node begins to serve. */
   onLink(): void {
     const { session } = this.leader;
-    // A second resume would make the leader requeue the deliveries in flight.
+    // Resume only once per link. A second resume would make the leader requeue the deliveries that are in flight.
     if (session === null || this.isDeleted || this.isLeading) return;
     if (this.definition.replication === null) {
       if (this.leader.isServing) this.begin(session);

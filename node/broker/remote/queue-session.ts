@@ -1,13 +1,13 @@
 /** The connection between a node with clients and a node that leads queues: a PeerSession or a Loopback. */
 import type { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
 
-/** From the node of the clients. */
+/** The requests that the clients' node sends. */
 export type QueueRequests = Pick<
   QueueRequestWriter,
   'publish' | 'subscribe' | 'attach' | 'cancel' | 'flow' | 'get' | 'settle' | 'release' | 'question' | 'lead'
 >;
 
-/** From the node of the queues. */
+/** The answers that the leader's node sends. */
 export type QueueAnswers = Pick<
   QueueAnswerWriter,
   'delivery' | 'published' | 'reply' | 'flow' | 'cancelled' | 'ackTimeout' | 'settled'
@@ -17,7 +17,7 @@ export type QueueAnswers = Pick<
 export interface QueueLane {
   /** Use a writer immediately and do not keep it. Its data is sent at the end of this turn. */
   readonly requests: QueueRequests;
-  /** See `requests`. */
+  /** The writer for answers. The same rules apply as for `requests`. */
   readonly answers: QueueAnswers;
   /** False while the lane is full. Send no more messages until the session reports room. */
   readonly isOpen: boolean;

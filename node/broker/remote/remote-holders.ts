@@ -2,8 +2,7 @@
  * The consumers and basic.get channels of this node in one QueueClient, with the
  * messages that they hold and the settles that the leader has not confirmed.
  *
- * This state outlives a link and a leader: `repeat` sends all of it again
- * (replication rules 33 to 35).
+ * This state outlives a link and a leader: `repeat` sends the whole state again (replication rules 33 to 35).
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -123,7 +122,7 @@ export class RemoteHolders {
     this.settles.clear();
   }
 
-  /** Cancels the consumers that asked for it with x-cancel-on-ha-failover. */
+  /** Cancels the consumers that subscribed with x-cancel-on-ha-failover. */
   cancelOnFailover(): void {
     for (const [id, { request }] of [...this.holders]) {
       if (request?.isCancelledOnFailover === true) this.onConsumerCancelled(id, 'failover');
@@ -145,8 +144,8 @@ export class RemoteHolders {
       onAnswer: (reply) => {
         if (reply.type === 'subscribed') return;
         const isLinked = this.queue.leader.session !== null;
-        // A new link or leader repeats the subscription. Otherwise the leader is not ready yet, and the channel
-        // subscribes again itself.
+        // Without a link, or for a replicated queue, the subscription is repeated on the next link or to the next
+        // leader. Otherwise the leader is not ready yet: the consumer is cancelled, and its channel subscribes again.
         if (reply.type === 'moved') {
           if (isLinked && this.queue.definition.replication === null) this.onConsumerCancelled(id, 'failover');
         } else if (reply.type === 'gone') this.onConsumerCancelled(id, 'queue-deleted');

@@ -19,7 +19,7 @@ export interface RemoteLeader {
   removeHolder(holder: HolderId): void;
   addQueue(queue: QueueClient): void;
   removeQueue(queue: QueueClient): void;
-  /** Calls `onLink` again after a short delay, because the node was not ready. */
+  /** Calls `queue.onLink` again after a short delay. Used when the node was not ready. */
   askAgain(queue: QueueClient): void;
   /** Answers the pending requests about `queue` with `moved`. */
   endAsks(queue: QueueClient): void;

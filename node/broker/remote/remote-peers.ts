@@ -1,6 +1,6 @@
 /**
- * Connects the queues to the links between nodes. Each node has two roles: it leads queues that local clients use
- * (RemotePeer), and its clients use queues that this node leads (ServedPeer).
+ * Connects the queues to the links between nodes. Each other node has two roles. RemotePeer represents it as the leader
+ * of queues that local clients use. ServedPeer represents its clients, which use queues that this node leads.
  *
  * Each link has its own readers, so that data of an old link is never mixed with a new one. This object exists before
  * the broker. Until `bind`, requests are answered `moved`, and the other nodes repeat them.
@@ -32,7 +32,7 @@ const ASK_AGAIN_MS = 50;
 export interface RemotePeersContext extends ServedPeerContext {
   readonly nodeId: string;
   readonly incarnation: number;
-  /** name@host of a member; its id when it is not known. */
+  /** Returns name@host of a member, or its id if the name is unknown. */
   nameOf(nodeId: string): string;
   /** Returns whether the metadata considers the node dead. */
   isDown(nodeId: string): boolean;
@@ -50,7 +50,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   private readonly queues = new Map<number, QueueClient>();
   private readonly holders = new Map<HolderId, QueueClient>();
   private readonly askers = new Map<number, { readonly queue: QueueClient | null; readonly asker: RemoteAsker }>();
-  /** Queues to ask about again. Null stands for the question whether the node serves. */
+  /** Queues whose `lead` request must be repeated. Null stands for the request of `askWhetherItServes`. */
   private readonly again = new Set<QueueClient | null>();
   private lastRequest = 0;
 
@@ -73,7 +73,10 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.askWhetherItServes(session);
   }
 
-  /** A starting node answers publishes with `moved`. To keep their order, no publish is sent before it serves. */
+  /**
+   * Asks whether the node accepts requests yet. No publish is sent before it does, because a starting node would answer
+   * `moved`, and the publishes could lose their order.
+   */
   private askWhetherItServes(session: QueueSession): void {
     const onAnswer = ({ type }: QueueReply): void => {
       if (this.session !== session || this.isServing) return;
@@ -228,7 +231,7 @@ export class RemotePeers implements PeerListener {
   bind(context: RemotePeersContext): void {
     this.context = context;
     const { nodeId, incarnation } = context;
-    for (const known of this.leaders.values()) known.askAgain(null); // no retry could be scheduled before
+    for (const known of this.leaders.values()) known.askAgain(null); // retries could not be scheduled before `bind`
     const leader = this.peer(nodeId);
     const served = new ServedPeer(this.boundContext, nodeId, incarnation);
     this.served.set(nodeId, served);
@@ -237,7 +240,10 @@ export class RemotePeers implements PeerListener {
     leader.attach(session);
   }
 
-  /** @param nodeId of this node */
+  /**
+   * Returns the object that forwards direct replies to other nodes.
+   * @param nodeId the id of this node
+   */
   repliesOf(nodeId: string): DistantReplies {
     return new RepliesOut(nodeId, (to) => this.leaders.get(to)?.session ?? null);
   }
@@ -282,7 +288,7 @@ export class RemotePeers implements PeerListener {
     const served = this.served.get(nodeId);
     if (served !== undefined && served.session !== null) {
       if (isRemoved) this.removed.add(nodeId);
-      return; // always the case for this node itself
+      return; // this node always has a session with itself
     }
     this.context?.led.onNodeDown(nodeId);
     served?.end();

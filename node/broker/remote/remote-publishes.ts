@@ -2,8 +2,8 @@
  * Publishes of this node's clients to a queue that another node leads, kept by
  * sequence until the leader has answered them.
  *
- * They are in a ring of parallel arrays, at slot `sequence & mask`. An object per publish and queue would make garbage
- * collection the largest cost of a fan-out.
+ * The publishes are stored in a ring of parallel arrays, at slot `sequence & mask`. An object per publish and queue
+ * would make garbage collection the largest cost of a fan-out.
  */
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -11,8 +11,8 @@ import type { PublishOutcome, PublishSink, Queue } from '../queue/queue.ts';
 import type { QueueRequests } from './queue-session.ts';
 
 /**
- * Limits of unanswered publishes, above which publishers are paused. They are low because the acks of this node's
- * consumers wait behind these publishes on the link.
+ * Publishers are paused when the unanswered publishes exceed one of these limits. The limits are low because the acks
+ * of this node's consumers wait behind the publishes on the link.
  */
 const PENDING_COUNT_MAX = 16_384;
 const PENDING_BYTES_MAX = 1024 * 1024;
@@ -22,7 +22,10 @@ const SLOTS_KEPT_WHEN_EMPTY = 1024;
 
 class Slots {
   readonly mask: number;
-  /** Null if answered. A message points into the frame in which it was sent, so that only one copy is kept. */
+  /**
+   * The message of each slot, or null once the publish is answered. A message points into the frame in which it was
+   * sent, so that only one copy is kept.
+   */
   readonly messages: (Message | null)[];
   readonly sinks: (PublishSink | null)[];
   readonly tokens: Float64Array;
@@ -74,7 +77,7 @@ export class RemotePublishes {
   add(message: Message, sink: PublishSink, token: number, writer: QueueRequests | null): void {
     if (this.span > this.slots.mask) this.grow();
     const sequence = this.nextSequence++;
-    message.lentParts = NO_PARTS; // it may have to be resent after its consumer has received it
+    message.lentParts = NO_PARTS; // keep its buffers out of the pool: the message may be sent again after its delivery
     this.slots.set(sequence, message, sink, token, message.isRepeated);
     this.bytes += message.memoryBytes;
     if (writer === null) message.own();

@@ -87,8 +87,8 @@ export class RemoteSettles {
   }
 
   /**
-   * Drops the requeues before a repetition. The leader requeues unclaimed messages anyway, and may already have
-   * delivered them again.
+   * Drops the settles with the outcome `requeue`. Call it before `repeat`. The leader requeues unclaimed messages
+   * anyway, and may already have delivered them again.
    */
   forgetReturned(): void {
     for (let left = this.runs.length; left > 0; left--) {
@@ -99,8 +99,8 @@ export class RemoteSettles {
   }
 
   /**
-   * Sends all settles again, in order. A new leader accepts a settle only from the message's holder, so released
-   * holders are attached for this and then released again.
+   * Sends all settles again, in order. A new leader accepts a settle only from the message's holder. A released holder
+   * is therefore attached before the settles, and released again after them.
    * @param isHolder returns whether a holder is attached already
    */
   repeat(writer: QueueRequests, isHolder: (holder: HolderId) => boolean): void {

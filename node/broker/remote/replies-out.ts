@@ -15,7 +15,10 @@ export class RepliesOut implements DistantReplies {
   /** For each link, the bytes that were written to it since it became full. */
   private readonly excessBytes = new WeakMap<QueueSession, number>();
 
-  /** @param nodeId of this node. @param sessionTo null: no link */
+  /**
+   * @param nodeId the id of this node
+   * @param sessionTo returns the session with a node, or null if there is no link
+   */
   constructor(nodeId: string, sessionTo: (nodeId: string) => QueueSession | null) {
     this.nodeId = nodeId;
     this.sessionTo = sessionTo;

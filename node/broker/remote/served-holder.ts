@@ -23,7 +23,7 @@ export interface ServedClients {
   updateFlow(): void;
 }
 
-/** A request number that is never used, so the other node ignores the answer. */
+/** The request number for calls that need no answer. The other node never uses it, and so ignores the answer. */
 const NOBODY_ASKS = 0;
 
 export class ServedHolder implements ConsumerSink, QueueReplySink {
@@ -57,14 +57,14 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     if (this.isSubscribed) this.queue.setFlow(this.localId, isOpen);
   }
 
-  /** A new subscription accepts deliveries from the start. */
+  /** Records that a subscription has begun. The queue treats a new subscription as open for deliveries. */
   began(): void {
     this.isSubscribed = true;
     this.isQueueOpen = true;
     this.updateFlow();
   }
 
-  /** Cancels the subscription, which the client ended while there was no link. It keeps its messages. */
+  /** Cancels a subscription that the client ended while there was no link. The holder keeps its messages. */
   endSubscription(): void {
     this.isFlowOpen = false;
     this.updateFlow();
@@ -97,7 +97,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     this.clients.session?.laneOf(this.queue.id).answers.ackTimeout(this.remoteId, timeoutMs);
   }
 
-  /** Token: the number of the other node's question. */
+  /** Forwards a reply of the queue. The token is the number of the other node's request. */
   onQueueReply(_queue: Queue, request: number, reply: QueueReply): void {
     if (reply.type === 'subscribed') this.began();
     if (reply.type === 'cancelled') this.isSubscribed = false;
@@ -105,7 +105,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
     this.clients.reply(this.queue.id, request, reply);
   }
 
-  /** Settles `count` messages from `position` on, skipping those that it does not hold. */
+  /** Settles `count` messages from `position` on. Skips messages that this holder does not have. */
   settle(epoch: number, position: number, outcome: SettleOutcome, count: number): void {
     const { held, queue, localId } = this;
     for (const end = position + count; position < end; position++) {

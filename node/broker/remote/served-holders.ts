@@ -1,6 +1,6 @@
 /**
- * The holders of one node, by that node's id for them and by queue. The second index keeps work on one queue fast if
- * the node has consumers on thousands of queues.
+ * The holders of one client node, indexed by their id on that node and by queue. The second index keeps work on one
+ * queue fast if the node has consumers on thousands of queues.
  */
 import type { ServedHolder } from './served-holder.ts';
 

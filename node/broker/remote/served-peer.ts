@@ -1,11 +1,11 @@
 /**
- * The leader's side of QueueClient: performs the requests of one node's clients on the queues that this node leads.
- * For replicated queues, that node can be this one.
+ * The leader's side of QueueClient: performs the requests of one node's clients on the queues that this node leads. For
+ * replicated queues, the clients may also be on this node.
  *
  * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep
- * their messages for a grace period. On the next link, the node reports which messages its clients have, and the rest
- * is requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is opening
- * (LedQueue), all requests except publishes and subscriptions wait.
+ * their messages for a grace period. On the next link, the node reports which messages its clients have, and the other
+ * messages are requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is
+ * opening (LedQueue), all requests except publishes and subscriptions wait.
  *
  * Source: docs/replication.md, the client's node; replication rules 20 to 22, 35.
  */
@@ -56,8 +56,9 @@ export interface ServedPeerContext {
 }
 
 /**
- * The sink for the requests of one link. Pending requests are dropped when the link ends, because the node repeats
- * them. Otherwise, a waiting purge could remove messages that were published after its repetition was answered.
+ * The sink for the requests of one link. Pending requests are dropped when the link ends, because the other node
+ * repeats them on the next link. If they were kept, an old purge could run after its repetition was answered, and
+ * remove newer messages.
  */
 class LinkAsker implements QueueReplySink {
   isAway = false;
@@ -186,14 +187,17 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       publisher.answer(sequence, PublishOutcome.accepted);
       return;
     }
-    // This node may have accepted it before a restart, so it is marked as redelivered (rule 22).
+    // This node may have accepted the publish before a restart, so the message is marked as redelivered (rule 22).
     if (isRepeated && !publisher.isKnownWhole) message.isRepeated = true;
     publisher.publish(queue, message, sequence);
   }
 
-  /** Returns whether a replicated log already has the publish (rule 20). If not, sets its publisher and sequence. */
+  /**
+   * Returns whether a replicated log already has the publish (rule 20). For a new publish to such a log, also sets the
+   * message's publisher id and sequence.
+   */
   private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
-    if (message.isIdempotent) return false; // the queue recognises it by its own publisher
+    if (message.isIdempotent) return false; // the queue detects repetitions by the message's own publisher id
     const context = this.context();
     const led = context?.led.find(queueId) ?? null;
     if (context === null || led === null) return false;
@@ -242,7 +246,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
     if (holder === undefined || holder.queue !== queue) return; // the holder has no deliveries left
     holder.isAttached = true;
-    holder.endSubscription(); // a holder with a subscription is reported by `onSubscribe`
+    holder.endSubscription(); // the client has no subscription, or its node would have sent `subscribe`
     this.compareHeld(holder, held);
   }
 
@@ -253,7 +257,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (led === null || led.isOpen) holder.keepOnly(held);
     else if (holder.isAutoAck || led.claim(holder.localId, held)) holder.claimed(held);
     else {
-      // Its earlier claim is being looked up, so the others can be requeued only afterwards.
+      // The holder's earlier claim is still being looked up in the log. The messages that the client lacks can be
+      // requeued only after that.
       const others = holder.forgetOthers(held);
       led.whenOpen(() => holder.giveBack(others));
     }
@@ -271,7 +276,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return true;
   }
 
-  /** Runs `run` when the queue is open, unless the link has changed: the node then repeats the request. */
+  /**
+   * Runs `run` when the queue is open. Does nothing if the link has changed by then, because the other node repeats the
+   * request.
+   */
   private whenOpen(led: LedQueue, run: () => void): void {
     const { session } = this;
     led.whenOpen(() => {
@@ -379,7 +387,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
   }
 
-  /** Releases the holders that were not reported again. @param queueId 0 for all queues without replicas */
+  /**
+   * Releases the holders that the other node has not reported on the new link.
+   * @param queueId 0 for all queues without replicas
+   */
   private onResumed(queueId: number): void {
     if (queueId !== 0) {
       this.resume(this.holders.ofQueue(queueId));
@@ -399,7 +410,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
   }
 
-  /** @param queueId 0 asks whether this node serves; the answer applies to all queues without replicas */
+  /**
+   * Answers whether this node leads the queue.
+   * @param queueId 0 asks whether this node accepts requests; that answer applies to all queues without replicas
+   */
   onLead(request: number, queueId: number, epoch: number): void {
     const context = this.context();
     if (context === null) this.reply(queueId, request, { type: 'moved' });
@@ -409,7 +423,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   private find(queueId: number): LiveQueue | 'gone' | 'moved' {
     const context = this.context();
-    if (context === null) return 'moved'; // still starting; the other node asks again
+    if (context === null) return 'moved'; // this node is still starting; the other node asks again
     const led = context.led.find(queueId);
     if (led !== null) return led.queue;
     const queue = context.findQueue(queueId);
@@ -438,7 +452,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     queue.release(localId);
     const led = this.ledOf(queue.id);
     if (led === null || led.isOpen || led.claim(localId, [])) return;
-    led.whenOpen(() => queue.release(localId)); // its claims are being looked up
+    led.whenOpen(() => queue.release(localId)); // release the messages that the running lookup assigns to the holder
   }
 }
 

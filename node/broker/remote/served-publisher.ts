@@ -24,7 +24,7 @@ export class ServedPublisher implements PublishSink {
    * node may have accepted earlier publishes before a restart.
    */
   readonly isKnownWhole: boolean;
-  /** Refused publishes. If the answer is lost, the repetition must not be confirmed. */
+  /** The outcomes of refused publishes, by sequence. If an answer is lost, the repeated publish must be refused too. */
   private readonly refused = new Map<number, PublishOutcome>();
   private readonly session: () => QueueSession | null;
   private isFlowOpen = true;
@@ -38,7 +38,10 @@ export class ServedPublisher implements PublishSink {
     this.isKnownWhole = isKnownWhole;
   }
 
-  /** Hot path. Transient messages are answered immediately, so they never enter `pending`. */
+  /**
+   * Passes a publish to the queue. Hot path. Transient messages are answered immediately, so they never enter
+   * `pending`.
+   */
   publish(queue: Queue, message: Message, sequence: number): void {
     if (this.current !== 0) this.pending.set(this.current, 0); // a nested call, as for a dead letter
     this.current = sequence;
@@ -78,7 +81,7 @@ export class ServedPublisher implements PublishSink {
     this.session()?.laneOf(this.queue.id).answers.flow(queue.id, isOpen);
   }
 
-  /** Repeats the back-pressure on a new link. */
+  /** Tells the other node again, on a new link, that its publishers must pause. */
   onResumed(): void {
     if (!this.isFlowOpen) this.session()?.laneOf(this.queue.id).answers.flow(this.queue.id, false);
   }

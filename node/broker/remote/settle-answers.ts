@@ -1,4 +1,7 @@
-/** Tells a node which of its settles in a replicated queue are committed. Uses one barrier at a time (rule 33). */
+/**
+ * Tells a node which of its settles in a replicated queue are committed. It finds this out with `Queue.barrier`, one
+ * call at a time (rule 33).
+ */
 import type { Queue, QueueReply, QueueReplySink } from '../queue/queue.ts';
 import type { QueueSession } from './queue-session.ts';
 
@@ -15,7 +18,7 @@ export class SettleAnswers implements QueueReplySink {
     this.session = session;
   }
 
-  /** All settles up to this number have been passed to the queue. */
+  /** Records that all settles up to this number have been passed to the queue. */
   add(through: number): void {
     this.through = Math.max(this.through, through);
     if (this.asked === 0) this.ask();
