@@ -45,9 +45,9 @@ export interface MetadataClient {
    */
   propose(command: Command): Promise<CommandReply>;
   /**
-   * Call this before you answer a client from the local copy. Returns null if this node has applied every
-   * change that a client of any node may have been told about. Otherwise, this node is behind, and the
-   * promise resolves when it has caught up, or after two seconds.
+   * Checks whether this node is up to date. Call this before you answer a client from the local copy. Returns null if
+   * this node has applied every change that a client of any node may have been told about. Otherwise, this node is
+   * behind, and the promise resolves when it has caught up, or after two seconds.
    */
   catchUp(): Promise<void> | null;
   subscribe(listener: MetadataListener): void;

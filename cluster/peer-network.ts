@@ -65,7 +65,7 @@ export interface FrameHandler {
 export interface PeerNetwork {
   /** The port at which other nodes reach this one. 0 if there is none, or not yet. */
   readonly port: number;
-  /** Call this before the first link. */
+  /** Adds a listener. Call this before the first link. */
   subscribe(listener: PeerListener): void;
   /**
    * Registers the only handler of a frame kind. Call this before the first link: a frame without a handler
@@ -87,8 +87,8 @@ export interface PeerNetwork {
   queuedBytes(nodeId: string): number;
   /**
    * Calls `call` once when `queuedBytes` of that peer is below the low mark, and never from inside this
-   * method. The request is dropped when the link ends, because a new link has an empty queue. Each call is
-   * stored, so register at most one per peer and user.
+   * method. The request is dropped when the link ends, because a new link has an empty queue. Every request is stored,
+   * so each caller should have at most one per peer.
    */
   whenDrained(nodeId: string, call: () => void): void;
   /**

@@ -15,7 +15,7 @@ export class MetadataPolicySource implements MetadataListener {
   private readonly onNote: (text: string) => void;
   private readonly matchers = new Map<string, PolicyMatcher>();
 
-  /** Subscribe it to the metadata before the broker, which uses it when it handles a change. */
+  /** Subscribe this object to the metadata before the broker, because the broker uses it when it handles a change. */
   constructor(view: MetadataView, onNote: (text: string) => void) {
     this.view = view;
     this.onNote = onNote;

@@ -3,7 +3,7 @@
  * on any node.
  *
  * The delay is limited. A node that delays an answer for half a second counts as behind, and the others stop
- * waiting for it until it has caught up. Meanwhile it delays the answers to its own clients
+ * waiting for it until it has caught up. Meanwhile that node delays the answers to its own clients
  * (`Liveness.isCaughtUp`). This class has no clock: its owner calls `tick`.
  *
  * Source: docs/decisions/0003-metadata-by-raft.md.
@@ -78,8 +78,8 @@ export class AppliedWatch {
   }
 
   /**
-   * Waits for all nodes again. Call it after this node was cut off: it may have been the slow one, not the
-   * others.
+   * Waits for all nodes again. Call it after this node was cut off, because the other nodes may only have seemed to be
+   * behind.
    */
   waitForAll(): void {
     for (const peer of this.peers.values()) peer.isBehind = false;

@@ -37,8 +37,8 @@ export interface ClusterMemberEvents
 /** The maximum number of ticks that `stepDown` waits. A nearby member takes over in a few milliseconds. */
 const STEP_DOWN_TICKS = 500 / TICK_MS;
 /**
- * Ticks that a start waits for links with the other members. This is shorter than raft's shortest time-out;
- * running members are linked, or have refused the link, much earlier.
+ * Ticks that a start waits for links with the other members. This is shorter than raft's shortest time-out. A running
+ * member accepts or refuses a link much sooner.
  */
 const LINKING_TICKS = 400 / TICK_MS;
 /** Ticks that a start waits for configured peers that are not in the metadata. Allows for a slow handshake. */
@@ -85,7 +85,7 @@ export class ClusterMember {
   private isJoining = false;
   private isBegun = false;
   private isRegistered = false;
-  /** Why a member refuses this disk. It may be set before `begin`. */
+  /** The reason for which a member refuses this disk, or null. It may be set before `begin`. */
   private objection: string | null = null;
   /** Ticks left until this node stops waiting for links and starts the metadata log. 0 if it is not waiting. */
   private linkingTicks = 0;
@@ -135,7 +135,7 @@ export class ClusterMember {
       },
     );
     metadata.subscribe({ onChanges: () => this.noteCluster() });
-    // Subscribed last: the other parts already know the link when the log starts.
+    // Subscribe last, so that the other parts already know a link when this listener starts the metadata log.
     network.subscribe({
       onLinkUp: ({ name }) => {
         this.linkedNames.add(name);
@@ -185,7 +185,7 @@ export class ClusterMember {
   }
 
   /**
-   * Handles a member's refusal of this disk. If this node is registered already, it continues: the refused
+   * Handles a member's refusal of this disk. If this node is registered already, it keeps running, because the refused
    * disk may be a copy that was started elsewhere.
    *
    * @returns true if the start ends with this reason
@@ -201,8 +201,9 @@ export class ClusterMember {
   }
 
   /**
-   * Checks a node of another cluster. It must not serve if a member of this cluster has the same name and another disk.
-   * Without a majority the check passes, because this node may not know that the member was removed.
+   * Checks a node that belongs to another cluster. That node must not serve clients if a member of this cluster has the
+   * same name and another disk. Without the lease, this node refuses nothing, because it may not know that the member
+   * was removed.
    *
    * @returns the reason for the refusal, or null
    */
@@ -215,11 +216,11 @@ export class ClusterMember {
   }
 
   /**
-   * Ends this node because another cluster says that its data directory is outdated. It ends even if it already serves
-   * clients, because messages that it confirms would be lost. This applies only if the node is the only member of its
-   * cluster and its configuration names other nodes.
+   * Stops this node because another cluster reports that this node's data directory is outdated. The node stops even if
+   * it already serves clients, because messages that it confirms would be lost. This applies only if the node is the
+   * only member of its cluster and its configuration names other nodes.
    *
-   * @returns whether the node ends
+   * @returns whether the node stops
    */
   onSuperseded(text: string): boolean {
     if (this.unknownPeers.length === 0) return false;
@@ -260,7 +261,7 @@ export class ClusterMember {
     });
   }
 
-  /** Also ends a start that is still waiting. */
+  /** Stops the member. Also ends a start that is still waiting. */
   async stop(): Promise<void> {
     this.stopTicks?.();
     this.linkingTicks = 0;
@@ -292,10 +293,10 @@ export class ClusterMember {
   }
 
   /**
-   * Starts with the metadata log on disk. The data directory may be an older copy, which another member would notice.
-   * An old copy and a lagging member could form a majority for an outdated state. So this node votes only after it has
-   * links with the other members, or after a time-out. A copy from before the node joined the cluster names no members;
-   * the node then waits for the nodes in its configuration.
+   * Starts a node that has a metadata log on disk. The data directory may be an older copy, which another member would
+   * notice. But an old copy and a lagging member could form a majority for an outdated state. So this node votes only
+   * after it has links with the other members, or after a time-out. A copy from before the node joined the cluster
+   * names no members; the node then waits for the nodes in its configuration.
    */
   private restart(): void {
     this.noteCluster();
@@ -342,7 +343,7 @@ export class ClusterMember {
 
   /**
    * Asks to join the cluster until this node is admitted or refused. Meanwhile the search continues, because that
-   * cluster may have disappeared with its only disk.
+   * cluster may have had only one disk, and lost it.
    */
   private askToJoin(): void {
     if (this.isJoining) return;

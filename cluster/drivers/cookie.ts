@@ -4,7 +4,7 @@
  * The first of these that is set is used: an explicitly named file, the environment variable
  * RABBITMQ_ERLANG_COOKIE, and `.erlang.cookie` in the data directory. That file is created at the first
  * start. It has 32 random bytes as text, and only its owner can read it. A file that others can read is
- * refused, not repaired, because they may know the secret already.
+ * refused, not repaired, because other users may know the secret already.
  *
  * Source: RabbitMQ's CLI and clustering guides (cookie, mode, 255 characters).
  */
@@ -30,7 +30,10 @@ export interface Cookie {
   readonly file: string | null;
 }
 
-/** @throws Error with one line that says how to correct the problem */
+/**
+ * Returns the cookie from the first source that is set.
+ * @throws Error with one line that says how to correct the problem
+ */
 export async function loadCookie(options: CookieOptions): Promise<Cookie> {
   if (options.file !== null) return { text: await readCookieFile(options.file), file: options.file };
   if (options.environment !== null && options.environment !== '') {
@@ -47,7 +50,10 @@ export async function loadSecondaryCookie(file: string | null, text: string | nu
   return text === null || text === '' ? null : checkedText(text, 'warren.secondary_cookie');
 }
 
-/** @throws Error with one line that says how to correct the problem */
+/**
+ * Returns the cookie in a file.
+ * @throws Error with one line that says how to correct the problem
+ */
 export async function readCookieFile(file: string): Promise<string> {
   let mode: number;
   let text: string;

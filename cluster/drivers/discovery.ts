@@ -1,9 +1,10 @@
 /**
- * Finds or founds a cluster for a node with an empty disk. It repeatedly asks the configured peers and
- * follows `decideFounding`. A node that belongs to a cluster only answers such questions.
+ * Finds or founds a cluster for a node with an empty disk. It repeatedly asks the configured peers for their state, and
+ * does what `decideFounding` decides. A node that belongs to a cluster only answers such questions.
  *
  * Results are the events `joins` and `founds`, and a line for the log every few seconds that says what the
- * node is waiting for. A promise is synced to disk before any peer sees it.
+ * node is waiting for. A promise (this node's permission for a candidate to found the cluster) is synced to disk before
+ * any peer sees it.
  *
  * Source: docs/clustering.md, "Found by DNS, or in Kubernetes".
  */
@@ -30,7 +31,7 @@ const CANDIDACIES_PER_LIFE = 1_000_000;
 export interface DiscoveryEvents {
   /** Called when a cluster was found, possibly several times. The search continues until `end`. */
   joins(): void;
-  /** Called once. */
+  /** Called once, when this node must found the cluster. */
   founds(): void;
   /** Called with the reason for waiting, when the wait begins and every few seconds. */
   onWaiting(text: string): void;
@@ -41,7 +42,10 @@ export interface DiscoveryEvents {
 /** The nodes that may found a cluster, if discovery can give each node a different list. All of them must answer. */
 export interface Founders {
   readonly names: readonly string[];
-  /** Why the list is not reliable yet, or null. Until it is, the node can only join a cluster. */
+  /**
+   * Why the list is not reliable yet, or null. While there is an obstacle, the node may join a cluster but not found
+   * one.
+   */
   readonly obstacle: string | null;
 }
 
@@ -85,7 +89,7 @@ export class Discovery implements PeerListener, FrameHandler {
     this.clock = clock;
     this.events = events;
     this.setNames(names);
-    // Our own text, under the store's checksum.
+    // The cast is safe: this program wrote the text, and the store has verified its checksum.
     this.promise = promiseText === '' ? null : (JSON.parse(promiseText) as FoundingPromise);
     if (this.promise?.nodeId === node.nodeId) this.candidacy = this.promise.candidacy;
     network.subscribe(this);

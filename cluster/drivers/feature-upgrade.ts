@@ -42,7 +42,10 @@ export class FeatureUpgrade implements PeerListener {
     this.levelByPeer.delete(nodeId);
   }
 
-  /** A node that is linked but not yet a member counts too: it may be joining. */
+  /**
+   * True if all members support this release's level. A linked node that is not a member counts too, because it may be
+   * joining.
+   */
   private get isSupportedByAll(): boolean {
     for (const { nodeId } of this.driver.view.rows('nodes')) {
       if (nodeId !== this.nodeId && !this.levelByPeer.has(nodeId)) return false;

@@ -2,10 +2,10 @@
  * Turns the disk of one member into a cluster of its own, after the majority of the disc nodes was lost for
  * good.
  *
- * Only an operator may request this, on a stopped node. All entries of its log count as committed, so every
- * change that was confirmed with this node's help is kept. The cluster gets a new id. If a disk of the former
- * cluster appears again, it may have other entries at the same indexes of its log; with another cluster id,
- * it can't link with this node or vote here.
+ * Only an operator may request this, on a stopped node. All entries of the node's log count as committed, so every
+ * change that was confirmed with this node's help is kept. The cluster gets a new id. If a disk of the former cluster
+ * appears again, it may have other entries at the same indexes of its log. The new id ensures that such a disk can't
+ * link with this node or vote here.
  *
  * Source: etcd, --force-new-cluster; rabbitmqctl force_boot.
  */
@@ -39,7 +39,8 @@ export function forceBoot(
     done('no-cluster');
     return;
   }
-  const cluster = fromJson(text) as MetadataTables['cluster']; // our own text, under the store's checksum
+  // Safe: this program wrote the text, and it has a checksum.
+  const cluster = fromJson(text) as MetadataTables['cluster'];
   const first = entries.findIndex((entry) => entry.index > appliedIndex && isMembershipEntry(entry));
   if (first < 0 && !hasLostWrites && membership.voters.length === 1 && membership.voters[0] === nodeId) {
     done('alone');
@@ -50,8 +51,8 @@ export function forceBoot(
   stored.saveRows([{ table: 'cluster', key: CLUSTER_KEY, value }], appliedIndex);
   if (hasLostWrites) stored.clearLostWrites();
   stored.saveMembership({ voters: [nodeId], learners: [] }, appliedIndex);
-  // Nodes that join later must not learn the former cluster id from the log. They get the current rows
-  // instead.
+  // Compact the log, so that nodes that join later get the current rows and do not learn the former cluster id from old
+  // entries.
   const applied = entries.find(({ index }) => index === appliedIndex);
   stored.compact(appliedIndex, applied?.term ?? compacted.term);
   const meaningless = changed.map((entry) => (isMembershipEntry(entry) ? withoutMeaning(entry) : entry));

@@ -6,15 +6,15 @@
  *                                the last heartbeat that a majority answered, and the applied indexes of all nodes
  *   member      -> controller    answer: how long ago it heard from each other node
  *
- * From this, the controller decides which nodes are up (`NodeStates`). A new controller measures silence from
- * its election, because it does not know what only its predecessor heard.
+ * From these messages, the controller decides which nodes are up (`NodeStates`). A new controller measures silence only
+ * from its election, because it does not know when its predecessor last heard from a node.
  *
  * The lease (rule 39) begins when this node sends an `alive`. It becomes valid in two steps. First, a heartbeat
  * acknowledges that `alive`. Second, a later heartbeat reports that a majority has answered the first one, which proves
  * that its sender was still the controller. No controller can then declare this node dead within one node time-out of
  * the `alive`. The lease lasts half of that time.
  *
- * Queues are decided elsewhere. Source: docs/replication.md, rules 37 and 39.
+ * This class makes no decisions about queues. Source: docs/replication.md, rules 37 and 39.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
@@ -46,14 +46,17 @@ const ALIVE_TICKS = 2;
  * after which other nodes stop waiting for it (`AppliedWatch`).
  */
 const CAUGHT_UP_MS = 300;
-/** A node that has caught up still considers itself behind for this long, because others may not wait for it yet. */
+/**
+ * A node that has caught up still considers itself behind for this long, because the other nodes may not have resumed
+ * waiting for it.
+ */
 const CAUGHT_UP_STEADY_MS = 1000;
 /**
  * Longest delay of an answer while this node is behind. Afterwards, the node is probably cut off, and answers
  * from its own copy.
  */
 const CATCH_UP_MS_MAX = 2000;
-/** Number of heartbeats, and of `alive` messages, that are remembered: those of a few seconds. */
+/** Number of remembered heartbeats, and of remembered `alive` messages. They cover a few seconds. */
 const REMEMBERED = 64;
 
 export interface LivenessEvents {
@@ -147,10 +150,14 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     if (!this.driver.isController) return;
     this.beat();
     const nowMs = this.clock.monotonicMs();
-    if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs); // if this node was paused, it could not hear the other nodes
+    // Without the lease, this node may have been paused and unable to hear the other nodes.
+    if (this.isLeaseHeld(nowMs)) this.nodeStates.propose(nowMs);
   }
 
-  /** Call it when this node's disk has completed no sync for too long while writes wait, and when it works again. */
+  /**
+   * Records whether this node's disk is stalled, which means that it has completed no sync for too long while writes
+   * wait.
+   */
   setDiskStalled(isStalled: boolean): void {
     if (isStalled === this.isOwnDiskStalled) return;
     this.isOwnDiskStalled = isStalled;
@@ -158,7 +165,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.turn.markDirty(this);
   }
 
-  /** Returns what each node reports about its own disk. */
+  /** Returns whether the node reports that its disk is stalled. */
   isDiskStalled(nodeId: string): boolean {
     return nodeId === this.node.nodeId ? this.isOwnDiskStalled : this.peers.get(nodeId)?.isDiskStalled === true;
   }
@@ -200,8 +207,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
 
   /**
    * Returns true if no member has heard from `nodeId` for the node time-out, so its lease has expired. Always false
-   * unless this node is the controller. Ask this before an unclean promotion: a `node-down` proves less, because it may
-   * have been decided long before it was committed.
+   * unless this node is the controller. Call this before an unclean promotion. A `node-down` proves less, because it
+   * may have been decided long before it was committed.
    */
   isSilent(nodeId: string, nowMs: number, forMs = this.nodeTimeoutMs): boolean {
     const { heardAtMs, reportedAtMs } = this.peerOf(nodeId);
@@ -384,8 +391,8 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
   }
 
   /**
-   * Updates `caughtUpAtMs`. A heartbeat that a majority answered came from the controller, so it names every
-   * entry that was committed before it.
+   * Updates `caughtUpAtMs`. If a majority has answered a heartbeat, its sender was still the controller. The index in
+   * that heartbeat therefore covers every entry that was committed before it.
    */
   private noteCaughtUp(): void {
     const { lease } = this;

@@ -6,7 +6,9 @@
  */
 import type { RaftLog } from '../raft/raft-log.ts';
 
-/** Number and size of the entries that a compaction keeps. It runs when the log exceeds twice either limit. */
+/**
+ * Number and size of the entries that a compaction keeps. A compaction runs when the log exceeds twice either limit.
+ */
 const ENTRIES_KEPT = 1000;
 const CHARS_KEPT = 16 * 1024 * 1024;
 
@@ -18,7 +20,8 @@ export function indexToCompact(log: RaftLog, savedIndex: number): number | null 
   while (index < savedIndex && (log.lastIndex - index > ENTRIES_KEPT || chars > CHARS_KEPT)) {
     chars -= log.charsOf(++index);
   }
-  // A removal moves all remaining entries, so it waits while saving lags behind and only a few entries could go.
+  // A compaction moves all remaining entries. So skip it if only a few entries can be removed, which happens while
+  // saving lags behind.
   if (index - log.firstIndex + 1 < ENTRIES_KEPT && chars >= log.heldChars / 2) return null;
   return index;
 }

@@ -2,8 +2,8 @@
  * The controller's part of membership. It compares raft's members, the table of nodes and the requests, and
  * takes one step at a time until they agree. Every linked voter must have applied a step before the next one.
  *
- * It remembers only recent requests, and the ids that were removed since this process started. After a change
- * of controller, nodes repeat their requests, and the rest follows from the metadata. Its proposals are
+ * This class remembers only recent requests, and the ids that were removed since this process started. After a change
+ * of controller, nodes repeat their requests, and the rest follows from the metadata. The proposals of this class are
  * checked again in `apply` and in `changedMembership`.
  *
  * Source: docs/replication.md, rule 18; docs/clustering.md, "Taking a node out".
@@ -15,7 +15,7 @@ import type { PeerNetwork } from '../peer-network.ts';
 import type { RaftStatus } from '../raft/raft-group-api.ts';
 import type { MetadataDriver } from './metadata-driver.ts';
 
-/** Ticks (50 ms each) after which a request expires. A node that still wants something repeats it earlier. */
+/** Ticks (50 ms each) after which a request expires. A node repeats its request before that. */
 const ASKED_TICKS = 60;
 /** Ticks after which a learner is removed if it has not registered and is not linked. */
 const ABSENT_TICKS_MAX = 600;
@@ -209,7 +209,7 @@ export class MemberReconciler {
       }
       const former = this.rowNamed(wish.request.name, nodeId);
       if (former !== null) {
-        // This disk is new, but its name is known. So the former disk is gone for good.
+        // A new disk uses the name of an existing member, so that member's former disk is permanently gone.
         this.propose({ type: 'remove-node', nodeId: former.nodeId }, wish);
         return true;
       }
@@ -254,7 +254,7 @@ export class MemberReconciler {
         }
       },
       reject: () => {
-        this.isProposing = false; // the node asks again, perhaps another controller
+        this.isProposing = false; // the node repeats its request, possibly to another controller
       },
     });
   }

@@ -11,7 +11,7 @@
  * `leave`. `change_cluster_node_type` is `leave`, followed by `join` as the other kind, with a new disk id.
  * The last disc node can't be removed.
  *
- * Requests may be repeated, to whichever node is the controller. While it holds its lease, the controller also notifies
+ * A node may repeat a request, also to a new controller. While it holds its lease, the controller also notifies
  * connected nodes that were removed.
  *
  * Source: docs/clustering.md, "Taking a node out"; etcd raft, one change at a time.
@@ -116,8 +116,8 @@ export class MembershipDriver implements PeerListener, FrameHandler {
   }
 
   /**
-   * Removes the stopped node `name` from the cluster for good.
-   * @param done null, or the reason for the failure
+   * Removes the stopped node `name` from the cluster permanently.
+   * @param done called with null, or with the reason for the failure
    */
   forget(name: string, done: (why: string | null) => void): void {
     const node = [...this.driver.view.rows('nodes')].find((row) => row.name === name);
@@ -127,7 +127,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
 
   /**
    * Removes this node from its cluster. Its disk can't be used afterwards.
-   * @param done null, or the reason for the failure
+   * @param done called with null, or with the reason for the failure
    */
   leave(done: (why: string | null) => void): void {
     this.ask('leave', this.node, this.ticks + DEADLINE_TICKS, done);
@@ -209,7 +209,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
     this.network.send(whom, this.network.linkOf(whom), PeerChannel.control, encodeMemberRequest(request));
   }
 
-  /** Returns the leader if it is known. Otherwise, it returns the linked nodes in turn. */
+  /** Returns the node to send a request to: the leader if it is known, otherwise each linked node in turn. */
   private whomToAsk(asking: Asking): string | null {
     for (const known of [this.driver.status?.leader ?? '', asking.hint]) if (this.linked.has(known)) return known;
     asking.hint = '';

@@ -1,11 +1,11 @@
 /**
  * Applies committed entries in order, tells the listeners, and passes the changed rows to the store.
  *
- * An entry that takes long (a batch of many commands, a removal of many rows) is processed in slices, one per turn. So
- * is a long list of entries. Later entries wait. Listeners are notified only after the whole entry has been applied.
- * They get its changes in slices, as several calls with the same index. Each slice becomes visible to readers at the
- * same time. Then the entry is answered, and its rows are saved under its index. A restart finds either all or none of
- * them. Until they are saved, the log must keep the entry.
+ * An entry that takes long (a batch of many commands, a removal of many rows) is processed in slices, one per turn, and
+ * later entries wait. A long list of entries is also split over several turns. Listeners are notified only after the
+ * whole entry has been applied. They get its changes in slices, as several calls with the same index. Readers see each
+ * slice as soon as the listeners get it. Then the entry is answered, and its rows are saved under its index. A restart
+ * finds either all of these rows or none. Until the rows are saved, the log must keep the entry.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 import { begin, isStepped, type SteppedApplication } from '../metadata/apply.ts';
@@ -24,8 +24,8 @@ import { NotifiedView } from './notified-view.ts';
 const COMMANDS_PER_TURN = 100;
 const CHANGES_PER_TURN = 200;
 /**
- * Single entries in one turn. Each one is also answered, and its client may send the next declaration
- * immediately.
+ * Maximum number of entries in one turn. It is low because each entry is also answered, and its client may send the
+ * next declaration immediately.
  */
 const ENTRIES_PER_TURN = 32;
 /** Rows of up to this many changes are saved in one commit. More rows are staged first (see `staged-rows`). */
@@ -33,8 +33,8 @@ const ROWS_AT_ONCE_MAX = 1000;
 
 export interface ApplierEvents {
   /**
-   * Called when everything up to `index` was applied and the listeners know it. `reply` is null if the entry
-   * had no proposal, or a void one.
+   * Called when everything up to `index` was applied and the listeners were notified. `reply` is null if the entry had
+   * no proposal, or if its proposal belongs to another term (`isVoid`).
    */
   onApplied(index: number, term: number, proposal: Proposal | null, reply: CommandReply | null): void;
   saveRows(rows: readonly MetadataRow[], index: number): void;
@@ -89,7 +89,7 @@ export class MetadataApplier implements Flushable {
     this.listeners.push(listener);
   }
 
-  /** Entries are waiting to be applied. */
+  /** True while entries are waiting to be applied. */
   get isBusy(): boolean {
     return this.long !== null || this.nextWaiting < this.waiting.length;
   }

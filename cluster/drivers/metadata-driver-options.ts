@@ -33,6 +33,6 @@ export interface MetadataDriverOptions {
   /** 0 <= x < 1. */
   readonly random: () => number;
   readonly events: MetadataDriverEvents;
-  /** The network of the other nodes. Absent: there are none, and never will be. */
+  /** The network to the other nodes. Absent if this node will never have other nodes. */
   readonly network?: PeerNetwork;
 }

@@ -129,8 +129,8 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   }
 
   /**
-   * Subscribes to the network, before other parts of the node do. So proposals that a broken link may have
-   * lost are repeated before anything else uses the new link.
+   * Subscribes to the network before other parts of the node do. After a broken link, the proposals that may be lost
+   * are then repeated before anything else uses the new link.
    */
   private attach(network: PeerNetwork): void {
     this.transport?.attach(this);
@@ -180,8 +180,8 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   }
 
   /**
-   * Adds a listener. If it subscribes before `start`, it also sees the replayed entries. The view contains
-   * everything older.
+   * Adds a listener. If it subscribes before `start`, it also sees the replayed entries. Older changes are only visible
+   * in the view.
    */
   subscribe(listener: MetadataListener): void {
     this.applier.subscribe(listener);
@@ -301,7 +301,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
 
   // Reports of other nodes
 
-  /** Call it when that incarnation of `nodeId` has applied everything up to `index`. */
+  /** Records that this incarnation of `nodeId` has applied everything up to `index`. */
   reportApplied(nodeId: string, incarnation: number, index: number): void {
     this.watch.report(nodeId, incarnation, index);
   }
@@ -316,7 +316,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     return this.watch.isBehind(nodeId);
   }
 
-  /** Call it when the leader has reported that it committed `index`. */
+  /** Records that the leader has reported `index` as committed. */
   reportLeaderIndex(index: number): void {
     this.registration.onLeaderIndex(index, this.applied);
   }
@@ -357,7 +357,8 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
 
   private foundLog(nodeId: string): LoadedRaft {
     const { hardState, entry } = foundingEntry(nodeId);
-    // Needs no callback: nothing is answered before the group's first commit, which is synced after this one.
+    // This needs no callback: nothing is answered before the raft group's first commit, which is synced after this
+    // write.
     this.storeRows.save(hardState, [entry], true, null);
     return { ...this.loaded, hardState, entries: [entry] };
   }
@@ -439,7 +440,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     this.options.events.onLeader(leader, term);
     this.proposals.onLeader(leader, term);
     const isOther = leader !== null && leader !== this.options.node.nodeId;
-    // A leader waits for the first entry of its own term, see `onApplied`.
+    // If this node is the leader, its registration waits for the first entry of its term (see `onApplied`).
     this.registration.onLeader(isOther ? 'other' : 'none', this.network === null);
   }
 

@@ -1,7 +1,7 @@
 /**
  * Reports the voters of the metadata that do not answer. A voter is missing if the cluster considers it dead, or if it
- * has no link with this node. The second check is needed because a minority can't declare a node dead. A report needs a
- * stable result, and is repeated only after a change.
+ * has no link with this node. The second check is needed because a minority can't declare a node dead. A result is
+ * reported only when it is stable, and is not reported again until it changes.
  */
 import type { MetadataView } from '../metadata-client.ts';
 import type { PeerNetwork } from '../peer-network.ts';
@@ -9,7 +9,10 @@ import type { RaftStatus } from '../raft/raft-group-api.ts';
 
 /** Ticks (50 ms each) between two checks. */
 const LOOK_TICKS = 10;
-/** Number of equal checks before a report (3 s). Most nodes that restart are back by then. */
+/**
+ * Number of consecutive checks (3 s) that must have the same result before it is reported. Most nodes that restart are
+ * back by then.
+ */
 const LOOKS = 6;
 
 export interface VotersEvents {
@@ -27,12 +30,12 @@ export interface VoterSource {
   readonly status: Pick<RaftStatus, 'membership'> | null;
 }
 
-/** Returns the common text for the log and for `cluster_status`. */
+/** Returns the text that both the log and `cluster_status` show. */
 export function votersMissingText(missingCount: number, voterCount: number): string {
   return `voters missing: ${missingCount} of ${voterCount}`;
 }
 
-/** Returns a text that names the unreachable voters if they are too many for a majority, otherwise null. */
+/** Returns a text that names the unreachable voters if the remaining voters are not a majority, otherwise null. */
 export function whyNoMajority(
   ownId: string,
   voters: readonly string[],
@@ -56,7 +59,7 @@ export class MissingVoters {
   private seen = '';
   private looks = 0;
 
-  /** @param nodeId this node's */
+  /** @param nodeId the id of this node */
   constructor(nodeId: string, metadata: VoterSource, network: Pick<PeerNetwork, 'linkOf'>, events: VotersEvents) {
     this.nodeId = nodeId;
     this.metadata = metadata;

@@ -30,7 +30,7 @@ export interface NodeSigns {
   /** When another member last heard from it. */
   reportedAtMs: number;
   linkedAtMs: number;
-  /** When its link was refused. -1: the link is up, or ended in silence. */
+  /** When the node's port refused a link. -1 if the link is up, or ended because the node was silent. */
   refusedAtMs: number;
   incarnation: number;
   /** Whether a command about this node has no answer yet. */
@@ -92,7 +92,7 @@ export class NodeStates {
     return this.life.isSilent(nodeId, nowMs, LIFE_SILENCE_MS) || this.isRefused(nodeId, signs, nowMs);
   }
 
-  /** Returns whether its port refused the link, and no member has heard from it since. */
+  /** Returns whether the node's port refused the link, and no member has heard from the node since. */
   private isRefused(nodeId: string, { refusedAtMs, reportedAtMs }: NodeSigns, nowMs: number): boolean {
     if (refusedAtMs < 0 || this.network.linkOf(nodeId) !== 0) return false;
     return nowMs - refusedAtMs >= REFUSED_GRACE_MS && reportedAtMs <= refusedAtMs + REFUSED_GRACE_MS;

@@ -2,9 +2,9 @@
  * The view of the metadata for readers outside the state machine. It contains the changes that the listeners
  * know.
  *
- * It differs from the state only while a long batch is applied in slices. Until the batch is decided, and
- * then until the listeners know its changes, readers see the former rows. So no client can log in as a user
- * that may be undone, and no code looks for the live object of a queue that does not exist yet.
+ * The view differs from the state only while a long batch is applied in slices. Readers see the former rows until the
+ * batch can no longer be undone and the listeners know its changes. So no client can log in as a user whose creation
+ * may be undone, and no code looks for the live object of a queue that does not exist yet.
  */
 import type { Change, MetadataTables, TableName } from '../metadata/definitions.ts';
 import { isInternalQueue } from '../metadata/internal-queue.ts';
@@ -121,7 +121,7 @@ export class NotifiedView implements MetadataView {
 }
 
 function visibleRow<T extends TableName>(differing: VisibleRows, key: string): MetadataTables[T] | null {
-  // `hide` and `show` stored each row under its own table.
+  // The cast is safe: `hide` and `show` store each row under its own table.
   return (differing.rows.get(key) ?? null) as MetadataTables[T] | null;
 }
 

@@ -38,7 +38,10 @@ export function deriveKey(cookie: string): Buffer {
   return Buffer.from(hkdfSync('sha256', cookie, KEY_SALT, KEY_INFO, KEY_BYTES));
 }
 
-/** @throws RangeError if a nonce does not have `NONCE_BYTES` bytes. Check nonces from the other side before. */
+/**
+ * Returns the proof of `side`.
+ * @throws RangeError if a nonce does not have `NONCE_BYTES` bytes. Check the other side's nonce before this call.
+ */
 export function makeProof(key: Uint8Array, side: ProofSide, challenge: Challenge): Buffer {
   const { clientNonce, serverNonce, clientName, serverName } = challenge;
   for (const nonce of [clientNonce, serverNonce]) {

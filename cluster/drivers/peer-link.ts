@@ -3,8 +3,8 @@
  *
  *   candidate --adopt()--> up --end()--> over
  *
- * In: the messages of both streams. Out: frames and link messages for the host, which decides which candidate
- * becomes the link. The bulk stream is not read before the link is up, so no frame arrives before the
+ * In: the messages of both streams. Out: frames and link messages for the host (`PeerLinks`), which decides which
+ * candidate becomes the link. The bulk stream is not read before the link is up, so no frame arrives before the
  * adoption. When the link is over, the host receives nothing more from it (rule 22).
  *
  * Frames are packed and written at the end of the turn. An idle link sends `alive` messages. The host ends a
@@ -35,11 +35,14 @@ export interface LinkHost {
   readonly codec: LinkCodec;
   readonly turn: TurnQueue;
   monotonicMs(): number;
-  /** Called for the messages ready, holds, held and adopt. */
+  /** Called for the link messages `ready`, `holds`, `held` and `adopt`. */
   onStep(link: PeerLink, message: LinkMessage): void;
   /** Called when full packets arrive on both connections, in both directions. */
   onProved(link: PeerLink): void;
-  /** @throws RangeError if the frame is malformed */
+  /**
+   * Called for each frame.
+   * @throws RangeError if the frame is malformed
+   */
   onFrame(link: PeerLink, frame: Buffer): void;
   /** Called when `queuedBytes` has decreased. */
   onTaken(link: PeerLink): void;
@@ -64,7 +67,7 @@ export class PeerLink implements Flushable {
   /** 0 until the link is up. */
   number = 0;
   lastHeardMs: number;
-  /** The link token that the adoption last asked the other end about, or '' if it has not asked. */
+  /** The token in the last `holds` question that was sent on this candidate, or '' if none was sent. */
   askedToken = '';
   /** Number of listeners that know that the link is up. Used by the host. */
   listenersTold = 0;
@@ -245,7 +248,7 @@ export class PeerLink implements Flushable {
   }
 
   private onProbe(channel: PeerChannel): void {
-    if (this.isUp) return; // a probe of an idle connection, already counted
+    if (this.isUp) return; // on a link that is up, a probe only tests delivery and was already counted
     if (channel === PeerChannel.bulk) this.bulk.pause(); // nothing else may be read before the adoption
     if (this.delivery.onProbe(channel)) this.sendStep({ step: 'proved' });
     this.checkProved();

@@ -56,21 +56,20 @@ export interface PeerLinksOptions {
   /** 0 <= x < 1. Spreads retries. */
   readonly random: () => number;
   /**
-   * Returns why a link with this node is refused, or null if it is allowed. The node has proved that it knows
-   * the cookie, but its name may belong to another disk, or it was removed. The text is one sentence that
-   * fits the logs of both nodes.
+   * Returns why a link with this node is refused, or null if it is allowed. The node has proved that it knows the
+   * cookie. It can still be refused because its name belongs to another disk, or because it was removed. The text is
+   * one sentence that makes sense in the logs of both nodes.
    *
    * @param starts the starts of its disk (see disk-starts.ts)
    */
   readonly judge: (identity: PeerIdentity, starts: readonly DiskStart[]) => string | null;
   /**
-   * Called when the `judge` of a node that knows the cookie refuses this one. Returns true if it need not be
-   * logged.
+   * Called when the `judge` of a node that knows the cookie refuses this one. Returns true to suppress the log line.
    */
   readonly onDiskRefused?: (text: string) => boolean;
   /**
-   * Checks a node of another cluster. Returns why it must not serve, if a member here has its name but another disk.
-   * Otherwise returns null.
+   * Checks a node of another cluster. If a member of this cluster has the same name but another disk, returns why that
+   * node must not serve clients. Otherwise returns null.
    */
   readonly whySuperseded?: (identity: PeerIdentity) => string | null;
   /** Called when another cluster reports that this node's disk was replaced. Returns true to suppress the log line. */
@@ -104,7 +103,7 @@ const usualTimings: PeerTimings = {
   provingMs: 1500,
   pendingMax: 64,
 };
-/** How long `stop` waits until the other nodes were told. */
+/** Maximum time that `stop` waits for its farewell messages to be sent. */
 const TOLD_WITHIN_MS = 500;
 
 export class PeerLinks implements PeerNetwork, LinkHost {
@@ -194,7 +193,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
   }
 
   /**
-   * Ends the link with a node, for example because it is not a member any more. It may return unless `judge`
+   * Ends the link with a node, for example because it is not a member any more. The node may link again unless `judge`
    * refuses it.
    */
   disconnect(nodeId: string, text: string): void {
@@ -317,7 +316,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
       `linked with ${name} (disk ${nodeId}, Warren ${version}) at ${placeOf(this.connections.addressOf(link), link)}`,
     );
     for (const listener of this.listeners) {
-      if (!link.isUp) return; // a listener has ended it
+      if (!link.isUp) return; // a listener has ended the link
       link.listenersTold++;
       listener.onLinkUp(link.identity, link.number);
     }

@@ -70,7 +70,10 @@ export class PeerServer {
     });
   }
 
-  /** @throws Error with the port number if the port is in use or not permitted */
+  /**
+   * Starts to listen.
+   * @throws Error with the port number if the port is in use or not permitted
+   */
   static async listen(options: PeerServerOptions): Promise<PeerServer> {
     keepGrpcQuiet();
     const { host, port, pendingMax, pendingMs } = options;
@@ -118,7 +121,10 @@ export class PeerServer {
     await stopped;
   }
 
-  /** Allows one stream of few bytes per connection without a proof. A proven connection already has its stream. */
+  /**
+   * Returns whether a stream is allowed. Before its proof, a connection may open one stream and send a few bytes. A
+   * connection that has sent its proof already has its stream.
+   */
   private isAllowed(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): boolean {
     const stranger = this.listener.strangerAt(addressOf(stream));
     if (stranger === null || !stranger.countStream() || isCompressed(headers)) return false;

@@ -1,11 +1,10 @@
 /**
- * The leader's side of proposals from other nodes. It accepts each number of a node once per term, and
- * refuses immediately what it can't accept.
+ * The leader's side of proposals from other nodes. Each node numbers its proposals. The leader accepts each number of a
+ * node once per term, and immediately refuses a proposal that it can't accept.
  *
- * After a broken link, a follower repeats every proposal without an answer. If the proposal was accepted
- * before, the repetition is ignored, because the log delivers the answer. If it was refused, it is refused
- * again. These records are valid for one term and one incarnation of the node, because only this leader
- * appends entries in its term.
+ * After a broken link, a follower repeats all its unanswered proposals. If the proposal was accepted before, the
+ * repetition is ignored, because the log delivers the answer. If it was refused, it is refused again. These records are
+ * valid for one term and one incarnation of the node, because only this leader appends entries in its term.
  */
 import { decodeProposalFrame, encodeProposalRefused, type ProposalOutcome } from '../../proto/peer/member-frames.ts';
 import { decodeProposal } from '../metadata/command-codec.ts';
@@ -39,7 +38,10 @@ export class ProposalIntake {
     this.network = network;
   }
 
-  /** @throws RangeError if the frame or its proposal is malformed */
+  /**
+   * Handles a proposal of another node.
+   * @throws RangeError if the frame or its proposal is malformed
+   */
   onFrame(nodeId: string, frame: Uint8Array, group: IntakeGroup | null, charsMax: number): void {
     const { term, number, incarnation, text } = decodeProposalFrame(frame);
     const status = group?.status;
@@ -64,7 +66,7 @@ export class ProposalIntake {
       this.refuse(nodeId, number, 'not-taken', reason);
     });
     if (refusal === null) return;
-    taken.lastNumber = number - 1; // it was not accepted, so a repetition is checked again
+    taken.lastNumber = number - 1; // the proposal was not accepted, so a repetition must be checked again
     this.refuse(nodeId, number, 'refused', refusal);
   }
 
@@ -82,12 +84,12 @@ export class ProposalIntake {
 
   private refuse(nodeId: string, number: number, outcome: ProposalOutcome, reason: string): void {
     const frame = encodeProposalRefused({ number, outcome, reason });
-    // Without a link, the sender asks again when it has a new one.
+    // If there is no link, the refusal is dropped. The sender repeats the proposal on its next link.
     this.network.send(nodeId, this.network.linkOf(nodeId), PeerChannel.control, frame);
   }
 }
 
-/** Checks a proposal before it is written to the log: every node that can't decode a log entry stops. */
+/** Checks a proposal before it is written to the log, because a log entry that can't be decoded stops every node. */
 function checkProposal(nodeId: string, incarnation: number, number: number, text: string, charsMax: number): void {
   if (text.length > charsMax) throw new RangeError(`proposal of ${text.length} characters, at most ${charsMax}`);
   try {

@@ -1,6 +1,5 @@
 /**
- * Brings changes from this node's clients to the leader, on this node or another one, and returns the
- * answers.
+ * Sends changes from this node's clients to the leader, on this node or another one, and returns the answers.
  *
  *   submit -> attempt (number, term) -> leader's log -> applied here -> applied by every live node -> answer
  *
@@ -9,8 +8,8 @@
  * certain once the leader has refused it, or this node has applied an entry of a later term. Frames that are repeated
  * after a broken link keep their number. So nothing is applied twice.
  *
- * Every proposal gets an answer. It is refused at its deadline, or if there is no majority. The text then
- * says whether it may still take effect.
+ * Every proposal gets an answer. A proposal is refused at its deadline, or if there is no majority. The error then says
+ * whether the change may still take effect.
  */
 import type { ProposalOutcome } from '../../proto/peer/member-frames.ts';
 import { encodeProposal, type Proposal } from '../metadata/command-codec.ts';
@@ -19,8 +18,8 @@ import { MetadataUnavailable } from '../metadata-client.ts';
 import type { AppliedWatch, DeferredAnswer } from './applied-watch.ts';
 
 /**
- * Ticks until a proposal without an answer is refused. It may have been lost with its leader. It may also
- * have taken effect.
+ * Ticks until an unanswered proposal is refused. Such a proposal may have been lost with its leader, or may have taken
+ * effect.
  */
 const ANSWER_TICKS_MAX = 600;
 /** Largest single entry, including its proposer. Larger commands are sent in parts (`batch-part`). */
@@ -114,7 +113,10 @@ export class Proposals {
     this.watch = watch;
   }
 
-  /** @param waitsForAll whether the answer waits until every live node has applied the command, or only this node */
+  /**
+   * Proposes a command. The answer goes to `sink`.
+   * @param waitsForAll whether the answer waits until every live node has applied the command, or only this node
+   */
   submit(command: Command, waitsForAll: boolean, sink: ProposalSink): void {
     if (this.minorityTicks >= MAJORITY_GRACE_TICKS) {
       const why = this.route.whyNoMajority();
@@ -166,16 +168,16 @@ export class Proposals {
   onRefused(number: number, outcome: ProposalOutcome, reason: string): void {
     const attempt = this.pending.get(number);
     if (attempt === undefined) return;
-    // If it was sent twice, the first copy may have been accepted. That is known when an entry of the next term is
-    // applied.
+    // If the proposal was sent twice, the first copy may have been accepted. This node finds out when it applies an
+    // entry of the next term.
     if (outcome === 'not-leading' && attempt.isRepeated) return;
     if (outcome !== 'refused') this.renew(attempt);
     else this.refuse(attempt, `the metadata can't be changed now: ${reason}`);
   }
 
   /**
-   * Called for each applied entry. `proposal` is null if it had none, and `reply` is null if the proposal was
-   * void.
+   * Called for each applied entry. `proposal` is null if the entry had none. `reply` is null if the proposal belongs to
+   * another term and had no effect.
    */
   onApplied(index: number, term: number, proposal: Proposal | null, reply: CommandReply | null): void {
     if (proposal !== null && proposal.nodeId === this.nodeId && proposal.incarnation === this.incarnation) {
@@ -200,6 +202,7 @@ export class Proposals {
   }
 
   /**
+   * Advances the deadlines by one tick.
    * @param isHeldUp true while committed entries wait to be applied. Deadlines are suspended then, because the answers
    * will come
    */
@@ -290,7 +293,7 @@ export class Proposals {
 
   private answer(attempt: Attempt, index: number, reply: CommandReply | null): void {
     if (reply === null) {
-      this.renew(attempt); // it was appended in a later term
+      this.renew(attempt); // the proposal was appended in a later term and had no effect
       return;
     }
     this.drop(attempt);

@@ -54,7 +54,7 @@ export class RaftStoreRows implements RaftPersistence {
   }
 
   /**
-   * Call it once, before anything else.
+   * Returns the stored state. Call it once, before anything else.
    * @throws Error if the stored values can't be the state of a node
    */
   load(): LoadedRaft {
@@ -121,8 +121,8 @@ export class RaftStoreRows implements RaftPersistence {
   }
 
   /**
-   * Saves the members and syncs. Without a sync, a power failure could remove the change: the node would then
-   * ask the former members, which may be gone for good.
+   * Saves the members and syncs. Without a sync, a power failure could undo the change. The node would then depend on
+   * the former members, which may no longer exist.
    */
   saveMembership(membership: Membership, index: number): void {
     this.saveRows([memberRow(membership)], index);

@@ -5,8 +5,8 @@
  *   RaftGroup --send--> frame --> PeerNetwork --> frame --onFrame--> RaftGroup
  *
  * A snapshot can be large. It is sent in parts over the bulk channel, as fast as the queue of that channel
- * allows. The receiver joins the parts and answers whether it accepted the snapshot. Raft must learn the end
- * of every transfer, because it sends the follower nothing else before.
+ * allows. The receiver joins the parts and answers whether it accepted the snapshot. Raft must be told when a transfer
+ * ends, because until then it sends nothing else to that follower.
  *
  * When a link ends, raft sends the lost messages again. If the link to the leader was closed, the next
  * election starts early. This class reads only the type of a message.
@@ -86,7 +86,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
     this.log = log;
   }
 
-  /** Call it once, before the first link. */
+  /** Connects the raft group to the network. Call it once, before the first link. */
   attach(end: LocalRaft): void {
     this.end = end;
     this.network.subscribe(this);
@@ -95,7 +95,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
     }
   }
 
-  /** Sends a message. It may be lost. Raft is told about lost messages where it needs this. */
+  /** Sends a message, which may be lost. Reports the loss to raft in the cases where raft needs to know. */
   send(message: RaftMessage): void {
     const link = this.network.linkOf(message.to);
     if (message.type === MessageType.MsgSnap) {
@@ -107,7 +107,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
   }
 
   onLinkUp(_peer: PeerIdentity, _link: number): void {
-    // Raft's heartbeats find out what the other end lacks.
+    // Nothing to do: raft's heartbeats find out what the other node lacks.
   }
 
   onLinkDown(nodeId: string, _link: number, isRefused: boolean): void {
@@ -192,7 +192,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
     if (offset === 0) this.incoming = { nodeId, transfer, totalBytes, parts: [], receivedBytes: 0 };
     const { incoming } = this;
     if (incoming === null || incoming.nodeId !== nodeId || incoming.transfer !== transfer) {
-      this.answer(nodeId, link, transfer, false); // a newer transfer has replaced it
+      this.answer(nodeId, link, transfer, false); // a newer transfer has replaced this one
       return;
     }
     if (offset !== incoming.receivedBytes || totalBytes !== incoming.totalBytes) {

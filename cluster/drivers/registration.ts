@@ -1,7 +1,7 @@
 /**
- * Registers a node at each start. It waits until there is a leader and this node has applied what the leader
- * had applied. If this node leads an empty log, it founds the cluster first. The node serves clients only
- * after its registration was applied here (rule 17).
+ * Registers a node at each start. The node waits until there is a leader, and until it has applied everything that the
+ * leader had applied. If this node leads an empty log, it founds the cluster first. The node serves clients only after
+ * its registration was applied here (rule 17).
  *
  *   waiting -> [founding] -> saving this start -> registering -> done
  *
@@ -56,8 +56,8 @@ export class Registration {
   private isStartSaved = false;
 
   /**
-   * @param portOf returns the port at which other nodes reach this one, or 0 if there is none. Called when it
-   *   registers
+   * @param portOf returns the port at which other nodes reach this one, or 0 if there is none. It is called at the time
+   * of the registration.
    */
   constructor(
     node: NodeDefinition,
@@ -86,7 +86,10 @@ export class Registration {
     return this.done !== null;
   }
 
-  /** @param isHeard true if this node need not wait for the applied index of that leader */
+  /**
+   * Called when the leader of the metadata log changes.
+   * @param isHeard true if this node need not wait for the applied index of that leader
+   */
   onLeader(leader: Leader, isHeard: boolean): void {
     this.leader = leader;
     if (leader === 'other' && isHeard) this.leaderIndex = 0;
@@ -142,7 +145,8 @@ export class Registration {
     const node = port === 0 ? this.node : { ...this.node, port };
     const { all } = this.starts;
     const starts = all.length === 0 ? {} : { starts: all };
-    // Nodes of an earlier release may be waiting to join a new cluster. FeatureUpgrade raises the level later.
+    // A new cluster starts at the first feature level, because nodes of an earlier release may be waiting to join it.
+    // FeatureUpgrade raises the level later.
     const isFounder = port !== 0 && this.state.size('nodes') === 0;
     const featureLevel = isFounder ? FIRST_FEATURE_LEVEL : FEATURE_LEVEL;
     const command: Command = { type: 'register-node', node, ...starts, featureLevel };
@@ -153,7 +157,7 @@ export class Registration {
     this.submit(command, {
       resolve: (reply) => {
         this.isAsking = false;
-        // It may be a repetition of an attempt without an answer.
+        // A refusal is harmless if an earlier, unanswered attempt has already registered this process.
         if (reply.type === 'ok' || reply.type === 'created' || this.isRegistered) then();
         else this.finish(new StartRefused(describeReply(reply)));
       },
@@ -169,8 +173,8 @@ export class Registration {
   }
 
   /**
-   * Returns whether this process is registered, not a copy of its directory. A leader of an earlier release
-   * stores no start token.
+   * True if the registration in the metadata is that of this process, and not that of a copy of its directory. A leader
+   * of an earlier release stores no start token.
    */
   private get isRegistered(): boolean {
     const { nodeId, incarnation, startToken } = this.node;

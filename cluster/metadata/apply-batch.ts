@@ -1,6 +1,6 @@
 /**
- * Applies several commands as one: all of them or none. The work is done in steps of limited size, because a
- * batch may contain a hundred thousand commands and must not block the event loop.
+ * Applies several commands as one: either all of them take effect or none does. The work is done in steps of limited
+ * size, because a batch may contain a hundred thousand commands and must not block the event loop.
  *
  * Commands are applied in order, and every change is recorded. If a command fails, the recorded changes are
  * undone in reverse order. From `beginUndecided` to the last step, the caller must delay all other commands,

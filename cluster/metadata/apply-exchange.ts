@@ -1,6 +1,6 @@
 /**
  * Applies commands about exchanges, including deletions that cause others. Deleting a destination deletes its
- * bindings. An auto-delete source is deleted with its last binding, which can delete the last binding of
+ * bindings. An auto-delete source is deleted with its last binding, and that deletion can remove the last binding of
  * another exchange.
  *
  * The exchange is removed before its bindings, so that it stops routing to all destinations at the same time.

@@ -67,7 +67,7 @@ function whyNotRegistered(
     const supported = `Warren ${node.version} on it supports feature level ${featureLevel}`;
     return `node ${node.name} needs a newer release: the cluster uses feature level ${clusterLevel}, ${supported}`;
   }
-  // A node that is alone is never an older copy: its metadata is as old as the rest of its disk.
+  // Skip this check if the node is the only member: its metadata is then as old as the rest of its disk.
   if (before !== null && !isAlone && isOlderCopy(before, { incarnation: node.incarnation, starts })) {
     return olderCopyText(before);
   }
@@ -91,7 +91,7 @@ export function raiseFeatureLevel(state: MetadataState, level: number): CommandR
 }
 
 /**
- * Applies the death of a node. Refused if the command names an earlier incarnation, because that one has
+ * Applies the death of a node. The command is refused if it names an earlier incarnation, because that incarnation has
  * already ended.
  */
 export function nodeDown(state: MetadataState, nodeId: string, incarnation: number): Removal | CommandReply {
@@ -102,7 +102,10 @@ export function nodeDown(state: MetadataState, nodeId: string, incarnation: numb
   return markDown(state, node);
 }
 
-/** Elects new leaders before the node is marked as down, so that listeners that see the mark find the new leaders. */
+/**
+ * Elects new leaders, and then marks the node as down. Listeners that see the node as down therefore find the new
+ * leaders.
+ */
 function* markDown(state: MetadataState, node: NodeDefinition): Removal {
   yield* electAfterNodeDown(state, node.nodeId);
   if (hasFeature(state, 'mqtt_sessions')) yield* removeCleanSessionQueues(state, node.nodeId);
@@ -110,8 +113,8 @@ function* markDown(state: MetadataState, node: NodeDefinition): Removal {
 }
 
 /**
- * Deletes the transient queues of MQTT subscribers. Until `end-life`, they would reject every publish to their topics.
- * If the node is only isolated, it disconnects these subscribers when it returns.
+ * Deletes the transient queues of MQTT subscribers. Otherwise these queues would reject every publish to their topics
+ * until `end-life`. If the node is only isolated, it disconnects these subscribers when it returns.
  */
 function* removeCleanSessionQueues(state: MetadataState, nodeId: string): Removal {
   const queues = [...state.queuesByOwner.list(nodeId)].filter(isSubscriptionQueue);

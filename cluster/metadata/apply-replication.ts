@@ -1,8 +1,8 @@
 /**
  * Applies changes of a queue's record: its in-sync set, its replicas and its leader.
  *
- * Every command names the state that it was decided on: epoch and version of the record, and the incarnation
- * and assignment of each replica that it adds. If the state has changed since then, the command is refused,
+ * Every command names the state on which its sender based the decision: epoch and version of the record, and the
+ * incarnation and assignment of each replica that it adds. If the state has changed since then, the command is refused,
  * and the sender decides again.
  *
  * Source: replication rules 10 to 15, 37, 38, 42, 44.
@@ -55,7 +55,10 @@ export function changeRecord(state: MetadataState, command: ReplicationCommand):
   }
 }
 
-/** Applies each command independently. A refused command changes nothing. Its sender sees that from the record. */
+/**
+ * Applies each command independently. A refused command changes nothing. Its sender finds this out by reading the
+ * queue's record.
+ */
 export function* changeEach(state: MetadataState, commands: readonly ReplicationCommand[]): Removal {
   for (const command of commands) {
     changeRecord(state, command);
@@ -130,8 +133,8 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
 }
 
 /**
- * Returns whether the leadership must be vacated because the policy now allows the loss of messages and no
- * complete replica is alive. `node-down` would have done so with this policy.
+ * Returns whether the queue must lose its leader: the leader is dead, no complete replica is alive, and the policy now
+ * allows the loss of messages. `node-down` would have removed the leader if this policy had applied then.
  */
 function isAbandoned(state: MetadataState, queue: ReplicatedDefinition): boolean {
   const { leader, replication } = queue;
@@ -286,8 +289,8 @@ function wrongMembers(
 }
 
 /**
- * Checks every member that is new or loses its mark: its incarnation and assignment must be those that the
- * leader has heard from (rules 12 and 15). Returns null or the problem.
+ * Checks every member that is new or loses its mark. Its incarnation and assignment must still be the ones that it
+ * reported to the leader (rules 12 and 15). Returns null or the problem.
  */
 function wrongAdded(
   state: MetadataState,

@@ -263,7 +263,7 @@ function wrongCommand(value: unknown, depth: number): string | null {
 // The path to a wrong field is built only after an error was found, because every applied command is checked
 // here.
 
-/** @returns null, or the field's name and what is wrong with it */
+/** Returns null, or the name of an invalid field and its problem. */
 function wrongFields(
   value: Readonly<Record<string, unknown>>,
   fields: Readonly<Record<string, Kind>>,
@@ -276,7 +276,7 @@ function wrongFields(
   return null;
 }
 
-/** @returns null, or the rest of the path to the wrong value, followed by ': ' and the problem */
+/** Returns null, or the rest of the path to the invalid value, followed by ': ' and the problem. */
 function wrongValue(value: unknown, kind: Kind, depth: number): string | null {
   if (typeof kind === 'string') {
     if (kind === 'commands') return wrongCommands(value, depth);

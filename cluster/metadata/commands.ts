@@ -30,8 +30,8 @@ export interface QueueRef {
 }
 
 /**
- * The replicas of a new queue, chosen by the proposer: node ids, the leader first. Null for a queue without a
- * record, on one node.
+ * The replicas of a new queue, chosen by the proposer: node ids, the leader first. Null for a queue that lives on one
+ * node and has no replication record.
  */
 export interface Placement {
   readonly replicas: readonly string[];
@@ -83,8 +83,8 @@ export interface MoveLeader {
 }
 
 /**
- * Sent by the controller for a queue without a leader: promotes the best of the replicas that have reported
- * (rules 37, 38, 42).
+ * Sent by the controller for a queue without a leader: promotes the best of the replicas that have reported the state
+ * of their logs (rules 37, 38, 42).
  */
 export interface PromoteReplica {
   readonly type: 'promote-replica';
@@ -93,7 +93,9 @@ export interface PromoteReplica {
   readonly version: number;
   readonly to: string;
   readonly incarnation: number;
-  /** Members of the in-sync set that may have more than `to`, because only `to` has reported. Absent: none. */
+  /**
+   * Members of the in-sync set that may have messages that `to` lacks, because only `to` has reported. Absent: none.
+   */
   readonly uncompared?: readonly string[];
 }
 
@@ -166,7 +168,7 @@ export type Command =
   | { readonly type: 'put-permission'; readonly permission: PermissionDefinition }
   | { readonly type: 'delete-permission'; readonly user: string; readonly vhost: string }
   | { readonly type: 'put-topic-permission'; readonly permission: TopicPermissionDefinition }
-  /** exchange null: all topic permissions of the user in that vhost. */
+  /** If `exchange` is null, deletes all topic permissions of the user in that vhost. */
   | {
       readonly type: 'delete-topic-permission';
       readonly user: string;
@@ -199,7 +201,10 @@ export type Command =
   | { readonly type: 'delete-parameter'; readonly component: string; readonly vhost: string; readonly name: string }
   /** Also removes the sessions that have expired at `nowMs`. */
   | { readonly type: 'open-session'; readonly session: WebSession; readonly nowMs: number }
-  /** Changes a session if it exists. It keeps the later expiry, and its credentials unless the version is higher. */
+  /**
+   * Changes a session if it exists. The later expiry applies. The credentials are replaced only if the new version is
+   * higher.
+   */
   | { readonly type: 'renew-session'; readonly session: WebSession }
   | { readonly type: 'end-sessions'; readonly ids: readonly string[] }
   /** Refused unless `session.version` is the version of the stored record, or 0 if there is none. */
@@ -234,7 +239,10 @@ export function together(commands: readonly ReplicationCommand[]): Command {
 
 export type CommandReply =
   | { readonly type: 'ok' }
-  /** `index` of the command. For a queue, its id, which is higher if one batch declares several queues. */
+  /**
+   * `index` is the index of the command. For a queue it is the queue's id, which can be higher if one batch declares
+   * several queues.
+   */
   | { readonly type: 'created'; readonly index: number }
   /** The object already exists. The proposer compares it with its own. */
   | {

@@ -100,8 +100,8 @@ export interface QueueReplication {
    */
   readonly uncompared?: readonly string[];
   /**
-   * Number of members that a quorum queue should have after an operator has changed them. Absent: its
-   * arguments and policy decide.
+   * Number of members that a quorum queue should have, set when an operator adds or removes a member. Absent: the
+   * queue's arguments and policy decide.
    */
   readonly size?: number;
 }
@@ -192,8 +192,8 @@ export interface MqttSessionRecord {
   /** The queues of its shared subscriptions. */
   readonly sharedQueues: readonly string[];
   /**
-   * True if a subscription was deleted with its exchange or queue, until the client connects again. Setting it does not
-   * change the version. A command that omits this field leaves it unchanged, and false clears it.
+   * True from the time when a subscription is deleted with its exchange or queue until the client connects again.
+   * Setting it does not change the version. A command that omits this field leaves it unchanged, and false clears it.
    */
   readonly hasLostSubscriptions?: boolean;
 }
@@ -237,8 +237,8 @@ export interface NodeDefinition {
   /** False while the cluster considers the node dead. Set by apply. Absent: alive. */
   readonly isUp?: boolean;
   /**
-   * Set by apply until the node registers again. A registration contains it if the node returns only to leave
-   * the cluster.
+   * Set by `apply`, and kept until the node registers again. A registration contains this field if the node returns
+   * only to leave the cluster.
    */
   readonly drain?: NodeDrain;
   /**

@@ -5,10 +5,10 @@
  *   the disk         number and token of the last start that is known to have registered, of those that have
  *                    tried since, and of the current one
  *
- * The number alone is not enough: every start increases it, even if it is refused, so an old copy would get a higher
- * number after some attempts. The token is random and is on the disk before any other node learns of it. If a disk
- * lacks the token in the node's row, it is a copy from before that start. It then also lacks the messages that the node
- * has confirmed since.
+ * The number alone is not enough, because even a refused start increases it. So an old copy would get a higher number
+ * after some attempts. The token is random and is on the disk before any other node learns of it. If a disk lacks the
+ * token in the node's row, it is a copy from before that start. It then also lacks the messages that the node has
+ * confirmed since.
  *
  * Pure. Source: docs/decisions/0023-start-tokens.md.
  */
@@ -21,9 +21,9 @@ export interface DiskStart {
 }
 
 /**
- * Maximum number of starts on a disk. There is more than one unconfirmed start only if the node repeatedly
- * ends between its proposal and the answer. Beyond the maximum, the oldest are forgotten, except the one that
- * is known to have registered.
+ * Maximum number of starts on a disk. Unconfirmed starts accumulate only if the node repeatedly stops after it has
+ * proposed its registration and before it gets the answer. Beyond the maximum, the oldest are forgotten, except the one
+ * that is known to have registered.
  */
 export const STARTS_MAX = 16;
 

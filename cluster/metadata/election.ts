@@ -2,8 +2,8 @@
  * Elects leaders of queues. The result depends only on the metadata, so it is the same on every node.
  *
  * Candidates are the live members of the in-sync set. Members without a mark (rule 19) come first, then
- * members that are not drained, then disc nodes. Among equals, the queue's id decides, so that the queues of
- * a dead node are shared by the others. Without a candidate, the record does not change, and the first member
+ * members that are not drained, then disc nodes. Among equal candidates, the queue's id decides, so that the queues of
+ * a dead node are spread over the other nodes. Without a candidate, the record does not change, and the first member
  * that comes back leads.
  *
  * A marked member has restarted, and its disk may have lost its last writes. If only such members are left,
@@ -116,8 +116,8 @@ export function* electAfterRegister(state: MetadataState, nodeId: string): Remov
     const leader = mustElect ? electLeader(state, after) : null;
     if (leader !== null) install(state, after, leader);
     else if (isMember)
-      // Mark it even if it is marked already, because the new version invalidates decisions about the former
-      // incarnation.
+      // Store the record even if the node is marked already, because the new version invalidates decisions about its
+      // former incarnation.
       put(state, after);
     else continue;
     yield;
@@ -135,21 +135,21 @@ export function* electAfterNodeDown(state: MetadataState, nodeId: string): Remov
     if (leader !== null) install(state, after, leader);
     else if (queue.leader !== nodeId && after.replication !== queue.replication) put(state, after);
     else if (queue.leader === nodeId && queue.replication.promoteOnFailure === 'always') vacate(state, queue);
-    else continue; // no other member can lead, so the leader stays until there is one
+    else continue; // no other member can lead, so the record keeps its dead leader until one can
     yield;
   }
 }
 
 /**
- * Returns the record with a dead node removed from the in-sync set. This saves one proposal per queue. Returns it
- * unchanged if too few other members would stay. Then the leader has to propose the change itself, which proves that it
- * is still alive.
+ * Returns the record with a dead node removed from the in-sync set. This saves one proposal per queue. Returns the
+ * record unchanged if too few other members would stay. Then the leader has to propose the change itself, which proves
+ * that it is still alive.
  */
 function without(state: MetadataState, replication: QueueReplication, nodeId: string): QueueReplication {
   if (!replication.inSync.includes(nodeId)) return replication;
   const inSync = replication.inSync.filter((member) => member !== nodeId);
   const marked = replication.marked.filter((member) => member !== nodeId);
-  // Marked members may lack messages that only this member has.
+  // Marked members do not count, because they may lack messages that only the dead node has.
   const discs = inSync.filter((member) => isDisc(state, member) && !marked.includes(member)).length;
   return discs < Math.max(2, replication.minInSync) ? replication : { ...replication, inSync, marked };
 }

@@ -1,5 +1,5 @@
 /**
- * Tells internal queues from those of clients. The broker keeps its own data in internal queues
+ * Distinguishes internal queues from those of clients. The broker keeps its own data in internal queues
  * (node/broker/internal-queues.ts). They are rows of the table `queues`, with a name that clients cannot declare.
  */
 

@@ -7,13 +7,13 @@ const ODD_NUMBER = /"v":"(?:NaN|-?Infinity|-0)"/;
 const DOUBLE_OR_FLOAT = /"t":"[df]"/;
 
 export function toJson(value: unknown): string {
-  // A replacer takes 50 % longer, so it is used only if there are doubles or floats.
+  // JSON.stringify takes 50 % longer with a replacer, so one is used only if the value has doubles or floats.
   const text = JSON.stringify(value);
   return DOUBLE_OR_FLOAT.test(text) ? JSON.stringify(value, replaceOddNumbers) : text;
 }
 
 export function fromJson(text: string): unknown {
-  // A reviver takes several times as long as the parsing, so it is used only if one of the strings occurs.
+  // JSON.parse takes several times as long with a reviver, so one is used only if the text contains such a string.
   return ODD_NUMBER.test(text) ? JSON.parse(text, reviveOddNumbers) : JSON.parse(text);
 }
 

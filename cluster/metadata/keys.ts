@@ -68,7 +68,7 @@ export function canonicalArguments(table: FieldTable): string {
 }
 
 function canonicalTable(table: FieldTable): unknown[] {
-  // If a name occurs twice, the later value counts, as everywhere.
+  // If a name occurs twice, the later value applies, as in all other field tables.
   const values = new Map(table);
   const names = [...values.keys()].sort();
   return names.map((name) => [name, canonicalValue(values.get(name)!)]);

@@ -41,7 +41,8 @@ export function memberStep(
   }
   const replicas = isMember ? [...members, nodeId] : members.filter((member) => member !== nodeId);
   if (replicas.length === 0) return null;
-  // Change the target number by one. The actual number may include a replica that is being added on another node.
+  // Change the wanted number by one, not the actual number, which may include a replica that is being added on another
+  // node.
   const size = Math.max(1, Math.min(wish.count, members.length) + (isMember ? 1 : -1));
   const minInSync = floorOf(wish, replicas, nodes);
   return { type: 'set-replicas', queue: ref, version, replicas, minInSync, promoteOnFailure, size };

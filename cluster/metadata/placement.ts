@@ -32,7 +32,7 @@ export interface ReplicationWish {
 }
 
 export interface PlacementNode extends NodeDefinition {
-  /** Number of replicas on the node, and how many of them lead. */
+  /** Number of replicas on the node. The next field is the number of leaders among them. */
   readonly replicas: number;
   readonly leaders: number;
   /** True if the node has been down for so long that its replicas are moved to other nodes. */
@@ -252,7 +252,7 @@ function wishedReplicas(
         kept.push(next.nodeId);
         others.splice(others.indexOf(next), 1);
       }
-      // No other node can have the replica, and one on a lost node is better than none.
+      // If there are too few other nodes, keep replicas on lost nodes: such a replica is better than none.
       for (const id of present) {
         if (kept.length < wish.count && !kept.includes(id) && nodeOf(nodes, id) !== undefined) kept.push(id);
       }

@@ -3,11 +3,11 @@
  *
  * A policy can apply if its pattern matches the name and it is meant for this kind of object. Only the one
  * with the highest priority applies. Among equals, the first by name applies, so that every node chooses the
- * same. An operator policy is chosen in the same way, for queues only, and merged into the policy. Of two
- * limits, the stricter one applies.
+ * same. An operator policy is chosen in the same way, for queues only, and merged into the policy. If both set a limit,
+ * the stricter one applies.
  *
- * Pattern matching counts its steps. A pattern that takes too many does not match, and is reported. Create
- * one matcher per vhost for each change of its policies. The caller caches the results by name.
+ * The number of steps for matching a pattern is limited. A pattern that exceeds the limit counts as not matching, and
+ * is reported. Create one matcher per vhost for each change of its policies. The caller caches the results by name.
  *
  * Source: RabbitMQ's policy guide, rabbit_policy and rabbit_policies (merge_policy_value); behaviour 151.
  */
@@ -49,7 +49,7 @@ const LOWER_WINS: ReadonlySet<string> = new Set([
 ]);
 /** Settings for which the higher value applies, because it is the stricter one. */
 const HIGHER_WINS: ReadonlySet<string> = new Set(['target-group-size']);
-/** Settings without an order. The operator's value applies. */
+/** Settings whose values cannot be ranked. The value of the operator policy applies. */
 const OPERATOR_WINS: ReadonlySet<string> = new Set(['overflow', 'queue-version', 'ha-sync-mode']);
 /**
  * The mirroring modes, from the most replicas to the fewest. Of two policies, the one with the earlier mode applies,

@@ -50,7 +50,7 @@ const greaterThanZero =
     isInteger(value) && value > 0 ? null : `${key} takes an integer greater than 0, ${termOf(value)} given`;
 
 const OVERFLOWS = ['drop-head', 'reject-publish', 'reject-publish-dlx'];
-/** RabbitMQ accepts some of these names for each key. They have the same meaning here. */
+/** The names of leader locators. RabbitMQ accepts only some of them for each key; here all keys accept all names. */
 const LOCATORS = ['client-local', 'balanced', 'random', 'min-masters', 'least-leaders'];
 
 const KEYS: ReadonlyMap<string, Check> = new Map<string, Check>([

@@ -147,7 +147,10 @@ export class MetadataState implements MetadataView {
     else this.tables[table].set(key, before, true);
   }
 
-  /** Closes up to `placesMax` of the places that a decided batch left open. Returns 0 when all are closed. */
+  /**
+   * Frees up to `placesMax` of the empty places that the rows removed by a batch have left in the tables (see
+   * table.ts). Returns 0 when none is left.
+   */
   closePlaces(placesMax: number): number {
     this.isUndecided = false;
     let closed = 0;

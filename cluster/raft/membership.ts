@@ -1,6 +1,6 @@
 /**
- * Decides which membership changes are allowed. This is checked before a change is proposed, and again before
- * it is applied, because the raft port answers an invalid change by emptying its configuration.
+ * Decides which membership changes are allowed. A change is checked before it is proposed, and again before it is
+ * applied, because the raft port (port.ts) empties its configuration if it gets an invalid change.
  *
  * Members change one at a time. A new one starts as a learner, and is promoted when it has caught up. A
  * change begins only after the previous one was applied.

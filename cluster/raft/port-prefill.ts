@@ -1,6 +1,7 @@
 /**
- * Makes the raft port loadable without the rest of its package. The port needs one constant of a file that
- * imports a whole messaging framework. So a replacement for that file is put into the module cache first.
+ * Makes the raft library ("the port", see port.ts) loadable without the rest of its package. The port needs one
+ * constant of a file that imports a whole messaging framework. So a replacement for that file is put into the module
+ * cache first.
  *
  * Import this file before the port. The bundle in `dist` replaces the same file at build time, and does not
  * contain this one.

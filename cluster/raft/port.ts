@@ -94,7 +94,7 @@ export const STORAGE_SIZE_FACTOR = 8;
 
 Object.assign(util, { payloadSize, limitSize });
 
-/** The port's printf: it replaces %s, %d, %x, %o and %t by the value as text. */
+/** Formats a message of the port, like printf: replaces %s, %d, %x, %o and %t by the value as text. */
 export function formatText(format: string, values: readonly unknown[]): string {
   let next = 0;
   return format.replace(/%[a-z]/g, (place) => {

@@ -41,7 +41,7 @@ export interface RaftGroupEvents {
   onCommitted(entries: readonly CommittedEntry[]): void;
   /** Called when the state was replaced by a snapshot that is on disk. Later entries continue from it. */
   onSnapshot(snapshot: ReceivedSnapshot): void;
-  /** `leader` is null if none is known. */
+  /** Called when the leader changes. `leader` is null if none is known. */
   onLeader(leader: string | null, term: number): void;
   /** Called with a message for `message.to`. It may be lost. */
   onMessage(message: Message): void;

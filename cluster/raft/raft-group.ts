@@ -6,8 +6,9 @@
  *                ^                                         |
  *                +------ waits while a Ready is written ---+
  *
- * Only one Ready is processed at a time, and new inputs wait in the FIFO. So all proposals of a turn share
- * one commit, and the port can't take a snapshot in between (it would apply an old configuration on top of a
+ * "The port" is the raft library (port.ts). A Ready is one batch of its output: data to save, messages to send and
+ * entries to apply. Only one Ready is processed at a time, and new inputs wait in the FIFO. So all proposals of a turn
+ * share one commit, and the port can't take a snapshot in between (it would apply an old configuration on top of a
  * newer one).
  *
  * This class avoids further problems of the port:
@@ -66,7 +67,7 @@ export const PROPOSALS_MAX = 20_000;
 export const PROPOSAL_CHARS_MAX = 64 * 1024 * 1024;
 
 export class RaftGroup implements Flushable {
-  readonly turnStage = TurnStage.queues; // before the stores, so that one turn's proposals are in its commit
+  readonly turnStage = TurnStage.queues; // runs before the stores, so that a turn's proposals share a commit
   isDirty = false;
 
   private readonly nodeId: string;
@@ -107,8 +108,8 @@ export class RaftGroup implements Flushable {
   }
 
   /**
-   * Accepts `data` (not empty) for the log. Returns null if it was accepted, otherwise the reason. Accepted
-   * data is later committed, or `refused` is called. After a change of leader, there may be no result at all.
+   * Accepts `data` (not empty) for the log. Returns null if it was accepted, otherwise the reason. Later, either the
+   * accepted data is committed or `refused` is called. After a change of leader, there may be no result at all.
    *
    * @param isShortLived true if the entry need not survive this process. A single voter then does not wait
    *   for the disk
@@ -146,8 +147,8 @@ export class RaftGroup implements Flushable {
   transferLeadership(nodeId: string): void {
     if (this.isStopped || !this.log.membership.voters.includes(nodeId)) return;
     this.inputs.pushReport(() => {
-      // A follower would forward the message in the name of `nodeId`. The leader ends a link on which this
-      // happens.
+      // Only a leader may do this. A follower would forward the message in the name of `nodeId`, and the leader would
+      // then end the link.
       if (this.node.raft.state !== StateType.StateLeader) return;
       this.node.step(new Message({ type: MessageType.MsgTransferLeader, from: nodeId, to: this.nodeId }));
     });
@@ -204,9 +205,9 @@ export class RaftGroup implements Flushable {
   }
 
   /**
-   * Starts the next election earlier, because `leader` has ended. If this node follows it, its clock advances
-   * until `ticksLeft` remain before the election time-out. Members pass different numbers, so that they do
-   * not ask for votes at the same time.
+   * Starts the next election earlier, because the process of `leader` has ended. If this node follows that leader, this
+   * node's raft clock advances until `ticksLeft` remain before the election time-out. Members pass different numbers,
+   * so that they do not ask for votes at the same time.
    */
   hurryElection(leader: string, ticksLeft: number): void {
     if (this.isStopped) return;
@@ -289,8 +290,8 @@ export class RaftGroup implements Flushable {
 
   /**
    * Returns true if `ready` can be committed without waiting for the disk. This node must be the only member, its term
-   * must be on disk, and all entries must be short-lived. A crash may lose these entries, but it also ends the objects
-   * that they describe. The order of writes does not change.
+   * must be on disk, and all entries must be short-lived. A crash may lose these entries, but a crash also ends the
+   * objects that they describe. The order of writes does not change.
    */
   private isShortLived(ready: Ready): boolean {
     const { voters, learners } = this.log.membership;
@@ -309,7 +310,7 @@ export class RaftGroup implements Flushable {
     this.finishReady(ready, null);
   }
 
-  /** Called when everything of `ready` is on disk, or need not be. */
+  /** Called when all data of `ready` is on disk, or does not have to be. */
   private finishReady(ready: Ready, snapshot: ReceivedSnapshot | null): void {
     if (this.isStopped) return;
     try {

@@ -2,20 +2,23 @@
  * The inputs that wait for the raft port while a Ready is written: proposals, ticks, messages of peers, and
  * reports of the transport. Each kind has a limit.
  *
- * A round passes a limited number of them to the port, because the port copies its arrays at each append and
- * passes them as arguments. A snapshot gets a round of its own: nothing else may reach the port between a
- * snapshot and its Ready.
+ * Each round passes a limited number of inputs to the port, because the port copies its arrays at each append and
+ * passes them as arguments. A snapshot gets a round of its own: nothing else may reach the port between a snapshot and
+ * its Ready.
  */
 import { Entry, Message, MessageType, type RawNode, StateType } from './port.ts';
 
 /** Called when an accepted proposal could not be appended to the log. */
 export type RefusedProposal = (reason: string) => void;
 
-/** About three milliseconds of work: the port converts each proposal to JSON to measure it. */
+/**
+ * Maximum number of proposals in one round. They take about 3 ms, because the port converts each one to JSON to measure
+ * it.
+ */
 const PROPOSALS_PER_ROUND = 250;
 const PROPOSAL_CHARS_PER_ROUND = 4 * 1024 * 1024;
 const MESSAGES_PER_ROUND = 256;
-/** Further messages of peers are dropped. Raft allows for lost messages. */
+/** Maximum number of waiting messages of peers. Further ones are dropped, which raft tolerates. */
 const MESSAGES_MAX = 4096;
 const REPORTS_MAX = 1024;
 
@@ -92,7 +95,7 @@ export class RaftInputs {
     this.runProposals(node, nodeId, isOnlyProposals);
   }
 
-  /** Runs after the messages, because the last heartbeat of the leader may be among them. */
+  /** Applies `hurry`. This runs after the messages, because the last heartbeat of the leader may be among them. */
   private runHurry(node: RawNode): void {
     if (this.hurry === null) return;
     const { leader, ticksLeft } = this.hurry;

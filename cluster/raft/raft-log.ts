@@ -5,9 +5,9 @@
  *     compacted          entries[0]                    last
  *   ... index 41   |   index 42   43   44   45   46   |
  *
- * Of entry `compactedIndex`, only the term is known. A follower that needs older entries gets a snapshot. It
- * is created from the applied state when the port asks for it, with the current members: a member that was
- * added after the last compaction must be part of it (etcd's raft has the same rule).
+ * Of entry `compactedIndex`, only the term is known. A follower that needs older entries gets a snapshot. The snapshot
+ * is created from the applied state when the port asks for it. It lists the current members, because it must include a
+ * member that was added after the last compaction (etcd's raft has the same rule).
  *
  * Source: etcd raft, storage.go.
  */

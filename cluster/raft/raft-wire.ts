@@ -1,6 +1,6 @@
 /**
  * Converts messages between the raft port and `proto/peer/raft-frames`. Entries are sent as they are stored
- * on disk. A message has a snapshot only if it carries one. Input that the port can't handle is a RangeError.
+ * on disk. Empty snapshots are left out. Input that the port can't handle throws a RangeError.
  */
 import type { RaftMessageShape, RaftSnapshotShape } from '../../proto/peer/raft-frames.ts';
 import { ConfState, Message, Snapshot, SnapshotMetadata } from './port.ts';
@@ -14,7 +14,10 @@ export function toShape(message: Message): RaftMessageShape {
   return { type, to, from, term, logTerm, index, commit, reject, rejectHint, context, entries, snapshot };
 }
 
-/** @throws RangeError if the data of an entry does not match its type */
+/**
+ * Converts a decoded message to a message of the port.
+ * @throws RangeError if the data of an entry does not match its type
+ */
 export function fromShape(shape: RaftMessageShape): Message {
   const { type, to, from, term, logTerm, index, commit, reject, rejectHint, context, snapshot } = shape;
   const message = new Message({ type, to, from, term, logTerm, index, commit, reject, rejectHint, context });

@@ -1,7 +1,7 @@
 /**
  * Decides when new operations of a leader are sent to its disk and its followers. Every batch costs each
- * replica a sync and a few turns, whether it has one operation or sixteen. So operations that no client is
- * waiting for are delayed for a moment, and sent together with those that arrive meanwhile (decision 0025).
+ * replica a sync and a few turns, whether it has one operation or sixteen. Operations that no client is waiting for are
+ * therefore delayed briefly, and sent together with the operations that arrive meanwhile (decision 0025).
  *
  *   delays -> true: delayed -> onDelayEnded after GATHERING_MS; `hurry` ends the delay
  *          -> false: sent now -> onSent, or tried again when the followers have answered

@@ -4,9 +4,9 @@
  *
  *   end the broker's queue -> wait until all members have committed its operations -> move-leader -> the other node leads
  *
- * The queues are handed over in groups, so that each is without a leader only for one metadata change. The total time
- * is limited. If no member takes over a queue, this node leads it again in a new epoch. If this node is stopping, an
- * election chooses the next leader instead.
+ * The queues are handed over in groups, so that each queue is without a leader only for the time of one metadata
+ * change. The total time is limited. If no member takes over a queue, this node leads it again in a new epoch. If this
+ * node is stopping, an election chooses the next leader instead.
  */
 import { type MoveLeader, together } from '../metadata/commands.ts';
 import type { ReplicationMetadata } from './options.ts';
@@ -44,8 +44,8 @@ export class HandOver {
   isOver = false;
 
   /**
-   * @param isStopping whether this node is stopping.
-   * @param done is called with the number of queues that were not handed over
+   * @param isStopping whether this node is stopping
+   * @param done called with the number of queues that were not handed over
    */
   constructor(
     metadata: ReplicationMetadata,
@@ -102,7 +102,7 @@ export class HandOver {
       commands.push({ type: 'move-leader', queue: { vhost, name, id }, epoch, version: replication.version, to });
     }
     if (commands.length === 0) return;
-    const over = (): void => {}; // the record shows whether it was applied; if not, the command is sent again
+    const over = (): void => {}; // if the record shows no change, the command is sent again
     this.metadata.submit(together(commands), false, { resolve: over, reject: over });
   }
 

@@ -1,6 +1,6 @@
 /**
- * Decides when followers join their leaders. After a restart there are thousands of them, so only some join
- * at the end of each turn. A follower that was refused waits before it tries again, longer each time.
+ * Decides when followers join their leaders. After a restart there may be thousands of followers, so only some join at
+ * the end of each turn. A follower that was refused waits before it tries again. The delay grows with each refusal.
  */
 import type { QueueCopy } from './queue-copy.ts';
 

@@ -17,7 +17,11 @@ const LANE_AT = 6;
 
 /** The log of a replica, for reading by its leader or follower. */
 export interface ReadableLog {
-  /** @param bytesMax approximate, @param lane null for all lanes */
+  /**
+   * Reads the live messages from `first` to `last`.
+   * @param bytesMax an approximate limit
+   * @param lane null for all lanes
+   */
   read(reader: LogReader, first: number, last: number, bytesMax: number, lane: number | null): void;
 }
 

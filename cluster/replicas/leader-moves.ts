@@ -3,7 +3,7 @@
  * requests.
  *
  * Only the leader's own node can hand over a queue without interrupting its commits (`HandOver`). A request therefore
- * goes to that node and names the new leader. That node then proposes the change.
+ * goes to that node and names the new leader. The current leader's node then proposes the change.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeLeaderMoves, encodeLeaderMoves, type LeaderMove } from '../../proto/peer/replica-reports.ts';

@@ -40,7 +40,7 @@ export class LeaderSpread implements MetadataListener {
   private readonly moving = new Set<number>();
   private movingUntilMs = 0;
 
-  /** A check is due from the beginning, because this node has just started. */
+  /** Schedules a first check, because the start of this node is itself a reason to balance the leaders. */
   constructor(
     options: ReplicationOptions,
     orders: Pick<SyncOrders, 'isCancelled'>,

@@ -4,7 +4,7 @@
  *   metadata names this node leader -> LeaderLog of the new epoch -> all operations of former epochs are committed
  *   -> onLeading ... onCommitted ... onDeposed
  *
- * So the log is in a defined state when `onLeading` is called: no settle is pending, there are no holes, and
+ * The log is therefore in a defined state when `onLeading` is called: no settle is pending, there are no holes, and
  * every message in it is committed.
  */
 import type { LeaderLog } from '../replication/leader-log.ts';
@@ -14,14 +14,17 @@ import type { LeaderLog } from '../replication/leader-log.ts';
  * the log.
  */
 export interface CommitListener {
-  /** Everything up to `watermark` is committed: confirm, deliver and release it. The watermark never decreases. */
+  /**
+   * Called when everything up to `watermark` is committed. The queue can then confirm, deliver and release these
+   * messages. The watermark never decreases.
+   */
   onCommitted(watermark: number): void;
   /** The leadership is about to end. This is the last call in which the log accepts operations. */
   onEnding?(): void;
 }
 
 export interface LeadershipListener {
-  /** This node leads the queue. The log accepts operations until `onDeposed`. */
+  /** Called when this node begins to lead the queue. The log accepts operations until `onDeposed`. */
   onLeading(queueId: number, leader: LeaderLog): CommitListener;
   /**
    * Closes the ordinary log of a queue on this node, because the queue becomes replicated.
@@ -29,9 +32,9 @@ export interface LeadershipListener {
    */
   release(queueId: number, done: () => void): void;
   /**
-   * The log accepts no more operations: another epoch has begun, the queue was deleted, or this node stops.
-   * The next leader decides about operations that are not committed. Called before the next `onLeading` of
-   * the queue.
+   * Called when the log accepts no more operations: another epoch has begun, the queue was deleted, or this node stops.
+   * The next leader decides about operations that are not committed. This call precedes the next `onLeading` of the
+   * queue.
    */
   onDeposed(queueId: number): void;
 }

@@ -71,7 +71,7 @@ export class LocalCopies {
   drop(queueId: number): void {
     const copy = this.copies.get(queueId);
     if (copy === undefined) {
-      // If the replica was not opened since the start, its data is deleted all the same.
+      // Also delete the data of a replica that has not been opened since the start.
       if (this.unopened.some(({ id }) => id === queueId)) new Replica(queueId, this.options.store, 0).log.remove();
       return;
     }

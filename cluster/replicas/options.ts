@@ -59,7 +59,7 @@ export interface ReplicationOptions {
   /** Must subscribe to the metadata before the replication driver does. */
   readonly placement: QueuePlacement;
   /**
-   * Maximum delay of an answer. A replica that takes longer leaves the in-sync set. Setting
+   * Maximum time that a replica may take to answer. A slower replica leaves the in-sync set. Setting
    * `cluster.replica_lag_max`.
    */
   readonly replicaLagMaxMs: number;

@@ -59,7 +59,7 @@ export class PlacementController implements MetadataListener {
     this.placement.isLost = (nodeId) => this.lost.has(nodeId);
   }
 
-  /** Must be called after `QueuePlacement` was told of the same changes. */
+  /** Schedules checks for changed metadata. Call it after `QueuePlacement` has received the same changes. */
   onChanges(changes: readonly Change[]): void {
     for (const change of changes) {
       switch (change.table) {
@@ -146,7 +146,7 @@ export class PlacementController implements MetadataListener {
       if (step?.type === 'move-leader') {
         moves.push({ queueId: step.queue.id, from: queue!.leader, to: step.to });
         this.moving.set(key, nowMs + MOVE_MS);
-        this.waiting.add(key); // in case the leader does not move
+        this.waiting.add(key); // check the queue again later, in case the leader does not move
       } else if (step !== null) {
         steps.push(step);
         keys.push(key);
@@ -164,7 +164,8 @@ export class PlacementController implements MetadataListener {
       for (const key of keys) this.underWay.delete(key);
     };
     this.metadata.submit(together(steps), false, {
-      resolve: over, // a changed record is queued for a check already, and a refused change would be refused again
+      // No new check is needed: a changed record is already queued, and a refused change would fail again.
+      resolve: over,
       reject: () => {
         over();
         for (const key of keys) this.waiting.add(key);

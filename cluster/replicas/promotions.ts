@@ -9,8 +9,8 @@
  *
  * If no member is left, another replica may lead, and messages may be lost. This requires that the policy
  * allows it (`ha-promote-on-failure: always`), or that an operator has removed the members from the cluster.
- * The controller waits until no node has heard from any member for the whole node time-out. Only then have
- * their leases expired, so that none of them still confirms.
+ * The controller waits until no node has heard from any member for the whole node time-out. Only then have the members'
+ * leases expired, so that no member can still confirm a message.
  *
  * Source: docs/replication.md, rules 37 to 42.
  */
@@ -74,7 +74,10 @@ export class Promotions implements FrameHandler {
     });
   }
 
-  /** Call this every 50 ms. @param copies the replicas on this node */
+  /**
+   * Sends this node's reports, and promotes replicas if this node is the controller. Call this every 50 ms.
+   * @param copies the replicas on this node
+   */
   tick(nowMs: number, copies: ReadonlyMap<number, QueueCopy>): void {
     if (this.vacancies.size === 0) return;
     if (nowMs >= this.reportAtMs) {

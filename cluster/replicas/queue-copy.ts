@@ -1,6 +1,6 @@
 /**
- * This node's replica of one queue, with its role in the current epoch: leader or follower. While the queue
- * has no leader, it is a follower that does not join.
+ * This node's replica of one queue, with its role in the current epoch: leader or follower. While the queue has no
+ * leader, the replica is a follower that sends no join.
  *
  *   record applied -> take(queue) -> LeaderLog | FollowerLog of that epoch, on the same Replica
  *
@@ -97,7 +97,10 @@ export class QueueCopy implements LeaderOutput {
     return this.leader === null || (this.leader.isIdle && !this.isBeingSurveyed);
   }
 
-  /** True while the store determines the lane of each message. The broker cannot open the queue until then. */
+  /**
+   * True while the store finds out the lane of each message in an adopted log. The broker cannot open the queue until
+   * that has finished.
+   */
   private get isBeingSurveyed(): boolean {
     return this.commits === null && !this.isHandingOver && !this.replica.log.hasKnownLanes;
   }
@@ -197,7 +200,8 @@ export class QueueCopy implements LeaderOutput {
    */
   private tellWhenCommitted(leader: LeaderLog): boolean {
     if (this.commits !== null || this.isHandingOver || leader.watermark < leader.syncTarget) return false;
-    if (this.isBeingSurveyed) return false; // the broker reads the number of messages per lane only once, now
+    // Wait, because the broker reads the number of messages per lane only once, in `onLeading`.
+    if (this.isBeingSurveyed) return false;
     this.commits = this.host.listener.onLeading(this.queue.id, leader);
     return true;
   }
@@ -206,7 +210,7 @@ export class QueueCopy implements LeaderOutput {
     this.advancedAtMs = nowMs;
     if (this.leader === null) return;
     this.leader.advance(nowMs);
-    if (this.commits === null) this.host.wake(this); // the condition may have become true without a commit
+    if (this.commits === null) this.host.wake(this); // `tellWhenCommitted` may succeed now, even without a new commit
   }
 
   /** Answers requests that were waiting for the lease (rule 39). */
@@ -314,7 +318,10 @@ export class QueueCopy implements LeaderOutput {
     this.host.propose(this, change);
   }
 
-  /** A queue with a single replica needs no lease, because no other replica can take over. */
+  /**
+   * Returns whether the lease is valid. A queue with a single replica needs none, because no other replica can take
+   * over.
+   */
   isLeaseValid(): boolean {
     return this.queue.replication.replicas.length === 1 || this.host.isLeaseHeld();
   }

@@ -28,7 +28,10 @@ export interface ReplicasStatus {
   readonly isSyncStopped: boolean;
 }
 
-/** @param log the leader's log if this node leads, otherwise null */
+/**
+ * Returns the status of a queue's replicas.
+ * @param log the leader's log if this node leads, otherwise null
+ */
 export function statusOf(queue: ReplicatedDefinition, log: LeaderLog | null, isSyncStopped: boolean): ReplicasStatus {
   const { leader, epoch, replication } = queue;
   const { inSync, minInSync } = replication;

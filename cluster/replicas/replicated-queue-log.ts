@@ -7,8 +7,8 @@
  *                every operation costs each replica a sync
  *   read      -> the live messages of one lane, with complete bodies
  *
- * Messages share the positions of the leader's log with other operations, so their positions have gaps. The log
- * contains all messages, including transient ones. They may be delivered when `onStored` has reached them, or
+ * Other operations also take positions in the leader's log, so the positions of messages have gaps. The log contains
+ * all messages, including transient ones. A message may be delivered when `onStored` has reached its position, or
  * immediately if `mayHandOut` allows it (rule 8). There is one object per epoch. After `end` it does nothing.
  */
 import { invariant } from '../../proto/base/invariant.ts';
@@ -84,8 +84,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private purging: number[] = [];
   private barriers: WaitingBarrier[] = [];
   /**
-   * Large messages that are not completely in the log, and all messages behind them. Their positions are
-   * already assigned.
+   * Large messages that are not completely in the log, and all messages that follow them. Their positions are already
+   * assigned.
    */
   private readonly waiting = new RingQueue<WaitingPublish>();
   /** Number of positions that these messages still need. */
@@ -122,8 +122,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   /**
-   * Settles body parts at the end of the log that belong to no message. They remain if a former leader failed while it
-   * appended a large message.
+   * Settles body parts at the end of the log that belong to no message. Such parts remain if a former leader failed
+   * while it appended a large message.
    */
   private settleOrphans(): void {
     const { log } = this.leader.replica;
@@ -149,7 +149,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     return this.next + partEntryCount(bodyBytes);
   }
 
-  /** True while the log may have large messages from before it was replicated. They keep followers from joining. */
+  /**
+   * True while the log may have large messages from before it was replicated. Followers cannot join while such messages
+   * exist.
+   */
   get hasAdoptedBodies(): boolean {
     return this.leader.replica.log.hasOwnParts;
   }
@@ -159,15 +162,15 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   /**
-   * Returns whether a message may be delivered before it is committed. Not if it is large, or behind a large
-   * message.
+   * Returns whether a message may be delivered before it is committed. It may not if it is large or follows a large
+   * message that is still waiting.
    */
   mayHandOut(bodyBytes: number): boolean {
     return this.isFlowing && this.waiting.length === 0 && !hasParts(bodyBytes);
   }
 
   append(item: QueuedMessage): void {
-    item.message!.lentParts = NO_PARTS; // the log keeps the message after its delivery
+    item.message!.lentParts = NO_PARTS; // keep its buffers out of the pool: the log still needs them after the delivery
     item.storeState = StoreState.writing;
     this.uncommitted.push(item);
     this.uncommittedBytes += MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
@@ -306,8 +309,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   /**
-   * Looks up messages that clients held under the former leader. Live ones stay with their holders from now
-   * on.
+   * Looks up messages that clients held under the former leader. The messages that are still live stay with their
+   * holders.
    * @param done receives their positions, without content
    */
   claim(positions: PositionSet, done: (items: readonly QueuedMessage[]) => void): void {

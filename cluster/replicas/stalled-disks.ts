@@ -72,7 +72,7 @@ export class StalledDisks implements PeerListener {
     const { metadata, liveness, network, node } = this.options;
     const rows = [...metadata.view.rows('nodes')];
     const linked = rows.filter(({ nodeId }) => nodeId === node.nodeId || network.linkOf(nodeId) !== 0);
-    // Without links to a majority, the problem is on this node's side.
+    // If this node has no links to a majority, it is probably the one that is cut off.
     const isConnected = linked.length > rows.length / 2;
     const isCutOff = (nodeId: string): boolean => nowMs - (this.lossyAtMs.get(nodeId) ?? nowMs) >= RELAY_MS;
     const stalled = rows.filter(({ nodeId }) => liveness.isDiskStalled(nodeId) || (isConnected && isCutOff(nodeId)));

@@ -34,18 +34,15 @@ export function fetchModeOf(
 }
 
 /**
- * Returns true if the replica has existed since the queue was declared. Such a replica does not count as new, even if
- * it lacks messages.
+ * Returns true if the replica has existed since the queue was declared. Such a replica does not count as newly added,
+ * even if it lacks messages.
  */
 function isSinceDeclared(queue: QueueDefinition, nodeId: string): boolean {
   const first = queue.replication?.replicas[0];
   return first?.assignment === 1 && isReplicated(queue) && assignmentOf(queue, nodeId) === 1;
 }
 
-/**
- * Returns true if a node with a replica is leaving the cluster. Its messages must be copied to other nodes
- * before.
- */
+/** Returns true if a node with a replica is leaving the cluster. Its messages must be copied to other nodes first. */
 function isBeingLeft({ replication }: QueueDefinition, view: Pick<MetadataView, 'get'>): boolean {
   return replication?.replicas.some(({ nodeId }) => view.get('nodes', nodeId)?.drain?.isLeaving === true) === true;
 }

@@ -15,7 +15,9 @@ export function tailShareOf(copyCount: number, bytesMax: number): number {
   return Math.min(bytesMax, Math.max(BYTES_MIN, BYTES_OF_ALL / (copyCount + 1)));
 }
 
-/** Adjusts the shares. Call this after each new replica. It has an effect only when their number has doubled. */
+/**
+ * Adjusts the shares. Call this after each new replica. It has an effect only when the number of replicas has doubled.
+ */
 export function shareTails(copies: ReadonlyMap<number, Pick<QueueCopy, 'replica'>>, bytesMax: number): void {
   const { size } = copies;
   if ((size & (size - 1)) !== 0) return;

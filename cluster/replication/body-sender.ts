@@ -1,5 +1,5 @@
 /**
- * Sends followers the missing messages that they request, one read at a time and limited by `SyncPace`.
+ * Sends followers the missing messages that they request. It reads one range at a time, and `SyncPace` limits the rate.
  *
  * An answer omits messages that were settled or that the leader has lost. In both cases, the follower also receives a
  * settle through the log (rules 28 and 31).

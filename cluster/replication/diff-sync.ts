@@ -1,6 +1,7 @@
 /**
- * Creates the leader's answer to a join, in one turn. The follower either truncates its log and continues, or
- * starts a diff sync up to P, the leader's watermark (rules 23 and 24).
+ * Creates the leader's answer to a join, in one turn. The cut is the end of the latest epoch that both logs have. The
+ * follower either truncates its log at the cut and continues, or starts a diff sync up to the sync point P, which is
+ * the leader's watermark (rules 23 and 24).
  *
  *   truncate     if the logs agree up to the cut, the follower has applied nothing above it, and the leader
  *                still has the following operations in memory
@@ -18,7 +19,7 @@ import type { Replica } from './replica.ts';
  * Returns true if a leader lacks operations that a former leader had committed: its log ends before them, or
  * has other operations at their positions (rule 43). Positions that are missing in one of the histories prove
  * nothing.
- * @param watermark of the leader
+ * @param watermark the leader's watermark
  * @param known position up to which the follower knows that everything is committed
  */
 export function isIncomplete(
@@ -38,7 +39,7 @@ export interface JoinAnswer {
   readonly isIncomplete: boolean;
 }
 
-/** Returns the end of the latest epoch that both logs have. */
+/** Returns the cut: the end of the latest epoch that both logs have. */
 export function cutOf(replica: Replica, join: JoinFrame): number {
   return replica.history.commonEnd(replica.last, new EpochHistory(join.history), join.last);
 }
@@ -54,7 +55,7 @@ export function provenCommitted(replica: Replica, join: JoinFrame): number {
 
 /**
  * Creates the answer to a join.
- * @param isUncompared whether this log was not compared with the follower's before the promotion
+ * @param isUncompared true if the leader's log was not compared with the follower's log before the promotion
  */
 export function answerJoin(replica: Replica, join: JoinFrame, isUncompared: boolean): JoinAnswer {
   const cut = cutOf(replica, join);

@@ -1,6 +1,6 @@
 /**
- * The leader's view of one follower since its last join: what it was sent, what it has answered, and what it
- * has requested. All of this ends with the session (rules 7 and 32).
+ * The leader's view of one follower since its last join: what the leader has sent, and what the follower has answered
+ * and requested. All of this ends with the session (rules 7 and 32).
  */
 import { encodeBatch, type FrameHead } from '../../proto/peer/replication-frames.ts';
 import type { LeaderOutput } from './leader-output.ts';
@@ -8,8 +8,8 @@ import { type Replica, UNKNOWN } from './replica.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 /**
- * Maximum number of operations that the leader collects while a follower stores the previous batch. Beyond it, they are
- * sent immediately, which keeps a fast follower busy.
+ * Maximum number of operations that the leader collects while a follower stores the previous batch. If there are more,
+ * they are sent immediately, which keeps a fast follower busy.
  */
 export const GATHERED_MAX = 16;
 
@@ -25,11 +25,11 @@ export class FollowerSession implements FrameHead {
   /** Highest stored position that the follower has reported. While it is UNKNOWN, the watermark does not advance. */
   stored = UNKNOWN;
   sentWatermark = UNKNOWN;
-  /** Time since which an answer is due, on the monotonic clock. -1 if none is. */
+  /** Monotonic time since which the follower owes an answer, or -1 if it owes none. */
   owesSinceMs = -1;
   /**
-   * True if the follower has confirmed messages that the leader lacks. It follows only after they are
-   * discarded (rule 43).
+   * True if the follower has confirmed messages that the leader lacks. The follower receives the log only after these
+   * messages are discarded (rule 43).
    */
   isDisputing = false;
   /** Position up to which the follower's requests for missing messages were answered. */

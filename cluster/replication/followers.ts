@@ -98,7 +98,7 @@ export class Followers {
     return this.sessions.size > 0;
   }
 
-  /** True if all followers were sent all operations and the watermark. */
+  /** True if all operations and the watermark were sent to all followers. */
   get isAllSent(): boolean {
     const { last, watermark } = this.replica;
     for (const { next, sentWatermark } of this.sessions.values()) {
@@ -113,7 +113,10 @@ export class Followers {
     return session === undefined ? !this.isAbsent(nodeId, nowMs) : session.owesSinceMs >= 0;
   }
 
-  /** @param completeAt the position that a replica must have stored to be complete (rule 13) */
+  /**
+   * Returns the health of a replica.
+   * @param completeAt the position that a replica must have stored to be complete (rule 13)
+   */
   healthOf(nodeId: string, completeAt: number, nowMs: number): ReplicaHealth {
     const session = this.sessions.get(nodeId);
     if (session === undefined) return this.isAbsent(nodeId, nowMs) ? ReplicaHealth.lost : ReplicaHealth.unknown;

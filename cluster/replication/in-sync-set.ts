@@ -2,10 +2,10 @@
  * The leader's view of the in-sync set: the replicas that the watermark waits for, and the next change of the
  * set to propose.
  *
- * The required set consists of the applied set and of every proposal that may still be accepted, whether it is in
- * transit, lost or unanswered (rule 6). A proposal stops counting when this node applies a newer version of the record.
- * Proposals are checked when they are applied (rules 10 to 12). This class never proposes to shrink the set below its
- * minimum size.
+ * The required set contains the members of the applied in-sync set, and the members of every proposed set that may
+ * still be accepted, whether it is in transit, lost or unanswered (rule 6). A proposal stops counting when this node
+ * applies a newer version of the record. Proposals are checked when they are applied (rules 10 to 12). This class never
+ * proposes to shrink the set below its minimum size.
  */
 import type { QueueRole, ReplicaRole } from './role.ts';
 
@@ -25,7 +25,7 @@ export const ReplicaHealth = {
   unknown: 0,
   /** Joined, but has not stored everything yet. */
   behind: 1,
-  /** Satisfies rule 13. */
+  /** The replica has stored enough to be in sync (rule 13). */
   complete: 2,
   /** Its link is broken, or its answers are overdue. */
   lost: 3,
@@ -67,8 +67,8 @@ export class InSyncSet {
   }
 
   /**
-   * Allows another proposal after the last one was refused or lost. The last one still counts for the
-   * required set (rule 6).
+   * Allows another proposal after the last one was refused or lost. The last proposal still counts for the required set
+   * (rule 6).
    */
   onProposalEnded(): void {
     this.isProposalOpen = false;
@@ -103,7 +103,7 @@ export class InSyncSet {
   }
 
   /**
-   * Returns true if the set needs no change, which is the usual case. It allocates nothing, because thousands
+   * Returns true if the set needs no change, which is the usual case. This method allocates nothing, because thousands
    * of queues call it on every tick.
    */
   private isSettled(healthOf: (nodeId: string) => ReplicaHealth): boolean {

@@ -58,7 +58,7 @@ export class LeaderLog implements ReplicaOwner {
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   private isWatermarkDue = false;
-  /** The last time at which commits kept up: `advance` found that `lastSeen` was committed. */
+  /** The last time at which `advance` found that `lastSeen` was committed, which means that commits keep up. */
   private flowedMs: number;
   private readonly reads: LogReads;
   private readonly bodies: BodySender;
@@ -101,8 +101,9 @@ export class LeaderLog implements ReplicaOwner {
   /**
    * Handles a promotion during a sync (rule 40): the missing messages are lost and become holes.
    *
-   * It also appends an operation that clears the table of publishers. Otherwise, a lost message that is published again
-   * would look like a duplicate. The table is also cleared if holes may remain from an earlier such promotion.
+   * This method also appends an operation that clears the table of publishers. Otherwise, a lost message that is
+   * published again would look like a duplicate. The table is also cleared if holes may remain from an earlier such
+   * promotion.
    */
   private takeOverSync(): void {
     const { wanted, holes } = this.replica;
@@ -152,14 +153,17 @@ export class LeaderLog implements ReplicaOwner {
     return position <= replica.last && replica.history.epochAt(position) === epoch;
   }
 
-  /** Returns -1 for a new publish, otherwise the position of the original. Confirm when that is committed (rule 20). */
+  /**
+   * Returns -1 for a new publish, otherwise the position of the original. Confirm the duplicate when the original is
+   * committed (rule 20).
+   */
   admit(publisherId: number, sequence: number): number {
     return publisherId === 0 ? -1 : this.replica.publishers.positionOf(publisherId, sequence);
   }
 
   /**
-   * Returns false while this node may have lost the leadership without knowing it (rule 39). Check it before confirming
-   * a duplicate whose original is committed. If false, confirm at the next `onCommitted` or `advance`.
+   * False while this node may have lost the leadership without knowing it (rule 39). Check it before confirming a
+   * duplicate whose original is committed. If false, confirm at the next `onCommitted` or `advance`.
    */
   get mayConfirm(): boolean {
     if (this.isStopped) return false;
@@ -169,7 +173,10 @@ export class LeaderLog implements ReplicaOwner {
     return !isLeaseNeeded || this.output.isLeaseValid();
   }
 
-  /** Appends a message. @param entry encoded for (epoch, nextPosition), must not change. @returns its position */
+  /**
+   * Appends a message and returns its position.
+   * @param entry the message, encoded for (epoch, nextPosition). The caller must not change it afterwards.
+   */
   publish(isPersistent: boolean, publisherId: number, sequence: number, entry: Buffer): number {
     const position = this.nextPosition;
     invariant(entry.length <= OPERATION_BYTES_MAX, 'a body that is too large for an operation has parts');
@@ -215,7 +222,7 @@ export class LeaderLog implements ReplicaOwner {
     this.output.wake();
     this.replica.append(operation, false);
     if (this.isAlone) {
-      this.replica.tail.reset(operation.position + 1); // there are no followers to send it to
+      this.replica.tail.reset(operation.position + 1); // no follower needs the operation
       return;
     }
     if (!this.batch.add(operation)) return;
@@ -271,7 +278,7 @@ export class LeaderLog implements ReplicaOwner {
       this.advanceWatermark();
     }
     // The join waits until the watermark has reached `committed`. It also waits for the commit of operations that were
-    // appended without followers: they are not in the tail, so they cannot be sent.
+    // appended while there were no followers. These operations are not in the tail, so they cannot be sent.
     if (committed > replica.watermark || replica.watermark + 1 < replica.tail.first) {
       this.deferredJoins.set(nodeId, join);
       return;
@@ -342,7 +349,7 @@ export class LeaderLog implements ReplicaOwner {
   /** Applies another version of the record in the same epoch. */
   onRole(role: QueueRole): void {
     invariant(role.epoch === this.epoch, 'a leader serves one epoch');
-    this.batch.close(); // the new role may have no followers, and then builds no batches
+    this.batch.close(); // close the batch now: a role without followers builds no batches
     this.role = role;
     this.followers.onRole(role);
     this.set.onRole(role);
@@ -351,13 +358,19 @@ export class LeaderLog implements ReplicaOwner {
     this.review();
   }
 
-  /** The last proposal was refused or lost. Called after a short delay, since this may lead to another proposal. */
+  /**
+   * Called when the last proposal was refused or lost. The call comes after a short delay, because it may lead to
+   * another proposal.
+   */
   onProposalEnded(): void {
     this.set.onProposalEnded();
     this.review();
   }
 
-  /** Call this periodically. Removes replicas with overdue answers, and resumes commits when the lease is back. */
+  /**
+   * Removes replicas with overdue answers from the in-sync set, and resumes commits when the lease is valid again. Call
+   * this periodically.
+   */
   advance(nowMs: number): void {
     this.nowMs = nowMs;
     if (this.isStopped) return;

@@ -25,7 +25,7 @@ export interface LeaderOutput {
 
 export interface LeaderOptions {
   /**
-   * Maximum delay of an answer. A replica that takes longer leaves the in-sync set. Setting
+   * Maximum time that a replica may take to answer. A slower replica leaves the in-sync set. Setting
    * `cluster.replica_lag_max`.
    */
   readonly replicaLagMaxMs: number;

@@ -30,7 +30,11 @@ export class LogReads implements LogReader {
     this.replica = replica;
   }
 
-  /** Adds a request. @param bytesMax approximate, @param lane null for all lanes */
+  /**
+   * Adds a request.
+   * @param bytesMax an approximate limit
+   * @param lane null for all lanes
+   */
   add(reader: LogReader, first: number, last: number, bytesMax: number, lane: number | null): void {
     this.waiting.push({ reader, first, last, bytesMax, lane });
     this.next();

@@ -52,9 +52,9 @@ export interface Absent {
 /**
  * Returns the most complete member of the in-sync set, or null while it is not known.
  *
- * Every member has stored all that was confirmed, unless its disk has lost writes. One disk may have done that, so with
- * two reports the better one is complete. A single report proves nothing: it counts only if the set may shrink to one
- * member (`minInSync` 1) and the others are late.
+ * Every member has stored all confirmed messages, unless its disk has lost writes. At most one disk is assumed to have
+ * lost writes, so the better of two reports is complete. A single report proves nothing. It is accepted only if the set
+ * may shrink to one member (`minInSync` 1) and the other members have had enough time to report.
  *
  * @param reports of this vacancy, from nodes in their present incarnation
  */
@@ -67,7 +67,7 @@ export function mostComplete(
 ): ReplicaReport | null {
   const members = reports.filter((report) => report.epoch === epoch && inSync.includes(report.nodeId));
   if (members.length === inSync.length) return bestReport(members, epoch);
-  // A member that is still syncing lacks messages that an absent member has.
+  // Ignore members that are still syncing, because they lack messages that an absent member has.
   const whole = members.filter(({ isSyncOpen }) => !isSyncOpen);
   const isKnown = whole.length >= 2 ? areDown || areLate : areLate && minInSync <= 1;
   return isKnown ? bestReport(whole, epoch) : null;

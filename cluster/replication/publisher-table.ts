@@ -4,8 +4,8 @@
  *
  * The table is derived from the log. Changes above the watermark are kept in an undo list, so that truncating
  * the log also rolls back the table. In a diff sync, it is replaced by the leader's table. It holds at most
- * `PUBLISHERS_MAX` publishers. Beyond that, the ones that have been idle longest are forgotten. These are the
- * same on every replica, because the log determines them.
+ * `PUBLISHERS_MAX` publishers. Beyond that, the ones that have been idle longest are forgotten. Every replica forgets
+ * the same publishers, because the log determines them.
  *
  * Idempotency keys are rows of this table too. They have their own limits, so that they never displace a publisher.
  */
@@ -51,11 +51,11 @@ class Undo {
 
 export class PublisherTable implements KeyRemoval {
   private entries = new Map<number, Entry>();
-  /** Null while there are none. */
+  /** The idempotency keys. Null while there are none. */
   private keys: RecentKeys | null = null;
   /** Position of the operation that is adding a key. */
   private keyAt = 0;
-  /** Oldest first. [undoFrom, length) is in use. */
+  /** The undo list, oldest first. The entries from `undoFrom` on are in use. */
   private undo: Undo[] = [];
   private undoFrom = 0;
   /** Number of publishers that were forgotten because there were too many. A metric. */
@@ -171,7 +171,10 @@ export class PublisherTable implements KeyRemoval {
     return this.rowsAt(watermark, changed);
   }
 
-  /** Returns the whole table as it was at a position at or above the last commit, for a diff sync (rule 24). */
+  /**
+   * Returns the whole table as it was at `position`, for a diff sync (rule 24). The position must not be below the last
+   * commit.
+   */
   all(position: number): PublisherRow[] {
     const ids = new Set(this.entries.keys());
     for (const { publisherId } of this.keys?.rows() ?? []) ids.add(publisherId);

@@ -4,8 +4,8 @@
  *
  *   ... applied ... | watermark ... uncommitted ... | last
  *
- * Settles, purges and requeues are kept until the watermark passes them, and take effect then (rule 4). Pure:
- * the store is an interface.
+ * Settles, purges and requeues take effect only when the watermark passes them (rule 4). Pure: the store is an
+ * interface.
  *
  * Missing messages:
  *
@@ -73,8 +73,8 @@ export class Replica implements ReplicaLogListener {
   last: number;
   watermark: number;
   /**
-   * Position up to which operations have taken effect and cannot be undone. This is the watermark. It can be higher if
-   * there is no other replica.
+   * Position up to which operations have taken effect and cannot be undone. It equals the watermark, except that it can
+   * be higher if there is no other replica.
    */
   applied: number;
   /** Position up to which every persistent operation is synced here (rule 5). */
@@ -143,7 +143,7 @@ export class Replica implements ReplicaLogListener {
   }
 
   /**
-   * Adds the operations that were appended last to the tail, as they are sent.
+   * Adds the most recently appended operations to the tail, encoded as they are sent.
    * @param bytes must not change afterwards
    */
   addToTail(epoch: number, first: number, count: number, bytes: Buffer): void {
@@ -270,8 +270,8 @@ export class Replica implements ReplicaLogListener {
   }
 
   /**
-   * Removes messages from `wanted` that are already here. After the truncation, the same position up to
-   * `until` means the same message in both logs.
+   * Removes from `wanted` the messages that this replica already has. After the truncation, a position up to `until`
+   * has the same message in both logs.
    */
   private removePresent(wanted: PositionSet, until: number): void {
     const present = this.present(until);
@@ -320,7 +320,7 @@ export class Replica implements ReplicaLogListener {
     this.log.dropWanted(first, last);
   }
 
-  /** Ends the diff sync. Stored positions are reported again when this is on disk. */
+  /** Ends the diff sync. The store reports stored positions again once the end of the sync is on disk. */
   endSync(): void {
     invariant(this.wanted !== null, 'a sync is open');
     this.wanted = null;

@@ -13,8 +13,8 @@ const BYTES_PER_MS = 4096;
 /** Number of bytes that can be sent immediately after a pause. */
 const BURST_BYTES = 128 * 1024;
 /**
- * Time without use after which queues count as idle. If it were shorter, clients that wait for a slow disk
- * would look idle.
+ * Time without use after which queues count as idle. If this time were shorter, clients that wait for a slow disk would
+ * look idle.
  */
 const IDLE_MS = 1000;
 

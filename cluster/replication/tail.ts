@@ -1,14 +1,14 @@
 /**
- * Keeps the newest part of a queue's log in memory, as the batches that were sent or received. A follower
- * that was away for a moment is sent these again. A new leader has everything above its watermark here. If
- * the replica is the only one, nothing is kept, because there is no follower.
+ * Keeps the newest part of a queue's log in memory, as the batches that were sent or received. The leader sends these
+ * batches again to a follower that was briefly disconnected. A new leader finds all operations above its watermark in
+ * the tail. If the replica is the only one, nothing is kept, because there is no follower.
  *
  *   evicted | [ batch ][ batch ][ batch ] last
  *             ^ first
  *
- * The size is limited, except for operations above the watermark, which are never evicted. The queue limits
- * those by blocking its publishers. Batches share their memory with the frames that carry them and must not
- * be changed.
+ * The size is limited, except for operations above the watermark, which are never evicted. The queue limits these
+ * operations by blocking its publishers. Batches share their memory with the frames that carry them and must not be
+ * changed.
  */
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { type Operation, operationEnd, readOperations } from '../../proto/entry/operation.ts';
@@ -112,7 +112,9 @@ export class Tail {
     }
   }
 
-  /** Returns the batch with `position`, from there on. Null if it is the next position of the log. */
+  /**
+   * Returns the part of a batch that begins at `position`. Returns null if `position` is the next position of the log.
+   */
   at(position: number): TailBatch | null {
     if (position >= this.nextPosition) return null;
     let low = 0;

@@ -1,7 +1,7 @@
 /**
- * Estimates the clock of another node from the readings that it sends. Each
- * reading is too low by the time that the frame took, so the highest one is the
- * best. Readings expire after 5 to 10 seconds, because that clock may be set back.
+ * Estimates the clock of another node from the readings that it sends. Each reading is too low by the transit time of
+ * its frame, so the highest reading is the best. Readings expire after 5 to 10 seconds, because that clock may be set
+ * back.
  */
 const WINDOW_MS = 5000;
 
@@ -22,7 +22,10 @@ export class ClockReading {
     return this.before > Number.NEGATIVE_INFINITY;
   }
 
-  /** @param atMonotonicMs when the reading `clockMs` arrived */
+  /**
+   * Adds a reading.
+   * @param atMonotonicMs when the reading `clockMs` arrived
+   */
   add(clockMs: number, atMonotonicMs: number): void {
     this.count++;
     if (atMonotonicMs - this.sinceMs >= WINDOW_MS) {

@@ -126,7 +126,8 @@ export class ClusterTime implements PeerListener, FrameHandler {
     const known = this.peers.get(nodeId);
     const peer = known ?? { wall: new ClockReading(), time: new ClockReading(), reachedMs, isAgreed, isInUse };
     if (known === undefined) this.peers.set(nodeId, peer);
-    if (peer.isAgreed !== isAgreed) peer.time = new ClockReading(); // its time was changed: older readings are wrong
+    // If the peer has switched to the agreed time, its older readings are wrong.
+    if (peer.isAgreed !== isAgreed) peer.time = new ClockReading();
     peer.wall.add(wallMs, nowMs);
     peer.time.add(timeMs, nowMs);
     peer.reachedMs = reachedMs;
@@ -137,7 +138,10 @@ export class ClusterTime implements PeerListener, FrameHandler {
     if (this.time.isAgreed !== isAgreed && this.isUsed) this.tell(nodeId);
   }
 
-  /** Nodes of the first release do not know these frames. They use their wall clocks. */
+  /**
+   * True if the cluster uses clock frames. Nodes of the first release do not know these frames, and use their wall
+   * clocks.
+   */
   private get isUsed(): boolean {
     return hasFeature(this.metadata.view, 'cluster_time');
   }

@@ -2,9 +2,9 @@
  * The message time (`MessageTime`) of this node.
  *
  * It advances with the monotonic clock, so setting the machine's clock does not
- * change it. A note on disk holds the message time together with the wall clock
- * of the same moment. At the next start the wall clock tells how long the node
- * was down. In a cluster, `ClusterTime` makes it follow the other members.
+ * change it. A note on disk (`TimeNote`) holds the message time together with the wall clock of the same moment. At the
+ * next start the wall clock tells how long the node was down. In a cluster, `ClusterTime` makes it follow the other
+ * members.
  */
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
 import type { TimeNote, TimeNotes } from '../../storage/directory/time-notes.ts';
@@ -13,12 +13,12 @@ import type { TimeNote, TimeNotes } from '../../storage/directory/time-notes.ts'
 export const TIME_TICK_MS = 1000;
 /** A note is saved at least this often. If the clocks disagree after a restart, the time goes on from the last note. */
 const NOTE_EVERY_MS = 60_000;
-/** A larger change of the wall clock against the message time is saved at the next tick. */
+/** If the wall clock shifts against the message time by more than this, the next tick saves a note. */
 const WALL_CHANGE_MS = 100;
 
-/** A larger difference from the agreed time is corrected at once: a machine was suspended. */
+/** A difference from the agreed time above this limit is corrected at once. It means that a machine was suspended. */
 const STEP_MS = 1000;
-/** Largest correction by a call of `approach`, which is 1 % of the time between two calls. */
+/** Largest forward correction in one call of `approach`: 1 % of the time between two calls. */
 const FORWARD_MS = 0.5;
 /**
  * Largest backward correction, 0.1 %. It exceeds the drift of monotonic clocks, but limits the harm of late readings.

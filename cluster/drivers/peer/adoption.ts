@@ -37,7 +37,10 @@ export class Adoption {
     else this.ask(link, current.token);
   }
 
-  /** @throws RangeError for a step that the other end may not take now */
+  /**
+   * Handles a message of the adoption.
+   * @throws RangeError for a step that the other end may not take now
+   */
   onStep(link: PeerLink, message: LinkMessage): void {
     const isOurs = this.isOurs(link);
     if (link.isUp) throw new RangeError(`the step ${message.step} on a link that is up`);

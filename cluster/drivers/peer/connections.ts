@@ -1,7 +1,7 @@
 /**
- * Opens connections between nodes: it has the listener, one dialer for each address, the handshakes, and the
- * log of refused links. The results are candidates that both ends have accepted. `Adoption` decides which of
- * them becomes the link.
+ * Opens connections between nodes. This class owns the listener, one dialer for each address, the handshakes, and the
+ * log of refused links. The results are candidates that both ends have accepted. `Adoption` decides which of them
+ * becomes the link.
  *
  * gRPC and protobuf are loaded only when there is an address to dial or a port to listen on.
  */
@@ -135,7 +135,7 @@ export class PeerConnections {
       this.dialers.delete(text);
     }
     if (this.state !== 'started' || addresses.length === 0) return;
-    // An error means that a file of the installation can't be read. It must not end the start.
+    // An error means that a file of the installation can't be read. That must not abort the node's start.
     this.open().then(
       () => this.startDialers(),
       (error: unknown) => this.options.log('warn', `what links nodes can't be loaded: ${String(error)}`),
@@ -213,7 +213,8 @@ export class PeerConnections {
       onFault: (error) => log('warn', `the port for nodes takes no more connections: ${error.message}`),
     });
     this.server = server;
-    if (this.tls !== null && this.tls !== tls) server.renewTls(this.tls); // renewed while the port was being opened
+    // The certificate may have been renewed while the port was being opened.
+    if (this.tls !== null && this.tls !== tls) server.renewTls(this.tls);
     if (this.state !== 'started') await server.stop();
   }
 
@@ -227,7 +228,7 @@ export class PeerConnections {
       },
       onRefused: (refusal, card, isByUs) => {
         this.pairing?.drop(stream);
-        // a port scan, or one stream of a link whose other stream reports the reason
+        // Log nothing: this is a port scan, or the link's other stream reports the reason.
         if (refusal.reason === 'closed') return;
         const name = card?.name ?? from;
         this.tellRefused(`from ${name}`, name === from ? from : `${name} (${from})`, { ...refusal, isByUs });
@@ -298,7 +299,7 @@ export class PeerConnections {
     this.refusals.tell('warn', place, `${what}: ${refusal.text}`);
   }
 
-  /** Returns whether the refusal ends this node, which then logs the reason itself. */
+  /** Returns whether the refusal stops this node. The code that stops the node then logs the reason. */
   private isTold({ reason, text }: Refusal): boolean {
     if (reason === 'not-a-member') return this.options.onDiskRefused?.(text) === true;
     return reason === 'superseded' && this.options.onSuperseded?.(text) === true;

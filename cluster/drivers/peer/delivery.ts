@@ -9,7 +9,7 @@
  *   arrived. The sender counts its checks without progress while messages are
  *   outstanding; on an idle connection it sends a probe now and then.
  *
- * Counts checks instead of time: a pause of this process is no sign of loss.
+ * This class counts checks instead of measuring time, so that a pause of this process is not mistaken for loss.
  */
 import { PeerChannel } from '../../peer-network.ts';
 
@@ -17,20 +17,24 @@ import { PeerChannel } from '../../peer-network.ts';
 const PROBE_CHECKS = 5;
 
 export class Delivery {
-  /** Both nodes have received both probes. */
+  /** True when both nodes have received both probes. */
   isProved = false;
   private readonly heard: [control: boolean, bulk: boolean] = [false, false];
   private isConfirmed = false;
-  /** Bulk messages: received from the other node, and how many of them were reported. */
+  /**
+   * Number of bulk messages received from the other node. The next field is the number that was last reported to it.
+   */
   private receivedMessages = 0;
   private reportedMessages = 0;
-  /** Bulk messages that the other node has reported. */
+  /** Number of bulk messages that the other node has reported as received. */
   private deliveredMessages = 0;
   private idleChecks = 0;
   /** Checks since the last progress while messages were outstanding. */
   stalledChecks = 0;
 
-  /** @returns whether both probes have arrived now, so that the other node must be told */
+  /**
+   * Records a received probe. Returns true if both probes have now arrived; the caller must then tell the other node.
+   */
   onProbe(channel: PeerChannel): boolean {
     const wasComplete = this.heard[0] && this.heard[1];
     this.heard[channel] = true;
@@ -42,7 +46,7 @@ export class Delivery {
     this.isConfirmed = true;
   }
 
-  /** @returns whether the link has just become proved */
+  /** Returns whether the link has just become proved. */
   prove(): boolean {
     if (this.isProved || !this.isConfirmed || !this.heard[PeerChannel.control] || !this.heard[PeerChannel.bulk]) {
       return false;
@@ -55,7 +59,10 @@ export class Delivery {
     this.receivedMessages++;
   }
 
-  /** @throws RangeError if the number is lower than before */
+  /**
+   * Records how many bulk messages the other node has received.
+   * @throws RangeError if the number is lower than before
+   */
   onReceived(messages: number): void {
     if (messages < this.deliveredMessages) {
       throw new RangeError(`${messages} messages received after ${this.deliveredMessages}`);
@@ -72,7 +79,7 @@ export class Delivery {
   }
 
   /**
-   * Call it once per check of the link.
+   * Updates the counts of checks. Call it once per check of the link.
    *
    * @param sentMessages number of messages sent on the bulk connection
    * @param isHeard whether the control connection works

@@ -14,10 +14,10 @@
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 
-/** Part of all descriptors that is reserved. */
+/** The share of all descriptors that is reserved. */
 const SPARE_SHARE = 1 / 16;
 const SPARE_SHARE_MAX = 1 / 4;
-/** LevelDB opens a few at a time, in four threads. */
+/** Minimum number of reserved descriptors. LevelDB opens a few files at a time in each of four threads. */
 const SPARE_MIN = 32;
 const SPARE_MAX = 256;
 
@@ -35,7 +35,10 @@ export function descriptorLimits(total: number): DescriptorLimits {
   return { total, clients: total - spare, links: total - Math.floor(spare / 2) };
 }
 
-/** @param text of /proc/self/limits; Node has raised the soft limit to the hard one when it started */
+/**
+ * Returns the limit on open files.
+ * @param text the contents of /proc/self/limits. Node.js raises the soft limit to the hard limit at its start.
+ */
 export function parseDescriptorsMax(text: string): number {
   const [, limit] = /^Max open files\s+(\d+)/m.exec(text) ?? [];
   return limit === undefined ? Infinity : Number(limit);
@@ -53,7 +56,7 @@ function limitsText(): string {
   try {
     return readFileSync('/proc/self/limits', 'latin1');
   } catch {
-    return ''; // expected: another system than Linux
+    return ''; // expected on systems other than Linux
   }
 }
 

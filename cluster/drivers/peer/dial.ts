@@ -19,7 +19,7 @@ import { PeerStream } from './stream.ts';
 import { dialerCredentials, type PeerTls } from './tls.ts';
 
 export interface DialListener {
-  /** @param control paused, like `bulk` */
+  /** Called when both handshakes have succeeded. Both streams are paused. */
   onBothPassed(control: PassedHandshake, bulk: PassedHandshake): void;
   /** Called when the first stream has identified the other node. Returns whether to open the second stream. */
   isWanted(card: PeerCard): boolean;

@@ -10,7 +10,7 @@ import type { PeerDial } from './dial.ts';
 
 const FIRST_RETRY_MS = 100;
 const RETRY_MS_MAX = 2000;
-/** After a refusal, an operator probably has to act first. */
+/** Delay after a refused link. It is long, because an operator probably has to act first. */
 const REFUSED_RETRY_MS = 5000;
 /** Delay after failed probes. It is short, because the attempt has already waited for their time-out. */
 const LOSSY_RETRY_MS = 300;
@@ -19,7 +19,7 @@ const POLITE_MS = 150;
 
 export interface DialerHost {
   readonly ownNodeId: string;
-  /** 0 <= x < 1. */
+  /** Returns a random number x with 0 <= x < 1. */
   random(): number;
   isLinked(nodeId: string): boolean;
   dial(dialer: PeerDialer): PeerDial;
@@ -55,7 +55,10 @@ export class PeerDialer {
     this.dial = null;
   }
 
-  /** @param isRefusal true if a node refused the link, false if no node answered */
+  /**
+   * Schedules the next attempt after a failed one.
+   * @param isRefusal true if a node refused the link, false if no node answered
+   */
   onFailed(isRefusal: boolean): void {
     this.dial = null;
     const waitMs = Math.min(RETRY_MS_MAX, FIRST_RETRY_MS * 2 ** Math.min(this.failures, 10));
@@ -63,7 +66,7 @@ export class PeerDialer {
     this.tryAfter((isRefusal ? REFUSED_RETRY_MS : waitMs) * (0.5 + this.host.random()));
   }
 
-  /** The node answers, but the new connections lose data. */
+  /** Called when the node answers, but the new connections lose data. */
   onLossy(): void {
     this.dial = null;
     this.tryAfter(LOSSY_RETRY_MS * (0.5 + this.host.random()));

@@ -12,8 +12,7 @@ import { STREAM_MESSAGE_BYTES_MAX } from './outbox.ts';
 export const WINDOW_BYTES = 1024 * 1024;
 
 export const commonOptions = {
-  // Larger frames are sent in parts. So a connection without a proof can't make this node buffer more than
-  // this.
+  // Larger frames are sent in parts. So an unauthenticated connection can't make this node buffer more than this.
   'grpc.max_receive_message_length': STREAM_MESSAGE_BYTES_MAX,
   'grpc.max_send_message_length': -1,
   // gRPC's keepalive only cleans up connections of links that have ended. `LinkHealth` detects silence earlier. These

@@ -5,8 +5,8 @@
  *   net.Server -> stranger (count, time; streams, bytes) -> admit
  *
  * The sockets are accepted here and injected into grpc-js, which limits neither the number of connections nor how long
- * they may be silent. If there are too many strangers, the host with the most of them loses its oldest connection. An
- * honest connection proves itself quickly, and other hosts can't take its place.
+ * they may be silent. If there are too many strangers, the host with the most of them loses its oldest connection. A
+ * legitimate connection authenticates quickly, and a flood from another host can't displace it.
  *
  * Source: shared limits of the listeners for clients (node/protocols/handshakes.ts).
  */
@@ -14,7 +14,7 @@ import type { ServerHttp2Stream } from 'node:http2';
 import { createServer, type Server as NetServer, type Socket } from 'node:net';
 import { descriptorOf, ownDescriptorLimits } from './descriptors.ts';
 
-/** Each piece of a message counts as at least this much, even if it has only one byte. */
+/** Each chunk of received data counts as at least this many bytes, even if it has only one byte. */
 const PIECE_BYTES = 100;
 
 export interface StrangerBounds {
@@ -65,7 +65,8 @@ export class Stranger {
   countBytes(stream: ServerHttp2Stream): void {
     stream.on('data', (bytes: Buffer) => {
       this.bytes += Math.max(bytes.length, PIECE_BYTES);
-      // End it immediately: grpc-js sees these bytes after this listener, and ignores a destroyed stream.
+      // End the connection immediately. grpc-js gets these bytes after this listener does, and ignores a destroyed
+      // stream.
       if (this.bytes > this.bounds.bytesMax && !this.isAdmitted) stream.session?.destroy();
     });
   }
@@ -94,7 +95,10 @@ export class GuardedListener {
     listener.on('error', (error) => options.onFault(error));
   }
 
-  /** @throws Error with the port number if the port is in use or not permitted */
+  /**
+   * Starts to listen.
+   * @throws Error with the port number if the port is in use or not permitted
+   */
   static async listen(options: GuardedListenerOptions): Promise<GuardedListener> {
     const listener = createServer({ noDelay: true });
     const { host, port } = options;
@@ -138,7 +142,10 @@ export class GuardedListener {
     else socket.destroy();
   }
 
-  /** Gives up a connection, for `adopt` of another listener. The limits and `stop` of this one do not apply to it. */
+  /**
+   * Hands a connection over, so that another listener can `adopt` it. The limits and `stop` of this listener then no
+   * longer apply to the connection.
+   */
   release(socket: Socket): Socket {
     this.settle(socket);
     this.sockets.delete(socket);
@@ -149,13 +156,13 @@ export class GuardedListener {
     return this.socketByAddress.get(address) ?? null;
   }
 
-  /** Returns null if that end has proved who it is, or has disconnected. */
+  /** Returns the stranger at this address, or null if the other end has proved who it is or has disconnected. */
   strangerAt(address: string): Stranger | null {
     const socket = this.socketByAddress.get(address);
     return socket === undefined ? null : (this.strangers.get(socket)?.stranger ?? null);
   }
 
-  /** Call it when the other end has proved who it is. */
+  /** Lifts the limits for strangers from a connection. Call it when the other end has proved who it is. */
   admit(address: string): void {
     const socket = this.socketByAddress.get(address);
     if (socket !== undefined) this.settle(socket);
@@ -166,9 +173,9 @@ export class GuardedListener {
     this.listener.close();
   }
 
-  /** Also ends all connections. Resolves when the port is free. */
+  /** Closes the listener and ends all connections. Resolves when the port is free. */
   async stop(): Promise<void> {
-    this.listener.close(); // its callback would also wait for released connections
+    this.listener.close(); // do not wait for its callback, which also waits for released connections
     await Promise.all(
       [...this.sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve).destroy())),
     );

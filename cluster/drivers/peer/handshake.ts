@@ -8,9 +8,9 @@
  *   listener -> dialer   welcome    v
  *
  * Each proof (peer-auth.ts) covers a label, both nonces, and every byte of hello and challenge. So nobody can change
- * what the nodes say about themselves, return a proof to its sender, or replay it. Each end refuses with a farewell
- * that has the reason. A refusal that would stop the other node counts only with a proof. The listener therefore adds
- * its proof to the farewell, once it has verified the dialer's.
+ * what the nodes say about themselves, return a proof to its sender, or replay it. To refuse a link, either end sends a
+ * `farewell` message with the reason. A refusal that would stop the other node is valid only with a proof. The listener
+ * therefore adds its proof to the farewell, once it has verified the dialer's proof.
  *
  * This class has no timers. The owner of the stream ends it if the handshake takes too long.
  *
@@ -105,7 +105,10 @@ abstract class LinkHandshake implements StreamSink {
     this.over({ reason: 'closed', text: reason === '' ? 'closed by the other end' : reason }, false);
   }
 
-  /** @param proof this node's proof; sent only if the other end has proved itself */
+  /**
+   * Sends a farewell with the reason, and ends the stream.
+   * @param proof this node's proof; sent only if the other end has proved itself
+   */
   refuse(refusal: Refusal, proof?: Buffer): void {
     if (this.isOver) return;
     this.stream.finish(this.context.codec.encode(farewellOf(refusal, proof)));
@@ -243,7 +246,10 @@ export class DialerHandshake extends LinkHandshake {
   }
 }
 
-/** Passes the complete messages instead of the node names, so that the proofs cover every byte. */
+/**
+ * Returns the input of the proofs. It has the complete messages in place of the node names, so that the proofs cover
+ * every byte.
+ */
 function challengeOf(clientNonce: Buffer, hello: Buffer, serverNonce: Buffer, challenge: Buffer): Challenge {
   return {
     clientNonce,

@@ -1,6 +1,6 @@
 /**
- * Splits the messages of one stream into frames. `outbox.ts` does the opposite. Any input that does not fit
- * is a RangeError. At most one incomplete frame is buffered.
+ * Splits the messages of one stream into frames. `outbox.ts` does the opposite. Malformed input throws a RangeError. At
+ * most one incomplete frame is buffered.
  */
 import { FRAME_HEADER_BYTES, FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { LINK_FRAME_BYTES_MAX, type PeerChannel } from '../../peer-network.ts';
@@ -16,7 +16,10 @@ import {
 export interface FrameSink {
   /** False when the rest of the message must be ignored. */
   readonly isOpen: boolean;
-  /** @param frame at least two bytes, valid until the method returns */
+  /**
+   * Called for each complete frame.
+   * @param frame at least two bytes, valid until the method returns
+   */
   onFrame(frame: Buffer, channel: PeerChannel): void;
 }
 
@@ -34,7 +37,10 @@ export class PeerInbox {
     this.channel = channel;
   }
 
-  /** @throws RangeError for a message that no outbox creates */
+  /**
+   * Handles one message of the stream.
+   * @throws RangeError for a message that no outbox creates
+   */
   push(message: Buffer): void {
     if (message.length < FRAME_HEADER_BYTES) throw new RangeError(`a message of ${message.length} bytes`);
     const kind = message[0]!;

@@ -104,7 +104,10 @@ export class LinkCodec {
     return bytes;
   }
 
-  /** @throws RangeError if it is not a valid link message */
+  /**
+   * Decodes a link message.
+   * @throws RangeError if it is not a valid link message
+   */
   decode(bytes: Uint8Array): LinkMessage {
     if (bytes.length > LINK_MESSAGE_BYTES_MAX) {
       throw new RangeError(`a link message of ${bytes.length} bytes, at most ${LINK_MESSAGE_BYTES_MAX} are taken`);
@@ -227,7 +230,7 @@ function cardOf(message: Fields): PeerCard {
   };
 }
 
-/** The size of the message limits their number. */
+/** Reads the starts of a disk. Their number needs no check, because the size of the message limits it. */
 function startsField(fields: Fields): readonly DiskStart[] {
   const starts = fields['starts'];
   if (!Array.isArray(starts)) return [];

@@ -1,11 +1,12 @@
 /**
  * Sends signs of life on all links, and ends links that are silent for too long.
  *
- * Silence is judged only after the received data was read: after a pause of this process, a late timer fires
- * before the reads. gRPC's keepalive does not do this, so it is not used for links.
+ * Silence is judged only after the received data was read, because after a pause of this process a late timer fires
+ * before the reads. gRPC's keepalive does not read first, so it is not used for links.
  *
- * A node that was silent and came back is busy. Ending its link gives it more work, because all queues between both
- * nodes must synchronise again, which may make it silent again. So its next link gets a longer time-out.
+ * A node that was silent and came back is probably overloaded. Ending its link adds to its load, because all queues
+ * between the two nodes must synchronise again. That may make the node silent again, so its next link gets a longer
+ * time-out.
  *
  * This class also ends links whose bulk connection delivers nothing although the control connection works
  * (`delivery.ts`).
@@ -61,7 +62,7 @@ export class LinkHealth {
     for (const link of this.linkByNode.values()) {
       link.keepAlive(CHECKS_PER_INTERVAL);
       link.checkDelivery(nowMs - link.lastHeardMs < HEARD_FACTOR * this.timings.lifeMs);
-      // data that has arrived is read first
+      // Judge later, so that data that has already arrived is read first.
       if (this.isSilent(link) || this.isStalled(link)) setImmediate(() => this.judge(link));
     }
   }
@@ -86,20 +87,23 @@ export class LinkHealth {
     return link.stalledChecks * checkMs >= this.stalledMsOf(link.card.nodeId);
   }
 
-  /** Call it when a link with `nodeId` has ended in silence, whichever end has noticed it. */
+  /** Records that a link with `nodeId` has ended because of silence, whichever end noticed it. */
   onSilence(nodeId: string): void {
     this.note(this.silentAtMs, nodeId);
   }
 
   /**
-   * Call it when the bulk connection with `nodeId` delivered nothing. It may only be slow, so the next one
+   * Call it when the bulk connection with `nodeId` delivered nothing. The connection may only be slow, so the next one
    * gets more time.
    */
   onStalled(nodeId: string): void {
     this.note(this.stalledAtMs, nodeId);
   }
 
-  /** Call it when the probes show that the bulk connection was not slow: no full packet reaches the node. */
+  /**
+   * Takes back the extra time of `onStalled`. Call it when the probes show that the bulk connection was not slow, but
+   * that no full packet reaches the node.
+   */
   onLossy(nodeId: string): void {
     this.stalledAtMs.delete(nodeId);
   }

@@ -40,7 +40,7 @@ export class Pairing {
     else this.onPair(passed, other.passed);
   }
 
-  /** Call it when any stream has ended. It may have been waiting here. */
+  /** Forgets a stream if it is waiting for its partner. Call it when any stream has ended. */
   drop(stream: PassedHandshake['stream']): void {
     for (const [key, { passed }] of this.waiting) if (passed.stream === stream) this.remove(key);
   }

@@ -3,7 +3,10 @@
  */
 import { readFile } from 'node:fs/promises';
 
-/** @throws Error with one line that names the file */
+/**
+ * Returns the contents of a PEM file.
+ * @throws Error with one line that names the file
+ */
 export async function readPem(file: string): Promise<Buffer> {
   try {
     const bytes = await readFile(file);

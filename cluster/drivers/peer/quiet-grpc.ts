@@ -5,7 +5,7 @@
  */
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 
-/** Call it before a client or a server is created. */
+/** Turns off the log of grpc-js. Call it before a client or a server is created. */
 export function keepGrpcQuiet(): void {
   const asked = process.env['GRPC_NODE_VERBOSITY'] ?? process.env['GRPC_VERBOSITY'];
   if (asked === undefined) setLogVerbosity(logVerbosity.NONE);

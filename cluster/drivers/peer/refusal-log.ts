@@ -1,6 +1,6 @@
 /**
- * Logs why there is no link: once, not at every retry, and again if the reason changes or after there was a
- * link. The number of remembered places is limited.
+ * Logs why there is no link with a node or address. A reason is logged once, not at every retry. It is logged again if
+ * it changes, or after there was a link. The number of remembered nodes and addresses is limited.
  */
 const PLACES_MAX = 256;
 
@@ -27,7 +27,7 @@ export class RefusalLog {
     this.log(level, text);
   }
 
-  /** Call it when there is a link. */
+  /** Forgets the last logged reason for a node or address. Call it when there is a link. */
   forget(place: string): void {
     this.lastByPlace.delete(place);
   }

@@ -18,7 +18,7 @@ export type RefusalReason =
    * The cluster knows this node name with another disk. A node that is the only member of its own cluster then stops.
    */
   | 'superseded'
-  /** One of the above, from a node that has not proved that it knows the cookie. */
+  /** One of the reasons above, sent by a node that has not proved that it knows the cookie. */
   | 'unproved'
   | 'malformed'
   | 'timeout'
@@ -49,7 +49,7 @@ export function isQuiet(refusal: Refusal): boolean {
   return quiet.has(refusal.reason);
 }
 
-/** Returns whether the reason may end a node. It then needs a proof. */
+/** Returns whether the reason may stop a node. Such a refusal is valid only with a proof. */
 export function isFinal(reason: string): boolean {
   return reason === 'not-a-member' || reason === 'superseded';
 }

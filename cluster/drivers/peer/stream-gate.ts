@@ -1,5 +1,5 @@
 /**
- * Decides about each stream of a grpc-js server before grpc-js receives it.
+ * Accepts or refuses each stream of a grpc-js server before grpc-js receives it.
  *
  *   HTTP/2 session -> stream -> gate -> serve: grpc-js
  *

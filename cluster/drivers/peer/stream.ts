@@ -8,7 +8,7 @@
 import type { ClientDuplexStream, ServerDuplexStream } from '@grpc/grpc-js';
 
 export interface StreamSink {
-  /** The bytes belong to the sink. */
+  /** Called for each message. The bytes belong to the sink. */
   onMessage(bytes: Buffer): void;
   /**
    * Called once. Nothing follows. Not called after `destroy`.
@@ -59,7 +59,7 @@ export class PeerStream {
     if (this.closedReason !== null) sink.onClosed(this.closedReason);
   }
 
-  /** Buffers further messages. Soon the other end can't send more. */
+  /** Buffers further messages. Flow control then soon stops the other end from sending. */
   pause(): void {
     this.call.pause();
   }
@@ -68,7 +68,10 @@ export class PeerStream {
     this.call.resume();
   }
 
-  /** @param onTaken called when the other end's flow control has accepted the message, or never will */
+  /**
+   * Sends a message.
+   * @param onTaken called when the other end's flow control has accepted the message, or never will
+   */
   write(bytes: Buffer, onTaken?: () => void): void {
     if (this.isOver || this.isFinishing) onTaken?.();
     else this.call.write(bytes, onTaken);

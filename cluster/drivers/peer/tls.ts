@@ -28,7 +28,10 @@ export interface PeerTls extends ListenerTls {
   readonly ca: Buffer;
 }
 
-/** @throws Error with one line that names the file */
+/**
+ * Reads the three PEM files.
+ * @throws Error with one line that names the file
+ */
 export async function readPeerTls(files: PeerTlsFiles): Promise<PeerTls> {
   const [ca, cert, key] = await Promise.all([files.caFile, files.certFile, files.keyFile].map(readPem));
   return { ca: ca!, cert: cert!, key: key! };
@@ -43,7 +46,7 @@ export class ListenerCredentials extends ServerCredentials {
   }
 
   renew(tls: ListenerTls): void {
-    // The credentials of grpc-js, which the dialer uses, read the same variable.
+    // grpc-js reads the same variable for the credentials that the dialer uses.
     this.updateSecureContextOptions({ ...tls, ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
   }
 

@@ -1,8 +1,8 @@
 /**
- * Tells connections of warrenctl from those of other nodes, so that both can use the cluster port. warrenctl begins
- * with an HTTP CONNECT request, whose target is ignored. A node begins with the preface of HTTP/2.
+ * Distinguishes connections of warrenctl from those of other nodes, so that both can use the cluster port. warrenctl
+ * begins with an HTTP CONNECT request, whose target is ignored. A node begins with the preface of HTTP/2.
  *
- * The listener limits the number and the duration of connections that have not sent enough.
+ * The listener limits the number and the duration of connections that have not yet sent enough bytes to be classified.
  *
  * Source: RFC 9110, 9.3.6 (CONNECT); RFC 9113, 3.4 (preface).
  */

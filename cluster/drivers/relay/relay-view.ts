@@ -1,6 +1,6 @@
 /**
- * Which nodes are linked with which, as reported by the nodes that this one has a
- * direct link with. Finds a relay for a node without a direct link.
+ * Records which nodes are linked with each other, as reported by the nodes that have a direct link with this one. Finds
+ * a relay for a node without a direct link.
  *
  * A node takes part once it has sent its first list of links. Pure: no time, no
  * network.
@@ -19,13 +19,13 @@ export class RelayView {
     this.peersOf.delete(peer.nodeId);
   }
 
-  /** @returns whether this node had reported the link to others */
+  /** Forgets a direct link. Returns whether this node had reported the link to other nodes. */
   onLinkDown(nodeId: string): boolean {
     this.direct.delete(nodeId);
     return this.peersOf.delete(nodeId);
   }
 
-  /** @returns whether it is the first list of this link */
+  /** Stores the list of links that a node has sent. Returns whether it is the first list on this link. */
   onPeers(nodeId: string, { peers }: RelayPeersFrame): boolean {
     const isFirst = !this.peersOf.has(nodeId);
     this.peersOf.set(nodeId, new Map(peers.map((peer) => [peer.nodeId, peer])));
@@ -37,7 +37,7 @@ export class RelayView {
     return [...this.peersOf.keys()];
   }
 
-  /** The nodes that `nodeId` can reach through this one. */
+  /** Returns the nodes that `nodeId` can reach through this one. */
   listFor(nodeId: string): readonly PeerIdentity[] {
     return this.speakers.flatMap((other) => {
       const identity = this.direct.get(other);
@@ -45,12 +45,12 @@ export class RelayView {
     });
   }
 
-  /** Identity of `nodeId` as reported by `via`; null if they have no link. */
+  /** Returns the identity of `nodeId` as reported by `via`, or null if the two have no link. */
   find(via: string, nodeId: string): PeerIdentity | null {
     return this.peersOf.get(via)?.get(nodeId) ?? null;
   }
 
-  /** Id of a node that can relay to `nodeId`, or null. */
+  /** Returns the id of a node that can relay to `nodeId`, or null. */
   wayTo(nodeId: string): string | null {
     for (const [via, peers] of this.peersOf) if (peers.has(nodeId)) return via;
     return null;
@@ -60,7 +60,7 @@ export class RelayView {
     return this.peersOf.has(nodeId);
   }
 
-  /** Name of a node with a direct link. */
+  /** Returns the name of a node with a direct link. */
   nameOf(nodeId: string): string {
     return this.direct.get(nodeId)?.name ?? nodeId;
   }

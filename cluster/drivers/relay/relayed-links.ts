@@ -51,7 +51,7 @@ const RECONNECT_MS = 200;
 const FIRST_CONNECT_MS = 1000;
 /** The receiver acknowledges bulk data each time it has received this much. Less than `PEER_QUEUE_REST_BYTES`. */
 const TAKEN_STEP_BYTES = 128 * 1024;
-/** Bulk data that may be unacknowledged. Senders throttle far below this; beyond it the relayed link ends. */
+/** Maximum size of unacknowledged bulk data. A relayed link ends if it exceeds this. Senders throttle much earlier. */
 const RELAYED_BYTES_MAX = 64 * 1024 * 1024;
 const NOTHING = Buffer.alloc(0);
 /** The number of relayed links that a node can open in one incarnation without reusing an id. */
@@ -65,7 +65,10 @@ interface Line {
   readonly via: string | null;
   /** Number of the direct link, or the id that both ends use for a relayed link. */
   readonly link: number;
-  /** Bulk data of a relayed link: sent, acknowledged by the other node, received, acknowledged to it. */
+  /**
+   * Bytes of bulk data on a relayed link. The four fields count the bytes that were sent, acknowledged by the other
+   * node, received, and acknowledged by this node.
+   */
   sentBytes: number;
   takenBytes: number;
   receivedBytes: number;
@@ -84,11 +87,11 @@ interface Attempt {
 }
 
 export interface RelayEvents {
-  /** There is no direct link with `name`; `via` relays. */
+  /** Called when there is no direct link with `name`, and `via` relays its frames. */
   onRelayed(name: string, via: string): void;
-  /** Frames for `name` are no longer relayed. */
+  /** Called when frames for `name` are no longer relayed. */
   onRelayEnded(name: string): void;
-  /** A relayed link ended because of an error. */
+  /** Called when a relayed link has ended because of an error. */
   onFault(text: string): void;
 }
 
@@ -231,7 +234,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   }
 
   /**
-   * Ends relayed links and attempts through `via` if it can't reach their destination any more.
+   * Ends relayed links and attempts through `via` if `via` can't reach their destination any more.
    * @param gone node whose process has ended, according to `via`
    */
   private checkWaysThrough(via: string, gone: string): void {
@@ -314,7 +317,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   private onOpen(via: string, nodeId: string, link: number): void {
     const line = this.lines.get(nodeId);
     this.offered.set(nodeId, { via, link });
-    if (line?.via === null) return; // answered when the direct link ends
+    if (line?.via === null) return; // the `open` is answered when the direct link ends
     if (line !== undefined) this.end(line, false);
     this.accept(nodeId, { via, link });
   }
@@ -425,7 +428,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     this.lines.set(peer.nodeId, line);
     if (via !== null) this.options.events.onRelayed(peer.name, this.view.nameOf(via));
     for (const listener of this.listeners) {
-      if (this.lines.get(peer.nodeId) !== line) break; // a listener has ended it
+      if (this.lines.get(peer.nodeId) !== line) break; // a listener has ended the link
       line.listenersTold++;
       listener.onLinkUp(peer, line.number);
     }
