@@ -1,12 +1,12 @@
 /**
- * Lowers the priority of LevelDB's background thread, which writes full buffers as tables and merges them. If
- * there are as many busy threads as processors, this thread otherwise blocks the event loop until the next
- * timer tick of the system (several milliseconds), which also delays deliveries that need no disk.
+ * Lowers the priority of LevelDB's background thread, which writes full buffers as tables and merges them. Otherwise,
+ * when all processors are busy, this thread can block the event loop until the system's next timer tick (several
+ * milliseconds). That also delays deliveries that need no disk.
  *
- * The process has one such thread. It starts with its first work, and LevelDB does not provide its id. So an
- * empty compaction starts it, and it is then the only new thread. If there are several new threads, if it was
- * running before (two nodes in one process), or if the system does not list threads (only Linux does),
- * nothing is changed.
+ * The process has one such thread. LevelDB starts it on first use and does not provide its id. So this file starts the
+ * thread with an empty compaction, and then looks for the only new thread. Nothing is changed if there are several new
+ * threads, if the thread was running before (two nodes in one process), or if the system does not list threads (only
+ * Linux does).
  */
 import { readdir } from 'node:fs/promises';
 import type { KeyValueDatabase } from './key-value.ts';
@@ -21,15 +21,15 @@ const NICE_MORE = 5;
 const ANY_KEY = Buffer.alloc(1);
 
 /**
- * Call it before any other LevelDB of this process has work to do.
+ * Lowers the thread's priority. Call it before any other LevelDB of this process has work to do.
  *
- * @param database small or empty, because its memory is written to disk
+ * @param database must be small or empty, because the compaction writes its buffer to disk
  * @returns the thread's id, or null if nothing was changed
  */
 export async function lowerBackgroundThread(database: Pick<KeyValueDatabase, 'compact'>): Promise<number | null> {
   const before = await threadsOfProcess();
   if (before.length === 0) return null;
-  // a fault is reported by its next write
+  // An error is ignored here, because the database's next write reports it.
   await new Promise<void>((resolve) => database.compact(ANY_KEY, ANY_KEY, () => resolve()));
   const started = (await threadsOfProcess()).filter((id) => !before.includes(id));
   const [thread] = started;
@@ -38,6 +38,6 @@ export async function lowerBackgroundThread(database: Pick<KeyValueDatabase, 'co
 }
 
 async function threadsOfProcess(): Promise<number[]> {
-  const names = await readdir('/proc/self/task').catch(() => []); // expected on other systems than Linux
+  const names = await readdir('/proc/self/task').catch(() => []); // fails on systems other than Linux
   return names.map(Number);
 }

@@ -11,11 +11,11 @@
 export interface Patience {
   /** Calls `run` once, after `PAUSE_MS`. */
   pause(run: () => void): void;
-  /** Monotonic, with fractions. */
+  /** Returns the monotonic time, with fractions of a millisecond. */
   nowMs(): number;
 }
 
-/** The shortest time of a timer. */
+/** Length of a delay. This is the shortest time that a timer supports. */
 export const PAUSE_MS = 1;
 
 /** If `hurry` follows a commit within this time, the client is assumed to wait for each commit before it continues. */
@@ -57,8 +57,8 @@ export class CommitGathering {
   }
 
   /**
-   * Call it when there is something to write.
-   * @returns whether the commit is delayed
+   * Starts a delay if one is useful, and returns whether the commit is delayed. Call it when there is something to
+   * write.
    */
   begin(): boolean {
     if (this.patience === null || this.isAwaited || this.eagerCommits > 0) return false;

@@ -28,7 +28,7 @@ import { writeNow } from './write-now.ts';
  * all of them.
  */
 const TRACES_MAX = 8192;
-/** The number of traces that each commit deletes. A commit adds only one, so any number above 1 is enough. */
+/** Maximum number of traces that one commit deletes. A commit adds only one trace, so any number above 1 is enough. */
 const FORGOTTEN_PER_COMMIT_MAX = 64;
 
 export interface CommitHistoryOptions extends DamagePolicy {
@@ -41,7 +41,7 @@ export class CommitHistory {
   oldestKept: number;
   /** All commits up to this number are certainly on disk. */
   syncedThrough: number;
-  /** The newest commit was synced. */
+  /** True if the newest commit was synced. */
   isAfterSync = false;
   /** Unsynced commits that no later sync is known to include, the oldest first. */
   private readonly unsure: number[] = [];
@@ -99,7 +99,7 @@ export class CommitHistory {
     if (isSync) this.syncedThrough = (this.unsure[0] ?? this.next) - 1;
   }
 
-  /** Returns true if LevelDB must have written the commit to a table, or if its trace is too old to be checked. */
+  /** Returns true if the commit is certainly in a LevelDB table, or if its trace is too old to be checked. */
   private isSureOf(number: number): boolean {
     if (number < this.oldestKept) return true;
     if (number === this.next - 1) return false;
@@ -108,8 +108,8 @@ export class CommitHistory {
 }
 
 /**
- * Reads and checks the traces in `kv`. If unsynced commits are missing, which a power failure may cause, the
- * history starts after them.
+ * Reads and checks the traces in `kv`. A power failure may have lost unsynced commits. The history then starts after
+ * the missing commits.
  *
  * @throws DamageError that names missing synced commits, unless the loss is accepted
  */

@@ -43,7 +43,10 @@ export function commitNumber(key: Buffer): number {
   return key.readUIntBE(1, 6);
 }
 
-/** @param value its checksum must have been checked */
+/**
+ * Decodes a trace.
+ * @param value a value whose checksum was verified
+ */
 export function readCommit(key: Buffer, value: Buffer): CommitRecord {
   const synced = value.readUIntLE(VALUE_HEADER_BYTES, 6);
   return {

@@ -1,6 +1,6 @@
 /**
- * The policy for damage that a start finds. Normally, the start ends with a sentence that names the damage.
- * If the operator has accepted the loss, the same sentence is reported and the start continues.
+ * The policy for damage that a start finds. Normally, the start fails with a message that names the damage. If the
+ * operator has accepted the loss, the same message is reported and the start continues.
  */
 import { DamageError, type Remedy } from './key-value.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Implements KeyValueDatabase with LevelDB. This is the only file that uses classic-level, whose promises end
- * here.
+ * Implements KeyValueDatabase with LevelDB. This is the only file that uses classic-level. It converts that library's
+ * promises to callbacks.
  *
  * The native memory of classic-level is freed only when V8 collects its objects. That happens late, because V8 does not
  * know the size of this memory. Therefore, batches are reused, and iterators are emptied.
@@ -14,7 +14,10 @@ import { type LiveTable, TableSizes, tablesOf } from './table-sizes.ts';
 
 export interface LevelDatabaseOptions {
   readonly writeBufferBytes: number;
-  /** True for a database with few tables. It keeps only a few files open, so that the others can have more. */
+  /**
+   * True for a database with few tables. Such a database keeps only a few files open, so that other databases can open
+   * more.
+   */
   readonly isSmall?: boolean;
   /** False for a database that must exist. Otherwise, LevelDB would create an empty one if it is lost. */
   readonly createIfMissing: boolean;
@@ -31,9 +34,9 @@ type Bytes = Level<Buffer, Buffer> & FileCalls;
 type Steps = Pick<ReturnType<Bytes['iterator']>, 'seek' | 'nextv' | 'close'>;
 
 /**
- * LevelDB maps up to 1,000 tables of all databases of a process into memory, and closes their files. Each
- * further table needs a file descriptor, up to a fifth of all. So one large database and two small ones
- * together stay below 1,000.
+ * LevelDB maps up to 1,000 tables of all databases of a process into memory, and closes their files. Each further table
+ * needs a file descriptor, and LevelDB may use up to a fifth of all descriptors for them. These limits keep one large
+ * database and two small ones below 1,000 tables in total.
  */
 const OPEN_FILES_MAX = 850;
 /** LevelDB's minimum. */
@@ -57,7 +60,10 @@ export class LevelDatabase implements KeyValueDatabase {
     this.level = level;
   }
 
-  /** @throws DatabaseLocked, DamageError, or the error of LevelDB */
+  /**
+   * Opens the database at `path`.
+   * @throws DatabaseLocked, DamageError, or the error of LevelDB
+   */
   static async open(path: string, options: LevelDatabaseOptions): Promise<LevelDatabase> {
     return new LevelDatabase(path, options, await openLevel(path, options));
   }
@@ -118,8 +124,8 @@ export class LevelDatabase implements KeyValueDatabase {
     try {
       await retire(iterator, isLarge ? range.until : null);
     } catch (error) {
-      // LevelDB skips a table that it can't open, and reports this at the end of the range. The next read
-      // finds damage too.
+      // LevelDB skips a table that it can't open, and reports this at the end of the range. Only a lack of space or
+      // descriptors is thrown here, because the next read finds damage anyway.
       if (isNoSpace(asError(error))) throw error;
     }
     return found.map(([key, value]) => ({ key, value: range.isKeysOnly ? NO_VALUE : value }));
@@ -133,7 +139,10 @@ export class LevelDatabase implements KeyValueDatabase {
     );
   }
 
-  /** Uses one thread of the pool until it has finished. An error of the disk is reported to the next write. */
+  /**
+   * Compacts a range, which occupies one thread of the pool until it has finished. A disk error is reported to the next
+   * write.
+   */
   compact(first: Buffer, last: Buffer, done: WriteDone): void {
     const compact = async (): Promise<void> => this.checked().compactRange(first, last);
     compact().then(
@@ -180,7 +189,7 @@ function bytesOf(pairs: readonly (readonly [Buffer, Buffer])[]): number {
 
 /**
  * Closes an iterator and frees its memory. classic-level keeps a copy of the last result until V8 collects
- * the iterator, which for a large backlog adds up to as much memory as was read. A step beyond the end of the
+ * the iterator. For a large backlog, these copies add up to as much memory as was read. A step beyond the end of the
  * range replaces the copy.
  *
  * @param beyond null if there is little to free

@@ -133,7 +133,10 @@ export function transientHead(prefix: Prefix, generation: number, queueId: numbe
   return head;
 }
 
-/** @throws DamageError if the key is too short */
+/**
+ * Returns the queue id in a key.
+ * @throws DamageError if the key is too short
+ */
 export function queueIdOf(key: Buffer): number {
   if (key.length < 7) throw new DamageError(`message database: the key ${key.toString('hex')} is no queue's`);
   return key.readUIntBE(1, 6);

@@ -2,8 +2,8 @@
  * The only file that uses the internal calls of classic-level's batches. It reuses one native batch for all
  * writes.
  *
- * The public calls create a new batch for each write. V8 frees its memory late, because it does not know its
- * size, so large commits may leave hundreds of megabytes behind. The internal calls can clear and refill a
+ * The public calls create a new batch for each write. V8 frees the native memory of a batch late, because V8 does not
+ * know its size, so large commits may leave hundreds of megabytes behind. The internal calls can clear and refill a
  * batch. They also cost only a fraction of the time per operation.
  */
 import type { WriteBatch } from './key-value.ts';
@@ -27,6 +27,7 @@ export class NativeBatch {
   }
 
   /**
+   * Wraps a batch of classic-level.
    * @param batch the result of `level.batch()`
    * @throws Error if this build of level has other batches
    */
@@ -35,7 +36,7 @@ export class NativeBatch {
     return new NativeBatch(batch);
   }
 
-  /** Copies the bytes of `batch` before it returns. */
+  /** Writes `batch`. Its bytes are copied before this method returns. */
   write(batch: WriteBatch, isSync: boolean): Promise<void> {
     const native = this.batch;
     native._clear();
@@ -47,10 +48,7 @@ export class NativeBatch {
     return native._write({ sync: isSync });
   }
 
-  /**
-   * Call it when the write has ended.
-   * @returns whether this batch may be reused
-   */
+  /** Ends a write, and returns whether this batch may be reused. */
   end(bytes: number): boolean {
     this.batch._clear();
     if (bytes <= KEPT_BYTES_MAX) return true;

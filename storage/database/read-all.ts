@@ -7,7 +7,10 @@ import type { KeyValue, KeyValueDatabase } from './key-value.ts';
 const SLICE_COUNT = 4096;
 const SLICE_BYTES = 4 * 1024 * 1024;
 
-/** @throws the error of the database */
+/**
+ * Returns all pairs of a range.
+ * @throws the error of the database
+ */
 export async function readAll(kv: Pick<KeyValueDatabase, 'read'>, from: Buffer, until: Buffer): Promise<KeyValue[]> {
   const all: KeyValue[] = [];
   for (;;) {

@@ -1,6 +1,6 @@
 /**
  * Detects a disk that completes no writes while some are waiting: the device hangs, or the database must
- * compact first. A full disk answers, so it is not detected here.
+ * compact first. A full disk fails writes instead of delaying them, so it is not detected here.
  *
  * The time between two checks counts only up to a limit, because a pause of this process says nothing about
  * the disk.
@@ -31,10 +31,7 @@ export class StallWatch {
     this.watched = databases.map((database) => ({ database, commits: -1, waitedMs: 0 }));
   }
 
-  /**
-   * Call it regularly.
-   * @returns how long the slowest running commit has taken
-   */
+  /** Returns how long the slowest running commit has taken. Call it regularly. */
   look(nowMs: number): number {
     const step = Math.max(0, Math.min(nowMs - this.lookedAtMs, STEP_MS_MAX));
     this.lookedAtMs = nowMs;

@@ -5,7 +5,10 @@
 import { open, readFile, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
-/** @throws the error of the system */
+/**
+ * Replaces a file atomically.
+ * @throws the error of the system
+ */
 export async function writeFileSynced(path: string, content: string | Buffer): Promise<void> {
   const beside = `${path}.new`;
   const file = await open(beside, 'w', 0o600);

@@ -6,6 +6,7 @@ import { getPriority, setPriority } from 'node:os';
 const NICE_MAX = 19;
 
 /**
+ * Lowers the priority of the thread `id`.
  * @param more increase of the thread's nice value
  * @returns false if the system refused it, as a container may
  */
@@ -14,6 +15,6 @@ export function lowerThread(id: number, more: number): boolean {
     setPriority(id, Math.min(NICE_MAX, getPriority(id) + more));
     return true;
   } catch {
-    return false; // refusal: everything works without it
+    return false; // the system refused; the node works without a lower priority
   }
 }

@@ -42,8 +42,8 @@ export const DATA_VERSION = 3;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
- * When this buffer is full, it is written as a table, and commits wait for the disk meanwhile. A larger
- * buffer makes these waits longer (decision 0026).
+ * Size of LevelDB's write buffer. When the buffer is full, it is written as a table, and commits wait for the disk
+ * meanwhile. A larger buffer makes these waits longer (decision 0026).
  */
 const WRITE_BUFFER_BYTES = 8 * 1024 * 1024;
 const AFTER_ALL = Buffer.alloc(32, 0xff);
@@ -97,10 +97,10 @@ export async function openDataDir(path: string, options: DataDirOptions): Promis
   const lock = await lockDataDir(path);
   const opened: Closable[] = [lock];
   try {
-    await lowerBackgroundThread(lock); // this is the first and smallest database, so its opening starts that thread
+    await lowerBackgroundThread(lock); // do this with the lock database, because it is the first and the smallest
     return await openLocked(path, options, opened);
   } catch (error) {
-    // fault or refusal: release all locks
+    // After a fault or a refusal, release all locks.
     for (const database of opened.reverse()) await closeDatabase(database);
     throw error;
   }
@@ -154,8 +154,7 @@ async function openLocked(path: string, options: DataDirOptions, opened: Closabl
 
 /**
  * Reports missing parts as damage.
- * @throws DamageError unless the damage is accepted. It can't be accepted for the metadata, which every node
- *   needs
+ * @throws DamageError unless the damage is accepted. Missing metadata can't be accepted, because every node needs it.
  */
 function reportMissing(path: string, layout: DamagedLayout, policy: DamagePolicy): void {
   const text = `${path} holds ${layout.found.join(', ')} but no ${layout.missing.join(', ')}`;
@@ -170,7 +169,7 @@ function reportMissing(path: string, layout: DamagedLayout, policy: DamagePolicy
 async function readVersion(path: string, policy: DamagePolicy): Promise<number> {
   const file = join(path, 'version');
   const text = await readText(file);
-  if (text === null) return DATA_VERSION; // reported before
+  if (text === null) return DATA_VERSION; // the missing file was reported earlier
   const version = Number(text);
   if (!Number.isInteger(version) || version < FIRST_DATA_VERSION) {
     reportDamage(policy, `${file} says "${text}", not a number`);
@@ -223,7 +222,7 @@ async function mendTables(path: string, damagedTables: readonly DamagedTable[]):
   let isListed = true;
   for (const table of damagedTables) isListed = (await mendTable(table.path, table.bytes)) && isListed;
   if (isListed) return;
-  await removeOrphans(path); // the repair would restore their deleted data
+  await removeOrphans(path); // otherwise the repair would restore deleted data from these tables
   await LevelDatabase.repair(path);
 }
 
@@ -244,7 +243,7 @@ async function rewriteTable(database: LevelDatabase, smallest: Buffer, largest: 
 
 /**
  * Reads everything once.
- * @throws DamageError if a block can't be read at all. LevelDB would not continue after it
+ * @throws DamageError if a block can't be read at all, because LevelDB would not read past that block
  */
 async function readThrough(database: LevelDatabase): Promise<void> {
   let from: Buffer = Buffer.alloc(0);

@@ -22,7 +22,10 @@ export type DataLayout =
   | { readonly type: 'whole' }
   | { readonly type: 'damaged'; readonly found: readonly string[]; readonly missing: readonly Part[] };
 
-/** @param diskIdKey the only key in a database of a first start */
+/**
+ * Returns the state of the data directory at `path`.
+ * @param diskIdKey the only key in a database of a first start
+ */
 export async function readLayout(path: string, diskIdKey: Buffer): Promise<DataLayout> {
   const names = await readdir(path);
   const found: Part[] = [];

@@ -1,6 +1,6 @@
 /**
- * The identity of a data directory: 128 random bits, in a file and in both databases. So a directory that was
- * combined from two is noticed.
+ * The identity of a data directory: 128 random bits, in a file and in both databases. This reveals a directory whose
+ * parts come from two different nodes.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -53,7 +53,10 @@ export async function settleDiskId(
   return diskId;
 }
 
-/** @throws Error if a database belongs to another disk. This is not damage, and can't be accepted */
+/**
+ * Checks that a database has the directory's disk id.
+ * @throws Error if a database belongs to another disk. This is not damage, and can't be accepted
+ */
 function requireSame(
   path: string,
   diskId: string,

@@ -18,6 +18,7 @@ const MARK = 'reset';
 const MEMBERSHIP = 'membership';
 
 /**
+ * Deletes the node's data.
  * @param membership '' for none
  * @throws DatabaseLocked if a process uses the directory
  */
@@ -40,7 +41,7 @@ export async function finishReset(path: string): Promise<void> {
   await rm(join(path, MARK));
 }
 
-/** Returns '' if there is none. */
+/** Returns the text of the file `membership`, or '' if there is none. */
 export async function readMembership(path: string): Promise<string> {
   return (await readText(join(path, MARK))) ?? (await readText(join(path, MEMBERSHIP))) ?? '';
 }

@@ -24,7 +24,10 @@ const REOPEN_BYTES_MIN = 2 * 1024 * 1024;
 
 interface SpaceRequest {
   readonly freeBytesMin: number;
-  /** Lower threshold that applies if an interrupted compaction has left files. Their size then counts as free space. */
+  /**
+   * A lower limit for the free space, which applies if an interrupted compaction has left files. The size of these
+   * files then counts as free space.
+   */
   readonly withOrphansMin: number;
   readonly back: () => void;
 }
@@ -75,7 +78,7 @@ export class DiskSpaceWatch implements SpaceWatch {
     this.work = this.work.then(() => this.makeReserve(done));
   }
 
-  /** Writes the reserve file at the start. If it is stopped, the next start continues. */
+  /** Writes the reserve file at the start. If the node stops meanwhile, the next start continues the file. */
   async prepare(): Promise<void> {
     this.reserve();
     await this.work;
@@ -101,7 +104,7 @@ export class DiskSpaceWatch implements SpaceWatch {
     this.timer.unref();
   }
 
-  /** Calls the callbacks whose space is available. Called by a timer, and by tests. */
+  /** Checks the free space, and calls each callback for which there is enough. Called by a timer, and by tests. */
   async look(): Promise<void> {
     const freeBytes = await this.readFreeBytes().catch(() => 0); // fault: checked again in a second
     const orphans = this.waiting.some((one) => isForOrphans(one, freeBytes)) ? await this.readOrphanBytes() : 0;
@@ -157,7 +160,7 @@ export class DiskSpaceWatch implements SpaceWatch {
     this.whenSpaceBack(() => this.isReserveWanted && this.reserve(done));
   }
 
-  /** Writes zeros: a sparse file would reserve nothing. */
+  /** Fills the reserve file with zeros, because a sparse file would reserve nothing. */
   private async writeReserve(file: string): Promise<void> {
     const handle = await open(file, 'a', 0o600);
     try {

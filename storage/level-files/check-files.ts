@@ -64,7 +64,7 @@ function checkManifest(path: string, file: Buffer): ManifestState | string {
   }
 }
 
-/** Returns the names by number, the oldest first. */
+/** Returns the file names of the write-ahead logs by number, the oldest first. */
 function logsOf(names: readonly string[]): ReadonlyMap<number, string> {
   const logs = names.filter((name) => /^\d+\.log$/.test(name));
   const numbered = logs.map((name) => [Number.parseInt(name, 10), name] as const);
@@ -99,7 +99,10 @@ async function checkTables(
 
 const SELF_CHECKED: readonly number[] = [Prefix.records, Prefix.parts, Prefix.transientParts, Prefix.transientRecords];
 
-/** Returns false if a block contains only records or only body parts. Those are checked when they are read. */
+/**
+ * Returns whether a block may contain other keys than records or body parts. Records and body parts need no check here,
+ * because they are checked when they are read.
+ */
 function hasOtherKeys(after: Buffer | null, last: Buffer): boolean {
   if (after === null || after.length === 0 || last.length === 0) return true;
   return after[0] !== last[0] || !SELF_CHECKED.includes(last[0]!);

@@ -21,7 +21,7 @@ function makeTables(): Int32Array {
 
 const TABLES = makeTables();
 
-/** @returns the unmasked checksum of bytes[start, end) as a signed number */
+/** Returns the unmasked checksum of bytes[start, end) as a signed number. */
 export function crc32c(bytes: Buffer, start: number, end: number): number {
   const tables = TABLES;
   let crc = -1;

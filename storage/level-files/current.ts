@@ -1,7 +1,6 @@
 /**
- * Restores a lost CURRENT file. It only names the MANIFEST, which still exists, so the database is then
- * complete. LevelDB's own repair would read all tables, and restore deleted data from tables that a crash has
- * left.
+ * Restores a lost CURRENT file. That file contains only the name of the MANIFEST. If the MANIFEST still exists, no data
+ * is lost. LevelDB's own repair would read all tables, and restore deleted data from tables that a crash has left.
  */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +9,7 @@ import { checkLevelFiles } from './check-files.ts';
 import { cutTornManifest } from './torn-manifest.ts';
 
 /**
- * Call it when no process has the database open and its damage was accepted.
+ * Writes CURRENT again if it is lost. Call it only when no process has the database open and its damage was accepted.
  *
  * @returns whether CURRENT was lost, and now names a MANIFEST with which the database is intact
  */

@@ -1,7 +1,7 @@
 /**
  * Finds out how LevelDB's last runs ended, from the LOG file beside its tables (LOG.old is that of the
  * previous run). LevelDB rewrites tables without checking their checksums. If a flipped byte has changed the
- * order of keys, an assertion ends the process, and then the next process too.
+ * order of keys, an assertion ends the process, and does so again after every restart.
  *
  * Source: LevelDB db/db_impl.cc, DoCompactionWork and BackgroundCompaction.
  */

@@ -1,7 +1,7 @@
 /**
  * Reads a file in LevelDB's log format (write-ahead log, MANIFEST) more strictly than LevelDB. LevelDB skips
- * the rest of a 32 KiB block after a wrong checksum, and considers a length beyond the end an incomplete
- * write. This scan also finds every later intact fragment. So it can distinguish damage in the middle of a
+ * the rest of a 32 KiB block after a wrong checksum, and treats a record that extends beyond the end of the file as an
+ * incomplete write. This scan also finds every later intact fragment. So it can distinguish damage in the middle of a
  * file from an incomplete end.
  *
  *   block      fragment fragment ... (less than 7 bytes: filled with zeros)
@@ -39,7 +39,10 @@ export interface LogScan {
   readonly bad: readonly BadSpan[];
 }
 
-/** @param headBytesMax number of bytes of each record that are kept */
+/**
+ * Returns the records and the damaged parts of a log file.
+ * @param headBytesMax number of bytes of each record that are kept
+ */
 export function scanLog(file: Buffer, headBytesMax: number): LogScan {
   const scan = new Scan(file, headBytesMax);
   for (let start = 0; start < file.length; start += BLOCK_BYTES) {
@@ -86,7 +89,7 @@ class Scan implements LogScan {
     return stop > 0 && isMaskedCrc(this.file.readUInt32LE(at), this.file, at + 6, stop);
   }
 
-  /** Returns 0 if no fragment can begin here, because of its length or type. */
+  /** Returns the end of the fragment at `at`, or 0 if its length or type is invalid. */
   private fragmentEnd(at: number, end: number): number {
     const type = this.file[at + 6]!;
     if (type < FULL || type > LAST) return 0;

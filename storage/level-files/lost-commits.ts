@@ -28,6 +28,7 @@ interface LoggedCommit extends CommitRecord {
 }
 
 /**
+ * Checks the write-ahead logs for missing commits.
  * @param paths the live logs, the oldest first
  * @returns one sentence that describes the damage, or nothing
  */
@@ -53,8 +54,8 @@ export async function checkLostCommits(paths: readonly string[]): Promise<string
 }
 
 /**
- * Returns the commits of one log. A sync includes everything before it in the log, also commits that did not
- * ask for a sync.
+ * Returns the commits of one log. A sync covers all earlier commits in the same log, including commits that did not ask
+ * for a sync.
  */
 function commitsIn({ records, bad }: LogScan): readonly LoggedCommit[] {
   const commits: LoggedCommit[] = [];

@@ -22,7 +22,10 @@ export interface ManifestState {
   readonly tables: Map<number, TableFile>;
 }
 
-/** @throws RangeError if an edit is invalid */
+/**
+ * Applies the edits of a MANIFEST and returns the result.
+ * @throws RangeError if an edit is invalid
+ */
 export function readManifest(records: readonly LogRecord[]): ManifestState {
   const state: ManifestState = { logNumber: -1, tables: new Map() };
   for (const { bytes, isWhole } of records) if (isWhole) applyEdit(state, bytes, new VarintReader(bytes, 0));

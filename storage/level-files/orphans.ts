@@ -3,7 +3,7 @@
  * them after it has opened the database, but opening needs space for the write-ahead log, which a full disk
  * does not have. So they are deleted here, between closing and opening.
  *
- * While the database is open, these tables may still become live. Then only their size is useful.
+ * While the database is open, these tables may still become live. They must not be deleted then, and are only measured.
  */
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,8 +11,8 @@ import { scanLog } from './log-scan.ts';
 import { readManifest } from './manifest.ts';
 
 /**
- * Returns how many bytes reopening the database in `path` would free: the orphans, less the write-ahead log,
- * which is first copied to a table. 0 if this is unknown.
+ * Returns how many bytes reopening the database in `path` would free. That is the size of the orphaned tables minus the
+ * size of the write-ahead log, which LevelDB first copies to a table. 0 if this is unknown.
  */
 export async function bytesFreedByOpening(path: string): Promise<number> {
   let bytes = 0;
@@ -22,12 +22,15 @@ export async function bytesFreedByOpening(path: string): Promise<number> {
   return Math.max(0, bytes);
 }
 
-/** Call it only while no process has the database open. */
+/** Deletes the orphaned tables. Call it only while no process has the database open. */
 export async function removeOrphans(path: string): Promise<void> {
   for (const file of await orphanTables(path)) await rm(file, { force: true });
 }
 
-/** Returns nothing unless the MANIFEST is intact. Otherwise, no table is safe to delete. */
+/**
+ * Returns the tables that no MANIFEST names. The list is empty if the MANIFEST is damaged, because no table is then
+ * safe to delete.
+ */
 async function orphanTables(path: string): Promise<string[]> {
   try {
     const current = await readFile(join(path, 'CURRENT'), 'latin1');

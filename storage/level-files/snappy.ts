@@ -9,14 +9,20 @@
  */
 import { VarintReader } from '../database/varint.ts';
 
-/** More than any block of a table: LevelDB ends a block after the entry with which it reaches 4 KiB. */
+/**
+ * Maximum size of a decompressed block. It exceeds any real block, because LevelDB ends a block after the entry with
+ * which it reaches 4 KiB.
+ */
 const UNPACKED_BYTES_MAX = 2 ** 30;
 /** Limit of the compression factor: an element of three bytes produces at most 64 bytes. */
 const GROWTH_MAX = 32;
 const LITERAL = 0;
 const NEAR_COPY = 1;
 
-/** @throws RangeError if it is not one compressed block */
+/**
+ * Decompresses a block.
+ * @throws RangeError if `packed` is not exactly one compressed block
+ */
 export function unpackSnappy(packed: Buffer): Buffer {
   const reader = new VarintReader(packed, 0);
   const length = reader.number();
@@ -41,14 +47,16 @@ export function unpackSnappy(packed: Buffer): Buffer {
     const distance = type === NEAR_COPY ? (tag >> 5) * 256 + reader.byte() : littleEndian(reader, type === 2 ? 2 : 4);
     if (distance === 0 || distance > at || at + bytes > length)
       throw new RangeError(`copy of ${bytes} from ${distance}`);
-    // may overlap the bytes that it writes
+    // Copy byte by byte, because the source may overlap the bytes that are being written.
     for (const end = at + bytes; at < end; at++) unpacked[at] = unpacked[at - distance]!;
   }
   if (at !== length) throw new RangeError(`${at} bytes where ${length} were compressed`);
   return unpacked;
 }
 
-/** Reads the length of a literal. Up to 60 is in the tag itself, more in the 1 to 4 following bytes. */
+/**
+ * Reads the length of a literal. A length up to 60 is in the tag itself. A greater length is in the next 1 to 4 bytes.
+ */
 function literalBytes(reader: VarintReader, field: number): number {
   return (field < 60 ? field : littleEndian(reader, field - 59)) + 1;
 }

@@ -33,7 +33,7 @@ export interface BlockHandle {
 }
 
 export interface IndexEntry {
-  /** With its tag. All keys of the block are at most this one. */
+  /** The block's key in the index, including its tag. No key of the block is greater. */
   readonly last: Buffer;
   readonly handle: BlockHandle;
 }
@@ -42,12 +42,15 @@ interface BlockEntry {
   /** Offset in the block. */
   readonly at: number;
   readonly isRestart: boolean;
-  /** With its tag. */
+  /** The key, including its tag. */
   readonly key: Buffer;
   readonly value: Buffer;
 }
 
-/** @param bytes a block with its trailer */
+/**
+ * Returns whether the checksum of a block is correct.
+ * @param bytes a block with its trailer
+ */
 export function isBlockRight(bytes: Buffer): boolean {
   const crcAt = bytes.length - TRAILER_BYTES + 1;
   return isMaskedCrc(bytes.readUInt32LE(crcAt), bytes, 0, crcAt);
@@ -68,17 +71,26 @@ export function contentOf(bytes: Buffer): Buffer {
   throw new RangeError(`a block of ${content.length} bytes has the unknown compression ${compression}`);
 }
 
-/** @throws RangeError if it is cut off */
+/**
+ * Reads the offset and size of a block.
+ * @throws RangeError if they are truncated
+ */
 export function readHandle(reader: VarintReader): BlockHandle {
   return { offset: reader.number(), bytes: reader.number() };
 }
 
-/** @throws RangeError if it is not an index */
+/**
+ * Iterates over the entries of an index block.
+ * @throws RangeError if the block is not an index
+ */
 export function* readIndex(block: Buffer): Generator<IndexEntry> {
   for (const { key, value } of readEntries(block)) yield { last: key, handle: readHandle(new VarintReader(value, 0)) };
 }
 
-/** @throws RangeError at the first invalid entry */
+/**
+ * Iterates over the entries of a block.
+ * @throws RangeError at the first invalid entry
+ */
 export function* readEntries(block: Buffer): Generator<BlockEntry> {
   const end = restartsAt(block);
   const reader = new VarintReader(block.subarray(0, end), 0);

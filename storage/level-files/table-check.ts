@@ -25,6 +25,7 @@ import {
 export type BlockChoice = (after: Buffer | null, last: Buffer) => boolean;
 
 /**
+ * Checks one table file.
  * @param choice selects the data blocks that are read; null: all
  * @returns the damage, or null
  */
@@ -99,7 +100,10 @@ class TableReader {
     return isBlockRight(block) ? block : null;
   }
 
-  /** @throws RangeError if the file is too short */
+  /**
+   * Reads a part of the file.
+   * @throws RangeError if the file is too short
+   */
   async readAt(offset: number, bytes: number): Promise<Buffer> {
     if (offset < 0) throw new RangeError(`shorter than ${bytes} bytes`);
     if (this.whole !== null && offset + bytes <= this.whole.length) return this.whole.subarray(offset, offset + bytes);

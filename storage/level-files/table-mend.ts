@@ -1,7 +1,7 @@
 /**
  * Removes from a damaged table the blocks that LevelDB must not read. LevelDB does not check checksums when
- * it rewrites tables. If a flipped byte has changed the order of keys, an assertion ends the process, again
- * at every start.
+ * it rewrites tables. If a flipped byte has changed the order of keys, an assertion ends the process, and does so again
+ * after every restart.
  *
  *   before  data blocks ... [filter][metaindex][index]                     [footer]
  *   after   the same blocks [empty metaindex][index of usable blocks] 0    [footer]
@@ -75,7 +75,7 @@ function tableBytes(entries: readonly IndexEntry[], index: Buffer): number {
   return endOf(entries) + EMPTY_BLOCK.length + TRAILER_BYTES + index.length + TRAILER_BYTES + FOOTER_BYTES;
 }
 
-/** Returns null if the index of the table is damaged. */
+/** Returns the entries of the table's index, or null if the index is damaged. */
 function indexOf(file: Buffer, bytes: number): readonly IndexEntry[] | null {
   if (file.length !== bytes || !file.subarray(-MAGIC.length).equals(MAGIC)) return null;
   try {
@@ -91,7 +91,10 @@ function indexOf(file: Buffer, bytes: number): readonly IndexEntry[] | null {
   }
 }
 
-/** Finds the blocks without an index. They are adjacent, and each ends where its checksum is correct. */
+/**
+ * Finds the data blocks of a table whose index is lost. The blocks are adjacent, and each ends where its checksum is
+ * correct.
+ */
 function blocksOf(file: Buffer): readonly IndexEntry[] {
   const blocks: IndexEntry[] = [];
   const sums = new StretchChecksums(file, 0, file.length);
@@ -153,8 +156,8 @@ function isSound(file: Buffer, { handle, last }: IndexEntry, after: Buffer | nul
 }
 
 /**
- * Returns a new index block. Keys omit what they share with the previous one, so it is not longer than an
- * uncompressed index of LevelDB.
+ * Returns a new index block. Each key omits the prefix that it shares with the previous key, so the block is not longer
+ * than an uncompressed index of LevelDB.
  */
 function indexBlock(entries: readonly IndexEntry[]): Buffer {
   const parts: Buffer[] = [];

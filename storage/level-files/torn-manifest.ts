@@ -1,6 +1,6 @@
 /**
- * Cuts an incomplete write off the end of a MANIFEST. A power failure may leave any part of a write. LevelDB
- * accepts one that is too short, but refuses the database if the write has its full length and wrong bytes.
+ * Cuts an incomplete write off the end of a MANIFEST. A power failure may leave any part of a write. LevelDB accepts a
+ * write that is too short, but refuses the database if the write has its full length and wrong bytes.
  *
  * The loss of a synced edit would show in the other files. A table or log is deleted only
  * after the edit that replaced it was synced. If that edit were lost, the MANIFEST would name a file that
@@ -22,7 +22,10 @@ export function isTornAtEnd({ bad }: LogScan, fileBytes: number): boolean {
   return true;
 }
 
-/** Call it only while no process has the database open, and after `check-files` has found no damage. */
+/**
+ * Cuts off an incomplete last write. Call it only while no process has the database open, and after `check-files` has
+ * found no damage.
+ */
 export async function cutTornManifest(path: string): Promise<void> {
   const name = (await readFile(join(path, 'CURRENT'), 'latin1')).trim();
   const file = await readFile(join(path, name));

@@ -3,8 +3,8 @@
  * deletes damaged ones, closes gaps, and counts the remaining messages.
  *
  * In: the database, whose damage is accepted. Out: the state of every queue, which is also written, and a
- * report of all losses, with the number and positions of messages for each queue. It never runs by itself,
- * and takes as long as reading the whole database.
+ * report of all losses, with the number and positions of messages for each queue. The repair never runs automatically.
+ * It takes as long as reading the whole database.
  */
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { EntryError, RecordReader } from '../../proto/entry/entry-codec.ts';
@@ -30,7 +30,7 @@ import { LaneLoss, tellQueueLoss } from './loss-report.ts';
 
 /** Operations per batch during the repair. */
 const BATCH_MAX = 1024;
-/** Positions that are skipped, because the highest position may be among the lost ones. */
+/** Number of positions that a repaired queue skips, because its highest used position may be among the lost ones. */
 const POSITIONS_SKIPPED = 1_000_000;
 const QUEUE_KEY_BYTES = 7;
 const RECORD_KEY_BYTES = 14;
@@ -43,8 +43,8 @@ export interface QueueWalk {
   /** Last position whose large body is stored under separate keys. Infinity, except in a replica's log. */
   partsLast: number;
   /**
-   * Positions of live messages, only in a replica's log. They are never holes, even if another lane has lost
-   * messages around them.
+   * Positions of live messages, only in a replica's log. These positions never become holes, even if another lane has
+   * lost messages around them.
    */
   readonly present: PositionSet;
   /** Number of lost pages with consumed positions. */
@@ -101,7 +101,7 @@ async function readQueues(kv: KeyValueDatabase, policy: DamagePolicy, gone: Buff
     else queues.set(queueIdOf(key), uncounted());
   }
   for (const { key, value } of await readAll(kv, Buffer.from([Prefix.settled]), Buffer.from([Prefix.settled + 1]))) {
-    gone.push(key); // its contents become part of the queue's own record
+    gone.push(key); // the page's ranges move into the queue's own record
     const queue = key.length === RECORD_KEY_BYTES ? queues.get(queueIdOf(key)) : undefined;
     const settled = queue?.lanes.get(key[7]!)?.state.settled;
     if (queue === undefined || !settled?.isPaged) continue;
@@ -159,8 +159,8 @@ function walkOf(queues: Map<number, QueueWalk>, queueId: number, laneNumber: num
 }
 
 /**
- * Reads one record.
- * @returns false if it must be deleted: it is damaged, or it belongs to a replica and has no live message
+ * Reads one record. Returns false if the record must be deleted: it is damaged, or it belongs to a replica and has no
+ * live message.
  */
 async function walkRecord(
   kv: KeyValueDatabase,

@@ -4,7 +4,7 @@
  * If the head of a replica is damaged, the rest becomes the log of an ordinary queue, with all messages in
  * its records.
  *
- * It runs only after the operator has accepted the loss.
+ * The repair runs only after the operator has accepted the loss.
  */
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import { isSealed } from '../database/checksum.ts';
@@ -17,7 +17,7 @@ import { RangePages } from '../messages/range-pages.ts';
 import { eachPair, isRemovedRow, putPages, RangeKind, readHead, readPages } from '../replicas/replica-rows.ts';
 
 const HEAD_KEY_BYTES = 7;
-/** The rows of replicas, and what is lost with one of them. */
+/** The kinds of rows of a replica, each with a description of what is lost if such a row is damaged. */
 const ROWS: readonly (readonly [Prefix, keyBytes: number, what: string])[] = [
   [Prefix.operations, 13, 'a settle may be lost: its messages come again'],
   [Prefix.publishers, 13, 'a publisher is forgotten: what it repeats comes twice'],
@@ -25,7 +25,10 @@ const ROWS: readonly (readonly [Prefix, keyBytes: number, what: string])[] = [
   [Prefix.replicaRanges, 14, 'what it lacks is not known'],
 ];
 
-/** @returns for each queue with a replica's log: the position up to which large bodies have separate parts */
+/**
+ * Repairs the rows of all replicas.
+ * @returns for each queue with a replica's log: the position up to which large bodies have separate parts
+ */
 export async function acceptReplicaLoss(kv: KeyValueDatabase, policy: DamagePolicy): Promise<Map<number, number>> {
   const replicas = new Map<number, number>();
   const batch = new WriteBatch();
@@ -46,7 +49,7 @@ export async function acceptReplicaLoss(kv: KeyValueDatabase, policy: DamagePoli
       if (!isWhole || !replicas.has(queueIdOf(key))) batch.delete(key);
     });
   }
-  // the sums are counted again, for live messages only
+  // Delete the rows of uncollected messages, because the repair recounts the sizes from the live messages only.
   await eachPair(kv, Prefix.uncollected, ({ key }) => batch.delete(key));
   if (batch.length > 0) await writeNow(kv, batch);
   return replicas;

@@ -1,6 +1,5 @@
 /**
- * Describes what a queue has lost: how many messages of how many, at which positions, and which records were
- * damaged.
+ * Describes what a queue has lost: how many of its messages, at which positions, and which records were damaged.
  *
  * The positions in a damaged record are known only from its neighbours. If the queue was partly consumed,
  * some of these messages may have been consumed before.

@@ -1,7 +1,7 @@
 /**
  * Stores bodies that are too large for a record: in values of at most 256 KiB under their own keys. A very
- * large body is written over several commits. Its message exists only when its record does, which is written
- * in the commit with the last part.
+ * large body is written over several commits. The message exists only once its record exists. The record is written in
+ * the same commit as the last part.
  *
  *   part         [version u8][crc32 u32][bytes of the body]
  *   unfinished   [version u8][crc32 u32]     from the first commit with parts to the one before the last
@@ -19,8 +19,8 @@ import { type KeySpace, Prefix } from '../database/message-keys.ts';
 /** With its header, a value has exactly 256 KiB. */
 export const PART_BYTES = 256 * 1024 - VALUE_HEADER_BYTES;
 /**
- * A commit with at least this many bytes takes no further parts. They are copied and checksummed on the event
- * loop, which takes 2 to 4 ms per MiB and delays all other clients.
+ * A commit with at least this many bytes takes no further parts. Parts are copied and checksummed on the event loop,
+ * which takes 2 to 4 ms per MiB and delays all other clients.
  */
 export const COMMIT_PARTS_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -51,7 +51,10 @@ export class BodyWriter {
     return this.item.bodyBytes - this.left;
   }
 
-  /** Adds as many parts as the commit takes. @returns true if the last one is among them; the record must follow */
+  /**
+   * Adds as many parts as fit into the commit. Returns true if the last part is among them; the caller must then add
+   * the record.
+   */
   writeInto(batch: WriteBatch): boolean {
     const before = this.part;
     while (this.left > 0 && batch.bytes < COMMIT_PARTS_BYTES_MAX) this.writePart(batch);
@@ -93,8 +96,8 @@ export class BodyWriter {
 
   /**
    * Marks the body as unfinished. Transient bodies need no mark, because the next start deletes all of them.
-   * Every commit with parts is synced, because the sync of the record may only include a newer write-ahead
-   * log (see CommitHistory).
+   * Every commit with persistent parts is synced. The later sync of the record would not be enough, because it may
+   * cover only a newer write-ahead log (see CommitHistory).
    */
   private mark(batch: WriteBatch): void {
     if (!this.item.isPersistent) return;

@@ -2,8 +2,8 @@
  * Iterates over the live messages of one chain on disk, in order of position. Fetches a number of records at
  * a time, and reads only the header of settled messages.
  *
- * Every record names the message before it. If a record is missing, this is noticed when the next record is
- * read, or at the end. The reader throws a DamageError if the gap contains a message that is not settled.
+ * Every record names the message before it. A missing record is therefore noticed when the next record is read, or at
+ * the end. The reader throws a DamageError if the gap contains a message that is not settled.
  */
 import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
@@ -55,7 +55,7 @@ export class ChainReader {
     this.chain = chain;
     this.db = db;
     this.from = from;
-    // later messages may already be visible, but were not reported as stored yet
+    // Read only up to `durableLast`. Later messages may already be visible, but were not reported as stored yet.
     this.until = Math.min(until, chain.durableLast + 1);
     this.bytesMax = Math.min(Math.max(bytesMax, 1), FETCH_BYTES_MAX);
     this.counted = counted;
@@ -88,7 +88,7 @@ export class ChainReader {
     for (;;) {
       if (this.isAtEntry) {
         if (!this.isSettled(this.position)) return 'live';
-        this.isAtEntry = false; // settled after it was found
+        this.isAtEntry = false; // the message was settled after it was found
       }
       if (this.isDone) return 'end';
       if (this.reader !== null) this.nextEntry(this.reader);
@@ -222,7 +222,10 @@ export class ChainReader {
   }
 }
 
-/** @throws DamageError if the checksum or the format is wrong */
+/**
+ * Returns a reader for a record of the chain.
+ * @throws DamageError if the checksum or the format is wrong
+ */
 export function openRecord(chain: Chain, pair: KeyValue): RecordReader {
   if (!isSealed(pair.key, pair.value)) throw damagedRecord(pair.key, 'wrong checksum');
   if (pair.key.length !== chain.records.head.length + 6) throw damagedRecord(pair.key, 'a key of this length is none');

@@ -2,9 +2,9 @@
  * The stored messages of one lane of a queue, either persistent or paged transient ones: packed records in
  * order of position, the settled positions, and what the next commit has to write and delete.
  *
- * Each entry contains the distance to the previous one in its chain (`previousGap`). It is needed to join
- * settled positions into ranges, and a reader notices a missing record by it. Memory: one small object per
- * record that is partly settled, nothing for the others.
+ * Each entry contains the distance to the previous one in its chain (`previousGap`). This distance is needed to join
+ * settled positions into ranges, and it lets a reader notice a missing record. Memory: one small object per record that
+ * is partly settled, nothing for the others.
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import {
@@ -35,7 +35,7 @@ const REWRITE_AFTER_RECORDS = 16;
 interface TouchedRecord {
   live: number;
   readonly count: number;
-  /** Value of `recordsGone` when the record was touched first or checked last. */
+  /** Value of `recordsGone` when the first message of the record was settled, or when the record was last checked. */
   seenAt: number;
 }
 
@@ -76,7 +76,7 @@ export class Chain implements LaneState {
   /** Memory counted for the items of the current commit. */
   writingBytes = 0;
   private readonly goneRecords: number[] = [];
-  /** Position and body size, alternately, of settled messages whose body is in parts. */
+  /** Pairs of position and body size, for settled messages whose body is stored in parts. */
   private readonly goneParts: number[] = [];
   private rewrite: { readonly position: number; readonly record: Buffer } | null = null;
 
@@ -130,7 +130,7 @@ export class Chain implements LaneState {
     this.dead.settled(item.bodyBytes);
     const position = item.position;
     if (hasParts(item.bodyBytes)) this.goneParts.push(position, item.bodyBytes);
-    if (this.settled.has(position)) return; // it is in a settled range, which deletes the record
+    if (this.settled.has(position)) return; // a settled range covers the message, and deletes its record
     this.settled.add(position - item.previousGap + 1, position);
     if (!this.isInRough(position)) this.touch(item.recordPosition, item.recordCount);
   }
@@ -209,13 +209,13 @@ export class Chain implements LaneState {
     if (this.recordsGone - touched.seenAt < REWRITE_AFTER_RECORDS) return -1;
     touched.seenAt = this.recordsGone;
     this.touched.delete(record);
-    this.touched.set(record, touched); // moves it to the end of the order
+    this.touched.set(record, touched); // moves the record to the end of the map
     return touched.live <= touched.count * REWRITE_LIVE_SHARE && touched.count > 1 ? record : -1;
   }
 
   /** Makes the next commit write the live messages of `record` under the same key. */
   startRewrite(position: number, pair: KeyValue): void {
-    if (!isSealed(pair.key, pair.value)) return; // damaged; a reader will report it
+    if (!isSealed(pair.key, pair.value)) return; // the record is damaged; a reader will report it
     this.rewrite = { position, record: pair.value };
   }
 
@@ -266,7 +266,7 @@ export class Chain implements LaneState {
       if (end === start) break;
       start = end;
     }
-    // put them behind an incomplete large message, to keep the order
+    // Keep the remaining messages pending behind an incomplete large message, to preserve the order.
     for (let i = start; i < kept; i++) this.pending.push(items[i]!);
     items.length = start;
   }
@@ -287,7 +287,7 @@ export class Chain implements LaneState {
     this.dead.deletedParts(body.item.position, body.item.position);
   }
 
-  /** @returns index of the first item that did not fit or whose body is not complete */
+  /** Writes one record. Returns the index of the first item that did not fit or whose body is not complete. */
   private writeRecord(batch: WriteBatch, items: readonly QueuedMessage[], start: number): number {
     let bytes = RECORD_HEADER_BYTES;
     let end = start;
@@ -326,7 +326,7 @@ export class Chain implements LaneState {
   /** Writes a record again with its live entries, which are copied unchanged. */
   private writeRewrite(batch: WriteBatch, position: number, record: Buffer): void {
     const touched = this.touched.get(position);
-    if (touched === undefined) return; // the rest was settled meanwhile
+    if (touched === undefined) return; // the record's other messages were settled meanwhile
     // A range is being settled and its edges are not known yet, so it is unclear which messages are live. Try
     // again later.
     if (this.roughs.length > 0) return;
@@ -369,7 +369,7 @@ export class Chain implements LaneState {
     this.body = null; // its parts are deleted with the queue's keys
   }
 
-  /** Settles everything. No edge has to be looked up for that. */
+  /** Settles all messages. Unlike a range, this needs no lookup of record boundaries. */
   settleAll(): void {
     this.settled.add(0, Math.max(this.last, this.settled.low));
     this.roughs.length = 0;

@@ -5,9 +5,9 @@
  *   i 2   [version u8][crc32 u32] incarnation queueCount, then per queue: id laneCount, then per lane: lane,
  *         handed out below
  *
- * It is valid only for the next start, whose incarnation is one higher and was synced before anything else
- * happened. After a crash, and for lanes that are not in the record, any message may have been delivered.
- * Numbers are varints.
+ * The record is valid only for the next start, whose incarnation is one higher and was synced before anything else
+ * happened. After a crash, and for lanes that are not in the record, any message may have been delivered. Numbers are
+ * varints.
  */
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
@@ -43,7 +43,7 @@ export async function readCleanStop(
     await writeNow(kv, batch);
     return handedOut;
   }
-  if (policy.acceptDamage) return handedOut; // lost messages may have been delivered
+  if (policy.acceptDamage) return handedOut; // after accepted damage, treat every message as possibly delivered
   const reader = new VarintReader(pair.value, VALUE_HEADER_BYTES);
   if (reader.number() + 1 !== incarnation) return handedOut;
   for (let queues = reader.number(); queues > 0; queues--) {

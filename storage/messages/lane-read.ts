@@ -108,7 +108,7 @@ export class LaneRead {
     const { parts } = reader.chain;
     const count = partCount(reader.bodyBytes);
     if (this.partsPosition !== reader.position) {
-      this.partsPosition = reader.position; // the message whose parts were read has been settled meanwhile
+      this.partsPosition = reader.position; // drop any parts of an earlier message, which was settled meanwhile
       this.parts = [];
     }
     const have = this.parts.length;

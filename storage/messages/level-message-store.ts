@@ -88,6 +88,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   }
 
   /**
+   * Opens the store.
    * @param incarnation number of this start, one higher than that of the previous one. With 0, the record of the last
    *   normal stop is ignored.
    * @throws DamageError that names the damage
@@ -344,7 +345,7 @@ function addConsumed(reclaimer: Reclaimer, queueId: number, state: QueueState): 
 
 const CONTENT: readonly number[] = [Prefix.records, Prefix.parts, Prefix.transientRecords, Prefix.transientParts];
 
-/** Returns whether these keys contain messages. Other keys are too small to be worth reclaiming. */
+/** Returns whether these keys contain messages. The values of other keys are too small to be worth reclaiming. */
 function hasContent(from: Buffer): boolean {
   return CONTENT.includes(from[0]!);
 }
@@ -404,8 +405,8 @@ async function readStates(
 }
 
 /**
- * Checks that every queue with messages has its own record. It is written with the first message and deleted
- * after the last.
+ * Checks that every queue with messages has its own record. That record is written with the queue's first message and
+ * deleted after its last one.
  */
 async function requireCounters(kv: KeyValueDatabase, states: ReadonlyMap<number, QueueState>): Promise<void> {
   const uncounted = await findUnknownQueues(kv, new Set(states.keys()), [Prefix.records]);

@@ -1,7 +1,6 @@
 /**
  * The log of one queue on a key-value database. It passes messages and settles to the chains of the queue's
- * lanes. With every commit it writes what must survive in addition to the records: next position, exact
- * counts, settled ranges.
+ * lanes. Every commit also writes the queue's other durable state: next position, exact counts, settled ranges.
  *
  * A commit with persistent changes is synced. The store's sweeper does the background work: deleting settled
  * ranges and rewriting old records.
@@ -23,7 +22,10 @@ import { putQueueState } from './queue-state-writer.ts';
 import { settleRange } from './range-settler.ts';
 import { StoredSequences } from './stored-sequences.ts';
 
-/** Positions reserved on disk in advance. Messages that are settled before they are written then cause no write. */
+/**
+ * Positions reserved on disk in advance. With this reserve, a message that is settled before it is written causes no
+ * write at all.
+ */
 const POSITIONS_RESERVED = 4096;
 /** A commit with more bytes than this is not delayed, because a larger batch would save little. */
 const GATHERED_BYTES_MAX = 32 * 1024;
@@ -155,7 +157,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   }
 
   private account(item: QueuedMessage, chain: Chain): void {
-    // these buffers are needed later, perhaps after the message was sent to its consumer
+    // Keep the buffers out of the pool: the commit needs them, possibly after the message was delivered.
     item.message!.lentParts = NO_PARTS;
     const bytes = MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
     this.pendingBytes += bytes;
@@ -254,7 +256,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     chain.dead.deletedParts(range.first, range.last);
     this.store.reclaimer.addSpan(chain.dead);
     if (chain.isPersistent && !this.isRemoved) {
-      this.isRecordChanged = true; // written with the queue's next commit; after a crash, sweeping again does no harm
+      this.isRecordChanged = true; // no commit is needed for this: after a crash, sweeping again does no harm
     }
   }
 

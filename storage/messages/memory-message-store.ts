@@ -1,6 +1,6 @@
 /**
- * The message store of nodes without a disk. It answers in the same way and at the same moments of a turn,
- * but keeps everything in memory.
+ * The message store of nodes without a disk. It answers like the store on disk, in the same stages of a turn, but keeps
+ * everything in memory.
  *
  * It also keeps the content of messages that a queue releases after `onPaged` or `onStored`, and returns it
  * by `read`. The memory alarm limits its size.
@@ -122,7 +122,7 @@ class MemoryLane {
     this.pack();
   }
 
-  /** @returns true if no live message follows below `until` */
+  /** Reads live messages. Returns true if no further live message follows below `until`. */
   read(from: number, until: number, maxCount: number, maxBytes: number, items: QueuedMessage[]): boolean {
     let bytes = 0;
     for (let i = this.indexOf(from); i < this.kept.length; i++) {

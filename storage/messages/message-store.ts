@@ -12,10 +12,10 @@
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 
 export interface MessageStoreEvents {
-  /** Disk or database fault. Nothing may be confirmed any more, and the node stops. */
+  /** Called after a disk or database fault. Nothing may be confirmed any more, and the node stops. */
   onFatal(error: Error): void;
   /**
-   * The disk is full. No unsynced write has been confirmed. Writes wait until `onSpaceBack`; reads
+   * Called when the disk is full. No unsynced write has been confirmed. Writes wait until `onSpaceBack`; reads
    * continue.
    */
   onNoSpace(error: Error): void;
@@ -25,8 +25,8 @@ export interface MessageStoreEvents {
 /** Callbacks from a log to its queue. They come from the event loop, never from inside a call to the log. */
 export interface QueueLogListener {
   /**
-   * Every persistent operation at or below `position` is on disk and synced (rule 5). The position never
-   * decreases. Called once per commit that concerned this queue.
+   * Called when every persistent operation at or below `position` is on disk and synced (rule 5). The position never
+   * decreases. There is one call per commit that concerned this queue.
    */
   onStored(position: number): void;
   /**
@@ -83,14 +83,14 @@ export interface QueueLog {
   readonly recovered: RecoveredQueue;
 
   /**
-   * Adds a persistent message to the next commit. The log reads `item` when that commit begins, so a message
-   * that is settled before is never written. Positions must increase from call to call.
+   * Adds a persistent message to the next commit. The log reads `item` when that commit begins, so a message that is
+   * settled earlier is never written. Positions must increase from call to call.
    */
   append(item: QueuedMessage): void;
 
   /**
-   * Returns whether the log has written this or a later message of an idempotent publisher, even if it is settled. Only
-   * logs that outlive their queue object need this call.
+   * Returns whether the log has written this sequence, or a later one, of an idempotent publisher. Settled messages
+   * count too. Only logs that outlive their queue object need this call.
    */
   hasPublish?(publisherId: number, sequence: number): boolean;
 
@@ -108,7 +108,7 @@ export interface QueueLog {
 
   /**
    * Settles all stored messages of a lane with first <= position <= last that are only on disk. The caller
-   * settles those that are also in memory one by one.
+   * must settle messages that are also in memory one by one.
    *
    * @param count exact number of these messages
    * @param bodyBytes exact total size of their bodies
@@ -124,7 +124,8 @@ export interface QueueLog {
 
   /**
    * Calls `done` with `token` in the stores stage when everything that this log received so far is on disk.
-   * If nothing is pending, that is immediately, but not inside this call. For tx.commit and normal stops.
+   * If nothing is pending, `done` is called without waiting for a commit, but never inside this call. Used for
+   * tx.commit and normal stops.
    */
   barrier(done: LogBarrier, token: number): void;
 
@@ -139,7 +140,10 @@ export interface LogBarrier {
 export interface MessageStore {
   /** Opens a queue's log. Synchronous, because the required data was read when the database was opened. */
   open(queueId: number, epoch: number, listener: QueueLogListener): QueueLog;
-  /** Deletes the records of queues that are not in `known`, in slices. They remain if a crash interrupts a delete. */
+  /**
+   * Deletes the records of queues that are not in `known`, in slices. Such records remain if a crash interrupts a
+   * delete.
+   */
   removeUnknown(known: ReadonlySet<number>): void;
   /** Writes pending data without delay, because a client may be waiting for it. */
   hurry(): void;

@@ -3,8 +3,8 @@
  * transient messages that were paged out.
  *
  * Positions increase within a chain. Transient messages can be paged in any order, because a message that was
- * returned is older than those on disk. Each one is added to the first chain that ends below it, or begins a
- * new chain. A few chains are therefore enough.
+ * returned is older than those on disk. Each message is added to the first chain that ends below its position, or
+ * begins a new chain. A few chains are therefore enough.
  */
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 import { KeySpace, Prefix } from '../database/message-keys.ts';

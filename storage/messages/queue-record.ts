@@ -81,7 +81,11 @@ function writeRanges(writer: VarintWriter, ranges: readonly PositionRange[]): vo
   }
 }
 
-/** @throws RangeError if it is truncated. @param value a value whose checksum was verified. */
+/**
+ * Decodes a queue's record.
+ * @param value a value whose checksum was verified
+ * @throws RangeError if it is truncated
+ */
 export function readQueueState(value: Buffer): QueueState {
   if (value[0] !== VALUE_VERSION) throw new RangeError(`queue record version ${value[0]}, expected ${VALUE_VERSION}`);
   const reader = new VarintReader(value, VALUE_HEADER_BYTES);

@@ -15,7 +15,10 @@ export const INLINE_RANGES_MAX = 256;
 /** Shared by all logs, because it is only used within one call. */
 const writer = new VarintWriter();
 
-/** @param lanes the persistent chains by lane number; null for an unused lane */
+/**
+ * Adds the queue's own record and its changed pages to the batch.
+ * @param lanes the persistent chains by lane number; null for an unused lane
+ */
 export function putQueueState(
   batch: WriteBatch,
   queueId: number,

@@ -59,7 +59,11 @@ export class RangePages extends PositionSet {
     return count > 0;
   }
 
-  /** @param value a value whose checksum was verified. @throws RangeError if it is truncated */
+  /**
+   * Adds the ranges of a stored page.
+   * @param value a value whose checksum was verified
+   * @throws RangeError if it is truncated
+   */
   readPage(value: Buffer, page: number): void {
     const reader = new VarintReader(value, VALUE_HEADER_BYTES);
     let before = page * PAGE_POSITIONS;

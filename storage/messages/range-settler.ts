@@ -1,6 +1,6 @@
 /**
- * Settles a range of messages that are only on disk. The edges of the records are not known, nor is the
- * number of messages per chain, if a lane has several. This code looks them up with a few reads per chain,
+ * Settles a range of messages that are only on disk. The boundaries of the records are not known. If a lane has several
+ * chains, the number of messages in each chain is not known either. This code looks both up with a few reads per chain,
  * and then changes the chain in one step, so that its counts always match the disk.
  *
  *   range           [first ............ last]
@@ -54,8 +54,8 @@ function countLive(db: Reads, chain: Chain, range: PositionRange): Promise<Live>
 }
 
 /**
- * @param chains those with messages of the lane; at least one
- * @returns when the chains are changed and the next commit may write them
+ * Settles a range in all chains of a lane. Resolves when the chains are changed and the next commit may write them.
+ * @param chains the lane's chains that have messages; at least one
  */
 export async function settleRange(
   db: Reads,
@@ -103,7 +103,10 @@ function readOne(db: Reads, from: Buffer, until: Buffer, isReverse: boolean): Pr
   });
 }
 
-/** Settles the part of the range that the records contain, extended down to the message before it. */
+/**
+ * Settles the messages of the range in one chain. The settled range is extended down to the previous stored message
+ * (see settled-set.ts).
+ */
 function applyRange(chain: Chain, range: PositionRange, live: Live, edges: Edges): void {
   chain.roughs.splice(chain.roughs.indexOf(range), 1);
   const first = firstLink(chain, edges, range);
@@ -149,7 +152,10 @@ function positionOf(chain: Chain, pair: KeyValue | null): number {
   return pair === null ? -1 : chain.records.position(pair.key);
 }
 
-/** Deletes large bodies of messages in the two records at the edges. The sweep deletes those between. */
+/**
+ * Deletes large bodies of messages in the two records at the edges. The sweep deletes the bodies of the records in
+ * between.
+ */
 function dropEdgeParts(chain: Chain, edges: Edges, range: PositionRange): void {
   const isOne = positionOf(chain, edges.above) === positionOf(chain, edges.below);
   for (const pair of isOne ? [edges.below] : [edges.below, edges.above]) {

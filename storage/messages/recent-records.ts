@@ -9,7 +9,7 @@
  */
 import type { ChainEntry } from './chain-entry.ts';
 
-/** Each message takes about 100 bytes. */
+/** Maximum number of messages that all chains together remember. Each takes about 100 bytes. */
 const MESSAGES_MAX = 262_144;
 const NO_BYTES = Buffer.alloc(0);
 
@@ -46,7 +46,7 @@ export class RecentRecords {
 
   /** Adds a record. Its positions must be higher than all others. */
   add(entries: readonly ChainEntry[]): void {
-    for (const entry of entries) entry.bytes = NO_BYTES; // they are written now
+    for (const entry of entries) entry.bytes = NO_BYTES; // the entries are written, so their bytes can be freed
     this.records.push({ key: entries[0]!.position, entries, live: entries.length });
     this.budget.messages += entries.length;
   }
@@ -76,7 +76,7 @@ export class RecentRecords {
   recordOf(position: number): RecentRecord {
     let low = this.start;
     let high = this.records.length - 1;
-    // messages are mostly settled in order
+    // Try the first record before searching, because messages are mostly settled in order.
     if (low < high && this.records[low + 1]!.key > position) return this.records[low]!;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;

@@ -5,8 +5,8 @@
  *   low        ranges
  *   ####|......[####]...[##].......
  *
- * A range extends down to the stored message before its first one. Positions that are not used by this chain
- * therefore never separate two ranges, and a gap always means that there is a live message, or a lost one.
+ * A range begins directly after the stored message that precedes its first message. Positions that are not used by this
+ * chain therefore never separate two ranges, and a gap always means that there is a live message, or a lost one.
  *
  * On disk, the ranges are in the queue's own record if there are few of them. Otherwise they are in pages of
  * 4,096 positions, of which only the changed ones are written.

@@ -1,7 +1,7 @@
 /**
  * Stores the last sequence of each idempotent publisher, for a queue without replicas. The row is written in the same
  * commit as its message, and stays when the message is settled. A message that is settled before that commit is never
- * written, but its row is.
+ * written, but its row is still written.
  *
  *   k | queue | publisher    [version u8][crc32 u32] sequence position, as varints
  */
@@ -35,7 +35,7 @@ export class StoredSequences {
     this.pending.push({ item, publisherId, sequence });
   }
 
-  /** Call it after the messages were added to the batch. Returns whether it has added a row. */
+  /** Adds the changed rows to the batch, and returns whether there were any. Call it after the messages were added. */
   writeInto(batch: WriteBatch): boolean {
     const { pending, written } = this;
     if (pending.length === 0) return false;
@@ -43,7 +43,7 @@ export class StoredSequences {
     let isChanged = false;
     for (const row of pending) {
       const { item, publisherId, sequence } = row;
-      // A large body takes several commits.
+      // A large body takes several commits, and the row must wait for the last one.
       if (item.storeState === StoreState.pending) this.pending.push(row);
       else if (!written.has(publisherId, sequence)) {
         for (const forgotten of written.add(publisherId, sequence)) batch.delete(this.keyOf(forgotten));

@@ -37,9 +37,9 @@ export class Sweeper implements CommitSource {
   private sweep: KeySweep | null = null;
   private keys: Buffer[] = [];
   private isLast = false;
-  /** An ordered task has deleted keys that may not be synced yet. */
+  /** True if an ordered task has deleted keys that may not be synced yet. */
   private isUnsynced = false;
-  /** The commit that is being prepared only has to be synced. */
+  /** True if the next commit deletes nothing, and only syncs the earlier deletions. */
   private isBarrier = false;
   private isClosed = false;
 
@@ -69,7 +69,7 @@ export class Sweeper implements CommitSource {
     });
   }
 
-  /** Stops the work. The next start finds what is not done. */
+  /** Stops the work. The next start finds and finishes the remaining work. */
   close(): void {
     this.isClosed = true;
     this.tasks.length = 0;

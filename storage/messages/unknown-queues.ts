@@ -1,6 +1,6 @@
 /**
- * Finds queues that have keys but are not known any more, because a crash interrupted their deletion. It
- * reads only between the keys of known queues, never the keys of these queues themselves.
+ * Finds queues that have keys but are not known any more, because a crash interrupted their deletion. It reads only the
+ * key ranges between the known queues, and never the keys of a known queue.
  */
 import type { KeyValueDatabase } from '../database/key-value.ts';
 import { keysEnd, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';

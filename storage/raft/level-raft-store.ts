@@ -32,7 +32,7 @@ import type {
 
 /**
  * Maximum delay of writes that need no immediate sync: rows, which can be rebuilt from the log, and short-lived
- * entries. Most of them join another commit, or are deleted before they are written.
+ * entries. Most of these writes join another commit, or are deleted before they are written.
  */
 const WRITE_BEHIND_MS = 100;
 /** Number of entries that `compact` deletes with each commit. */
@@ -71,6 +71,7 @@ export class LevelRaftStore implements RaftStore, CommitSource {
   }
 
   /**
+   * Opens the store.
    * @param canBeLost returns whether a node can work without a row, if damage is accepted
    * @throws DamageError that names everything damaged or missing
    */
@@ -96,7 +97,7 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     this.database.markDirty(this);
   }
 
-  /** The loaded rows, before `load` returns them. Rows whose references are lost can be removed. */
+  /** The loaded rows, available until `load` is called. The caller uses them to find rows that refer to lost rows. */
   get loadedRows(): RaftLoaded['rows'] {
     invariant(this.loaded !== null, 'rows are looked at before they are loaded');
     return this.loaded.rows;
@@ -156,7 +157,7 @@ export class LevelRaftStore implements RaftStore, CommitSource {
 
   private append(entry: RaftEntry): void {
     if (entry.index <= this.extent.lastIndex) this.truncateForEntry(entry.index);
-    // After a snapshot from another node, the entries begin again above it.
+    // A snapshot from another node causes no gap either: the log then continues directly after the snapshot's index.
     invariant(entry.index === this.extent.lastIndex + 1, 'entries are saved without a gap');
     this.entries.push(entry);
     this.extent.lastIndex = entry.index;
@@ -204,8 +205,8 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     const dones = this.dones;
     this.dones = this.runningDones;
     this.runningDones = dones;
-    // A sync includes only the newest write-ahead log of LevelDB. An unsynced commit at the end of the
-    // previous one could then be missing below later commits, and a log with a gap is useless.
+    // Always sync. A sync covers only LevelDB's newest write-ahead log, so an unsynced commit at the end of the
+    // previous one could be lost while later commits survive. A metadata log with such a gap is useless.
     batch.isSync = true;
     for (const key of this.lostKeys) batch.delete(key);
     this.lostKeys.length = 0;

@@ -6,7 +6,7 @@
  *
  * - Entries whose effect is in the rows can be dropped without a loss.
  * - Entries above them, and rows that the node can work without, are lost and reported.
- * - Any other damage is final.
+ * - Any other damage prevents the start.
  */
 import { isSealed } from '../database/checksum.ts';
 import { type DamagePolicy, fatalDamage, reportDamage } from '../database/damage.ts';
@@ -39,11 +39,14 @@ export interface RaftFound {
   readonly lost: readonly Buffer[];
 }
 
-/** @throws DamageError that names everything damaged or missing */
+/**
+ * Reads and checks the database.
+ * @throws DamageError that names everything damaged or missing
+ */
 export async function loadRaft(kv: KeyValueDatabase, policy: DamagePolicy, canBeLost: RowFilter): Promise<RaftFound> {
   const losses: string[] = [];
-  // Final damage is found first, so that the operator is not asked to accept something that can't be
-  // accepted.
+  // Collect the losses first and report them afterwards. Damage that can't be accepted is then found before the
+  // operator is asked to accept anything.
   const found = await loadWhatIsLeft(kv, { acceptDamage: true, onLoss: (text) => losses.push(text) }, canBeLost);
   if (losses.length > 0 && !policy.acceptDamage) reportDamage(policy, losses.join('; '));
   for (const text of losses) reportDamage(policy, text);
@@ -67,7 +70,7 @@ async function loadWhatIsLeft(kv: KeyValueDatabase, policy: DamagePolicy, canBeL
   const rows = loadRows(rowPairs, extent, policy, canBeLost, lost);
   const { firstIndex, lastIndex, compactedTerm, appliedIndex } = extent;
   const kept = hardState === null ? null : { ...hardState, commit: Math.min(hardState.commit, lastIndex) };
-  // keys of another length are damaged
+  // Skip keys of another length, which are damaged.
   const first = entryPairs.find(({ key }) => key.length === 7)?.key.readUIntBE(1, 6) ?? firstIndex;
   const loaded = { hardState: kept, entries, firstIndex, compactedTerm, appliedIndex, rows };
   return { loaded, extent, firstStored: Math.min(first, firstIndex), lost };

@@ -68,8 +68,8 @@ export interface RaftStore {
    *
    * @param sync true: commit immediately, and sync (votes, terms, and entries that will be answered). False:
    *   commit soon, together with other writes
-   * @param done called when that commit is on disk; null: not needed. It is not called after a fault. `close`
-   *   writes everything, so it is called in all other cases
+   * @param done called when that commit is on disk; null: not needed. `done` is not called after a fault. It is called
+   * in all other cases, because `close` writes everything.
    */
   save(save: RaftSave, sync: boolean, done: (() => void) | null): void;
 
@@ -100,7 +100,9 @@ export interface RaftStore {
  */
 export interface RaftStoreEvents {
   onFatal(error: Error): void;
-  /** The disk is full. Nothing pending was answered. It is written when there is space again. */
+  /**
+   * Called when the disk is full. Pending writes have not been answered. They are written when there is space again.
+   */
   onNoSpace(error: Error): void;
   onSpaceBack(): void;
 }

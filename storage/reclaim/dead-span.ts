@@ -11,8 +11,8 @@ import type { KeySpace } from '../database/message-keys.ts';
 const ENTRY_BYTES = 48;
 
 /**
- * Keys from `first` to `last`, of which about `bytes` were deleted. Infinity means that all of them were, of
- * unknown size.
+ * Keys from `first` to `last`, of which about `bytes` were deleted. Infinity means that all keys were deleted and their
+ * size is unknown.
  */
 export interface DeadKeys {
   readonly first: Buffer;

@@ -2,10 +2,10 @@
  * Frees the disk space of deleted data. LevelDB frees it only when it rewrites the files that contain it, and
  * it rewrites files only when more data is written. Without this class, a drained backlog would stay on disk.
  *
- * In: the deletions of chains and sweeps. Once a second, if there are any, this class checks how much space their key
- * ranges still need, and makes LevelDB rewrite them if that is worthwhile. The threshold is low when little is written,
- * and high under load, when LevelDB frees most of it by itself. Live records in a range are rewritten, too, so a range
- * has to wait until half of it was deleted. So it never rewrites more data than was deleted.
+ * In: the deletions of chains and sweeps. Once a second, this class checks how much space the deleted key ranges still
+ * use, and makes LevelDB rewrite them if that is worthwhile. The threshold is low when little is written. It is high
+ * under load, because LevelDB then frees most of the space by itself. A rewrite also copies the live records of a
+ * range, so a range waits until half of it was deleted. This class therefore never rewrites more data than was deleted.
  *
  * Source: LevelDB db/db_impl.cc (CompactRange, PickLevelForMemTableOutput); decision 0010.
  */
@@ -64,7 +64,7 @@ export class Reclaimer implements CommitSource {
 
   /**
    * Registers a range of which everything was deleted.
-   * @param bytes about how much; Infinity if an earlier run did it and the size is unknown
+   * @param bytes the approximate size; Infinity if an earlier process deleted the range and the size is unknown
    */
   addRun(first: Buffer, last: Buffer, bytes: number): void {
     this.runs.push({ first, last, bytes });
@@ -108,7 +108,7 @@ export class Reclaimer implements CommitSource {
       this.leftOver = this.pendingBytes();
     } catch (error) {
       this.leftOver = 0;
-      // a bug, unless the database was closed or full meanwhile; then try again later
+      // An error is a bug, unless the database was closed or became full meanwhile. In that case, try again later.
       if (this.db.isOpen) throw error;
     } finally {
       this.isWorking = false;
@@ -145,7 +145,7 @@ export class Reclaimer implements CommitSource {
       if (isWorthIt(judged, bytesMin, unflushed)) await this.compactAll(judged, isIdle);
       else this.putBack(taken, judged);
     } catch (error) {
-      // a fault: keep all ranges for the next attempt
+      // After a fault, keep all ranges for the next attempt.
       this.putBack(taken, judged.length > 0 ? judged : runs.map(unjudged));
       throw error;
     }
@@ -155,7 +155,8 @@ export class Reclaimer implements CommitSource {
     const judged: Judged[] = [];
     const add = async (keys: DeadKeys, span: TakenSpan | null): Promise<void> => {
       const size = total === 0 ? 0 : await this.measure(keys.first, keys.last);
-      // Data deleted by an earlier run is in files.
+      // Infinity means that an earlier process deleted the data. All of it is then in files, so the measured size
+      // applies.
       const bytes = keys.bytes === Infinity ? size : Math.min(keys.bytes, total);
       const isMostlyDead = bytes >= size / 2;
       const dead = isMostlyDead ? Math.min(bytes, size) : 0;

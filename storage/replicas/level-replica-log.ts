@@ -1,9 +1,9 @@
 /**
- * The log of one replica in the message database. It passes messages to one chain for each lane and kind, and
- * writes other data that must survive beside them (see replica-rows).
+ * The log of one replica in the message database. It passes messages to one chain for each lane and kind (persistent or
+ * transient), and also writes the replica's other durable data (see replica-rows).
  *
- * A commit contains either all pending changes of this log or none. It contains none while records must be read before
- * they can be changed. After a crash, the disk therefore reflects a prefix of the calls.
+ * A commit contains either all pending changes of this log or none. It contains none while the log is still reading
+ * records that it has to change. After a crash, the disk therefore reflects a prefix of the calls.
  *
  * Commits with only transient messages are not synced, and a later sync may not cover them (see CommitHistory). The
  * next synced commit therefore writes their changed rows again.
@@ -62,7 +62,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   /** Number of changes that wait for the next commit without causing one. */
   private unwrittenMarks = 0;
   private isWriteScheduled = false;
-  /** True inside of `onWriting`: changes are part of the commit that begins. */
+  /** True during `onWriting`. Changes made meanwhile are part of the commit that is beginning. */
   private isBeginning = false;
   /** Arranges a later call of `writeMarks`. */
   private readonly scheduleWrite: (log: LevelReplicaLog) => void;
@@ -74,7 +74,9 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
   private isGone = false;
   /** True while keys that this log needs are being deleted in the background. Writes wait until that has finished. */
   private isBlocked = false;
-  /** Counts of changes: all so far, those up to the running commit, and those on disk. */
+  /**
+   * Number of changes so far. The next two fields count the changes up to the running commit, and the changes on disk.
+   */
   private changes = 0;
   private runningChanges = 0;
   private writtenChanges = 0;
@@ -115,7 +117,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, (isSyncDue) => this.changed(isSyncDue), listener);
     this.isStateChanged = start.isAdopted;
     this.isSyncDue = start.isAdopted;
-    this.changed(); // reports what is stored
+    this.changed(); // causes the first call of `onStored`
   }
 
   get hasOwnParts(): boolean {
@@ -123,7 +125,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     return false;
   }
 
-  /** False until the survey ends if several lanes were adopted, or if the count of a lane is inexact. */
+  /** False while the survey of an adopted log is running, if that log has several lanes or an inexact count. */
   get hasKnownLanes(): boolean {
     let unsurveyed = 0;
     for (const chain of this.chains) {
@@ -398,7 +400,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource {
     return last;
   }
 
-  /** Marks the log as removed. This is synced, because a start must not consider the remaining rows a log. */
+  /** Marks the log as removed. This is synced, because a start must not mistake the remaining rows for a log. */
   private writeRemoved(batch: WriteBatch): void {
     putRemoved(batch, this.queueId);
     batch.isSync = true;

@@ -48,6 +48,7 @@ export class LevelReplicaStore implements ReplicaStore {
   }
 
   /**
+   * Opens the store.
    * @param kv the database of `store`
    * @throws DamageError that names the damage
    */

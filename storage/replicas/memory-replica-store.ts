@@ -1,6 +1,6 @@
 /**
- * The logs of replicas on nodes without a disk. The callbacks are the same, at the same stages of a turn.
- * Everything is in memory and ends with the process, so a start finds nothing.
+ * The logs of replicas on nodes without a disk. The callbacks are the same as those of the store on disk, and run in
+ * the same stages of a turn. Everything is in memory and ends with the process, so a start finds nothing.
  *
  * Calls take effect immediately. `onStored` follows at the end of the turn, in the stores stage. The cost of
  * a settle depends on the number of settled messages, not on the length of the queue.
@@ -101,7 +101,7 @@ class MemoryReplicaLog implements ReplicaLog {
       ...{ holes: new PositionSet(), sync: null },
     };
     for (const item of left === null ? [] : left.items) this.adopt(item);
-    this.stores(); // reports what is stored
+    this.stores(); // causes the first call of `onStored`
   }
 
   private adopt(item: QueuedMessage): void {

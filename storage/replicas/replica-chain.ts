@@ -6,9 +6,9 @@
  * operations. So the settled positions are known without reading, and the `previousGap` of each entry is 1.
  * Records of an adopted log of an ordinary queue differ until they were read once: see replica-survey.
  *
- * Some changes need records on disk to be read first: a truncation, a message that is inserted below the end,
- * and the collection of settled messages. The records are kept in `windows`, and the next `writeInto` applies
- * all these changes in one step.
+ * Three kinds of change must first read records from disk: a truncation, the insertion of a message below the end, and
+ * the collection of settled messages. The records that were read are kept in `windows`, and the next `writeInto`
+ * applies all these changes in one step.
  *
  *   window   [key, until)   one record, and messages that are inserted before the next one
  */
@@ -27,7 +27,7 @@ import { entryAt, type RecentBudget, type RecentRecord, RecentRecords } from '..
 import { DeadSpan } from '../reclaim/dead-span.ts';
 import { lastOf, putRecords } from './replica-records.ts';
 
-/** When a record is read, it is written again if at least this share of its messages is dead. */
+/** When a record has been read, it is rewritten if at least this share of its messages is no longer live. */
 const REWRITE_DEAD_SHARE = 0.5;
 
 export type ChainStore = Pick<LogStore, 'generation' | 'recent'>;
@@ -70,7 +70,10 @@ export class ReplicaChain {
   version = 0;
   /** The records on disk must be truncated after this position. Infinity: no truncation. */
   cutAt = Infinity;
-  /** Positions above the truncation that were settled and collected before. */
+  /**
+   * Positions above the truncation whose messages were already settled and collected. Their sizes must not be
+   * subtracted again.
+   */
   private gone = new PositionSet();
   private pending: ChainEntry[] = [];
   private inserts: ChainEntry[] = [];
@@ -95,7 +98,7 @@ export class ReplicaChain {
   readonly insertedSince = new PositionSet();
   /** Known messages up to `adoptedLast` with separate body parts. */
   readonly ownParts = new PositionSet();
-  /** A range was settled before the end of the survey, so the number of settled messages is unknown. */
+  /** True if a range was settled before the end of the survey, so that the number of settled messages is unknown. */
   isCountRough = false;
 
   constructor(lane: number, isPersistent: boolean, records: KeySpace, parts: KeySpace, budget: RecentBudget) {
@@ -122,8 +125,8 @@ export class ReplicaChain {
   }
 
   /**
-   * Deletes all records without reading them. Call it only if the chain is dead, and none of its records are
-   * being read or written.
+   * Deletes all records without reading them. Call it only if `isDead` is true, and none of its records are being read
+   * or written.
    */
   sweepAll(): void {
     this.sweeps.push({ first: this.head, last: this.writtenLast });
@@ -144,7 +147,7 @@ export class ReplicaChain {
   }
 
   /**
-   * Starts the survey of a log that was an ordinary queue's up to `last`.
+   * Starts the survey of a log whose positions up to `last` come from an ordinary queue.
    * @param isCounted whether `count` is exact
    */
   startSurvey(last: number, isCounted: boolean): void {
@@ -201,7 +204,7 @@ export class ReplicaChain {
     this.counted(entry);
   }
 
-  /** @returns whether the range had a live message */
+  /** Settles a range. Returns whether it had a live message. */
   settle(first: number, last: number): boolean {
     last = Math.min(last, this.last);
     if (first === last && first >= this.recent.first && first <= this.writtenLast) return this.settleOne(first);
@@ -256,7 +259,7 @@ export class ReplicaChain {
       if (!this.settled.has(position)) continue;
       this.uncollected.add(position, position);
       this.uncollectedCount++;
-      this.bodyBytes += bodyBytes; // until it is collected
+      this.bodyBytes += bodyBytes; // the size counts again until the message is collected
     }
   }
 
@@ -265,7 +268,7 @@ export class ReplicaChain {
     for (let record = this.recent.shift(); record !== null; record = this.recent.shift()) this.forget(record);
   }
 
-  /** Notes that `count` is uncertain: until the end of the survey, a range may have fewer messages than positions. */
+  /** Records that `count` is uncertain: until the end of the survey, a range may have fewer messages than positions. */
   private roughen(isRange: boolean): void {
     if (isRange) this.isCountRough = true;
     this.count = Math.max(0, this.count);
@@ -280,7 +283,7 @@ export class ReplicaChain {
   }
 
   truncate(last: number): void {
-    // later messages at these positions do not belong to the ordinary log
+    // Messages that are appended at the truncated positions later do not belong to the adopted log.
     if (!this.isSurveyed) this.adoptedLast = Math.min(this.adoptedLast, last);
     if (last >= this.last) return;
     this.forgetAll();

@@ -9,7 +9,10 @@ import { RECORD_BYTES_MAX } from '../messages/chain.ts';
 import { type ChainEntry, copyEntry } from '../messages/chain-entry.ts';
 import type { RecentRecords } from '../messages/recent-records.ts';
 
-/** @param recent if given, it remembers the new records */
+/**
+ * Adds the records to the batch.
+ * @param recent if given, it remembers the new records
+ */
 export function putRecords(
   batch: WriteBatch,
   keys: KeySpace,

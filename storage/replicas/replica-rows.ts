@@ -152,7 +152,10 @@ export interface LoadedReplicas {
   readonly removed: readonly number[];
 }
 
-/** @throws DamageError that names the damage */
+/**
+ * Reads the rows of all replicas.
+ * @throws DamageError that names the damage
+ */
 export async function loadReplicas(kv: Pick<KeyValueDatabase, 'read'>): Promise<LoadedReplicas> {
   const replicas = new Map<number, ReplicaRows>();
   const removed: number[] = [];
@@ -167,7 +170,8 @@ export async function loadReplicas(kv: Pick<KeyValueDatabase, 'read'>): Promise<
     list: 'operations' | 'publishers' | 'counts' | 'ranges' | 'uncollected',
   ) =>
     eachRow(kv, prefix, keyBytes, (pair) => {
-      replicas.get(queueIdOf(pair.key))?.[list].push(pair); // the others belong to a queue that is being removed
+      // Rows of an unknown replica belong to a queue that is being removed.
+      replicas.get(queueIdOf(pair.key))?.[list].push(pair);
     });
   await add(Prefix.operations, 13, 'operations');
   await add(Prefix.publishers, 13, 'publishers');

@@ -81,7 +81,7 @@ export async function startOf(
     const position = rowNumber(pair.key);
     if (position > watermark) operations.set(position, readOperationRow(pair, epochOf(history, position)));
   }
-  // Rows below the watermark exist after a power failure. They are deleted with the others.
+  // After a power failure, rows below the watermark may still exist. List them too, so that they are deleted later.
   const stored = rows.operations.map(({ key }) => rowNumber(key)).sort((a, b) => a - b);
   for (const chain of chains) {
     if (chain.last > watermark) await addPublishes(kv, store, chain, watermark, operations);

@@ -20,8 +20,9 @@ export interface ReplicaEntry {
   /** Number of failed deliveries, according to the log up to the watermark. */
   readonly deliveryCount: number;
   /**
-   * The message as in a publish, with `previousGap` 0 because each store has its own. It contains the body unless it is
-   * marked "in parts". Each part is then a separate publish, which the store treats as an independent message.
+   * The message as in a publish, with `previousGap` 0 because each store sets that field itself. The entry contains the
+   * body unless it is marked "in parts". Each part is then a separate publish, which the store treats as an independent
+   * message.
    */
   readonly entry: Buffer;
 }
@@ -38,7 +39,7 @@ export interface ReplicaLane {
   readonly count: number;
   /** Size of the bodies, including those "in parts". */
   readonly bodyBytes: number;
-  /** The persistent messages among them. */
+  /** Number of persistent messages in the lane. */
   readonly persistentCount: number;
   readonly persistentBytes: number;
 }
@@ -50,7 +51,7 @@ export interface DeliveryCount {
 
 /** A diff sync that is incomplete (rule 26). */
 export interface SyncMark {
-  /** P: the replica has taken over the leader's log up to this position. */
+  /** The sync point P: the replica has taken over the leader's log up to this position. */
   readonly position: number;
   readonly wanted: PositionSet;
 }
@@ -66,8 +67,8 @@ export interface RecoveredReplica {
   /** The publishers at the watermark. */
   readonly publishers: readonly PublisherRow[];
   /**
-   * Contains every lost transient message that was live, and what `endSync` has left. May include positions
-   * without a message (rule 30).
+   * Contains every lost transient message that was live, and the holes that were passed to `endSync`. May include
+   * positions without a message (rule 30).
    */
   readonly holes: PositionSet;
   readonly sync: SyncMark | null;
@@ -82,7 +83,10 @@ export interface SyncStart {
   readonly publishers: readonly PublisherRow[];
   /** The live messages of the leader up to P. All others up to P are deleted. */
   readonly live: PositionSet;
-  /** Part of `live`: messages to fetch. If this replica has them with another epoch, they are deleted. */
+  /**
+   * The messages of `live` that must be fetched. If this replica has one of these positions from another epoch, that
+   * message is deleted.
+   */
   readonly wanted: PositionSet;
   readonly counts: readonly DeliveryCount[];
 }
@@ -167,8 +171,8 @@ export interface ReplicaLog {
   truncate(last: number): void;
   startSync(sync: SyncStart): void;
   /**
-   * Adds a message that was wanted or a hole. It is not wanted afterwards. The higher of both delivery counts
-   * is kept.
+   * Adds a message that was wanted or a hole. Afterwards the message is no longer wanted. If the log already has a
+   * delivery count for it, the higher count is kept.
    */
   insert(entry: ReplicaEntry): void;
   /** Marks messages as not wanted, because they are settled or gone. */
@@ -208,7 +212,7 @@ export interface ReplicaLog {
   dropDamaged?(request: DropRequest): void;
   /**
    * Removes the replica. No call may follow. Its rows are deleted in slices. The queue may get a new replica
-   * here immediately. It is empty, and nothing of it is stored before the old rows are deleted.
+   * here immediately. The new replica is empty, and stores nothing before the old rows are deleted.
    */
   remove(): void;
 }

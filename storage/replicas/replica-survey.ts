@@ -5,8 +5,8 @@
  *   before   ##[m]..[m]...[m]####[m]      # settled   . nothing
  *   after    ##[m]##[m]###[m]####[m]
  *
- * It runs in the background, one slice at a time, while the log is in use. Later settles and deletes are
- * already taken into account.
+ * It runs in the background, one slice at a time, while the log is in use. The scan takes into account settles and
+ * deletes that happen meanwhile.
  */
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';

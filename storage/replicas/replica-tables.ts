@@ -74,7 +74,7 @@ export class ReplicaTables {
     this.unsynced = this.unsynced.filter(({ position }) => isKept(position));
   }
 
-  /** @returns whether the range had any */
+  /** Drops the delivery counts of a range. Returns whether there were any. */
   dropCounts(first: number, last: number): boolean {
     const counts = this.deliveries;
     if (counts.size === 0) return false;
@@ -112,7 +112,8 @@ export class ReplicaTables {
       const key = rowKey(Prefix.publishers, this.queueId, publisherId);
       if (row === null) batch.delete(key);
       else putNumbers(batch, key, row.sequence, row.position);
-      // Keys come and go without end. If a power failure restores a deleted one, the next key removes it again.
+      // The deletion of an idempotency key is not remembered for the next sync, because there is no limit to the number
+      // of such deletions. If a power failure restores the key, the next new key removes it again.
       if (row === null && publisherId >= KEYED_ID_MIN) unsyncedRows.delete(publisherId);
       else if (!isSync) unsyncedRows.set(publisherId, row);
     }

@@ -155,7 +155,7 @@ export class ReplicaUpkeep {
   private isCollectable(chain: ReplicaChain): boolean {
     if (chain.uncollected.isEmpty || chain.collecting !== null || chain.needsWindows) return false;
     if (this.counting.length > 0 || chain.count === 0 || chain.uncollectedCount >= COLLECT_COUNT_MIN) return true;
-    return chain.hasOwnParts && chain.isSurveyed; // followers can join only when these messages are gone
+    return chain.hasOwnParts && chain.isSurveyed; // followers can join only when the adopted large messages are gone
   }
 
   private tellCounted(): void {
