@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes the frame in which nodes report their clocks:
  *
- *   clock   wall clock, time of messages, time reached in the last life (u64 each, Unix milliseconds), flags (u8: 1 agreed,
- *           2 in use)
+ *   clock   wall clock, message time, message time saved before this start (u64 each, Unix milliseconds),
+ *           flags (u8: 1 agreed, 2 in use)
  *
  * Decoding throws RangeError only.
  */
@@ -28,7 +28,7 @@ export function encodeClock({ wallMs, timeMs, reachedMs, isAgreed, isInUse }: Cl
   const writer = new ByteWriter(32);
   writer.u8(FrameKind.clock);
   writer.u8(VERSION);
-  // A clock before 1970 is sent as 1970, which is wrong enough to be noticed.
+  // A time before 1970 is sent as 1970. The receiver still notices that the clock is wrong.
   for (const ms of [wallMs, timeMs, reachedMs]) writer.u64(Math.max(0, ms));
   writer.u8((isAgreed ? 1 : 0) + (isInUse ? 2 : 0));
   return writer.finish();

@@ -62,8 +62,8 @@ export interface HeartbeatFrame {
   readonly term: number;
   readonly number: number;
   /**
-   * Number of the last `alive` that the controller received from this member. It sent this heartbeat
-   * afterwards. 0: none.
+   * Number of the last `alive` that the controller received from this member. The controller sent this heartbeat after
+   * it received that `alive`. 0: none.
    */
   readonly heardNumber: number;
   /** The highest heartbeat of this term that a majority has answered. 0: none. */
@@ -86,7 +86,7 @@ export type MemberOperation = (typeof MEMBER_OPERATIONS)[number];
 export interface MemberRequestFrame {
   readonly number: number;
   /**
-   * Whether it was requested before, possibly from another controller. If so, it is no error if the change is already
+   * True if the request was sent before, possibly to another controller. It is then no error if the change is already
    * made.
    */
   readonly isRepetition: boolean;
@@ -119,9 +119,9 @@ export interface DiscoveryFrame {
   readonly clusterId: string;
   /** Names of its configured peers and of itself, sorted. */
   readonly names: readonly string[];
-  /** Number of its candidacy, if it asks for permission to found a cluster. 0: it does not. */
+  /** The number of its candidacy if it asks for permission to found a cluster, otherwise 0. */
   readonly candidacy: number;
-  /** The node and candidacy that it has given this permission. '': none. */
+  /** The node and candidacy to which it has given the permission to found a cluster. '': none. */
   readonly grantedTo: string;
   readonly grantedCandidacy: number;
 }
@@ -135,7 +135,10 @@ export function encodeProposalFrame({ term, number, incarnation, text }: Proposa
   return writer.finish();
 }
 
-/** @throws RangeError if the frame is malformed, like all functions below */
+/**
+ * Decodes a proposal.
+ * @throws RangeError if the frame is malformed, like all functions below
+ */
 export function decodeProposalFrame(frame: Uint8Array): ProposalFrame {
   return decode('proposal', frame, (reader) => {
     return { term: whole(reader), number: whole(reader), incarnation: whole(reader), text: readText(reader) };

@@ -127,8 +127,9 @@ export class QueueFramePacker {
   }
 
   /**
-   * @param isKept true if the caller keeps the message. It then points into this frame or, if its body is not in
-   *   one piece inside the frame, gets memory of its own.
+   * Writes one entry.
+   * @param isKept true if the caller keeps the message. The message then points into this frame. If its body is not in
+   * one piece inside the frame, the message gets its own memory instead.
    */
   protected entry(item: QueuedMessage, message: Message, isKept: boolean): void {
     const { out } = this;

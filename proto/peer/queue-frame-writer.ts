@@ -84,7 +84,10 @@ export class QueueRequestWriter extends QueueFramePacker {
     return message.publisherId === this.originalPublisher && message.sequence === this.originalSequence;
   }
 
-  /** Ends the copies of the last message, so that an idle link keeps no large body in memory on either node. */
+  /**
+   * Forgets the last message, so that no `copy` can follow. An idle link then keeps no large body in memory on either
+   * node.
+   */
   forget(): void {
     if (this.original !== null && hasParts(this.original.bodyBytes) && this.mayShare()) this.record(RequestType.forget);
     this.original = null;
@@ -247,7 +250,7 @@ export class QueueAnswerWriter extends QueueFramePacker {
 
   private writeRuns(): void {
     if (this.lastRun === null) return;
-    this.lastRun = null; // first, because `record` and `flush` call this method
+    this.lastRun = null; // reset this first, because `record` and `flush` call this method again
     for (const { queueId, outcome, first, count } of this.runs.values()) {
       const out = this.record(AnswerType.published);
       out.u64(queueId);
@@ -263,7 +266,10 @@ export class QueueAnswerWriter extends QueueFramePacker {
     return super.record(type);
   }
 
-  /** @param got the message of a `got` reply, and its place in the queue. */
+  /**
+   * Writes a reply.
+   * @param got the message of a `got` reply, and its place in the queue
+   */
   reply(request: number, body: string, got: { readonly item: QueuedMessage; readonly message: Message } | null): void {
     const out = this.record(AnswerType.reply);
     out.u64(request);
@@ -294,8 +300,8 @@ export class QueueAnswerWriter extends QueueFramePacker {
   }
 
   /**
-   * Reports settles as safe. `through` rises from call to call; of consecutive calls for one queue, only the
-   * last is sent.
+   * Reports settles as safe. `through` rises from call to call, so only the last of several consecutive calls for one
+   * queue is sent.
    */
   settled(queueId: number, through: number): void {
     this.writeRuns();

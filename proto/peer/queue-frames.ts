@@ -70,8 +70,8 @@ export const QueueQuestion = { counts: 1, purge: 2, remove: 3, barrier: 4, touch
 export type QueueQuestion = (typeof QueueQuestion)[keyof typeof QueueQuestion];
 
 /**
- * Used instead of a queue id (these begin at 1) for a message to a reply consumer, which the routing key
- * identifies. Has no answer.
+ * Used instead of a queue id for a message to a reply consumer, which the routing key identifies. Real queue ids begin
+ * at 1. Such a publish gets no answer.
  */
 export const REPLY_QUEUE_ID = 0;
 
@@ -101,6 +101,7 @@ export interface SubscribeFields {
 
 export interface QueueRequestHandler {
   /**
+   * Handles a publish.
    * `sequence` is counted by the client's node for each queue, without gaps. `isRepeated`: the publish may
    * have been sent before. Consecutive calls can get the same `message`.
    */
@@ -112,6 +113,7 @@ export interface QueueRequestHandler {
   onFlow(queueId: number, holder: number, isOpen: boolean): void;
   onGet(request: number, queueId: number, holder: number, isAutoAck: boolean): void;
   /**
+   * Handles settles.
    * `number` counts the settles of this client node for this queue; `onSettled` answers it. One call stands
    * for `count` settles, whose numbers and positions increase by one.
    */
@@ -128,23 +130,25 @@ export interface QueueRequestHandler {
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void;
   /**
    * Asks whether this node leads the queue. For a queue with replicas, the answer is `leading` as soon as
-   * this node leads it in that epoch and accepts what its clients have to send again. It is `moved` if the
-   * node does not and will not lead it. For queue 0, it is `leading` if this node serves clients, else
-   * `moved`.
+   * this node leads it in that epoch and accepts the publishes and settles that the asking node repeats. It is `moved`
+   * if the node does not and will not lead it. For queue 0, it is `leading` if this node serves clients, else `moved`.
    */
   onLead(request: number, queueId: number, epoch: number): void;
 }
 
 export interface QueueAnswerHandler {
-  /** `item` has no place in a local queue. It carries the message's identity, redelivered flag and delivery count. */
+  /**
+   * Handles a delivery. `item` belongs to no local queue. It carries the message's identity, redelivered flag and
+   * delivery count.
+   */
   onDelivery(holder: number, item: QueuedMessage, message: Message): void;
   onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void;
-  /** `body` is JSON; `got` is the message of a `got` reply. */
+  /** Handles a reply. `body` is JSON, and `got` is the message of a `got` reply. */
   onReply(request: number, body: string, got: QueuedMessage | null): void;
   onFlow(queueId: number, isOpen: boolean): void;
   onCancelled(holder: number, reason: string): void;
   onAckTimeout(holder: number, timeoutMs: number): void;
-  /** All settles up to this number are safe. */
+  /** Reports that all settles up to this number are safe. */
   onSettled(queueId: number, through: number): void;
 }
 

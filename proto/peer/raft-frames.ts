@@ -193,7 +193,10 @@ export function readText(reader: ByteReader): string {
   return reader.text(reader.u32());
 }
 
-/** @param itemBytesMin minimum size of one item. An impossible count is refused before memory is allocated for it. */
+/**
+ * Reads a count and that many items.
+ * @param itemBytesMin minimum size of one item. An impossible count is refused before memory is allocated for it.
+ */
 export function readList<T>(reader: ByteReader, itemBytesMin: number, readItem: (reader: ByteReader) => T): T[] {
   const count = reader.u32();
   if (count * itemBytesMin > reader.remaining) {
@@ -213,7 +216,10 @@ export function readTexts(reader: ByteReader): string[] {
   return readList(reader, TEXT_BYTES_MIN, readText);
 }
 
-/** Reads a u64. @throws RangeError if a number can't represent it exactly. */
+/**
+ * Reads a u64.
+ * @throws RangeError if a JavaScript number can't represent the value exactly.
+ */
 export function whole(reader: ByteReader): number {
   const value = reader.u64();
   if (!Number.isSafeInteger(value)) throw new RangeError(`number of more than 53 bits before byte ${reader.at}`);

@@ -77,7 +77,10 @@ function readPeer(reader: ByteReader): PeerIdentity {
   return { nodeId, name, incarnation, version, protocolVersion, clusterId: clusterId === '' ? null : clusterId, kind };
 }
 
-/** @param rest the payload, which is copied */
+/**
+ * Encodes a relayed frame.
+ * @param rest the payload, which is copied
+ */
 export function encodeRelayed(message: Omit<RelayedFrame, 'rest'>, rest: Uint8Array): Buffer {
   const writer = new ByteWriter(FRAME_HEADER_BYTES + 18 + message.from.length + message.to.length + rest.length);
   writer.u8(FrameKind.relayed);
@@ -110,7 +113,10 @@ export function takenBytes(bytes: number): Buffer {
   return rest;
 }
 
-/** @throws RangeError */
+/**
+ * Returns the byte count in the payload of `taken`.
+ * @throws RangeError if the payload is malformed
+ */
 export function readTakenBytes(rest: Buffer): number {
   if (rest.length !== 8) throw new RangeError(`a count in ${rest.length} bytes`);
   const bytes = Number(rest.readBigUInt64BE());
