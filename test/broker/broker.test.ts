@@ -52,12 +52,12 @@ function connect(world: World, options: Partial<Identity> = {}): FakeConnection 
   return connection;
 }
 
-test('behaviour 13: an unknown vhost has no sessions', () => {
+test('behaviour 13: a session cannot be opened in an unknown vhost', () => {
   const world = new World();
   assert.throws(() => world.session({ vhost: 'nope' }), { kind: 'not-found', message: 'vhost nope not found' });
 });
 
-test('behaviour 14: a vhost is entered only with a permission in it', () => {
+test('behaviour 14: a user needs a permission in a vhost to connect to it', () => {
   const world = new World();
   world.rights.denied.add('enter /');
   const message = `access to vhost '/' refused for user 'guest'`;
@@ -225,7 +225,7 @@ test('connection ids name node, incarnation and a number that is never used twic
   assert.notEqual(broker.nextHolderId(), broker.nextHolderId());
 });
 
-test('a queue that requests its deletion is deleted by id, or gets the reason for the failure', async () => {
+test('a queue that requests its deletion is deleted by id, or is told why the deletion failed', async () => {
   const world = new World();
   const session = world.session();
   await session.declareQueue(queueRequest('q'));

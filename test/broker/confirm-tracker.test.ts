@@ -83,14 +83,14 @@ test('the tracker learns the number of unconfirmed messages at which a publisher
   assert.deepEqual([oneByOne, publish(1)], [[1], [1]]);
   answer(1);
 
-  publish(200); // a window, learned while it fills for the first time
+  publish(200); // the tracker learns the publisher's window when it first fills
   answer(70);
   assert.deepEqual(publish(70), [70], 'full again');
   answer(200);
   assert.deepEqual(publish(200), [200], 'full at once');
   answer(200);
 
-  publish(10); // a smaller window is missed once, and then recognised
+  publish(10); // the tracker misses a smaller window once, and then recognises it
   answer(10);
   assert.deepEqual(publish(10), [10]);
 

@@ -38,7 +38,7 @@ function deletion(world: World): readonly Change[] {
   return told;
 }
 
-test('a deleted exchange routes nothing from the first slice on, neither directly nor through another one', async () => {
+test('a deleted exchange routes nothing while its bindings are being removed, even through another exchange', async () => {
   const world = await bound();
   const publisher = world.session().createPublisher(new RecordingSink(), 1);
   const before = publisher.route('source', 'k');

@@ -53,7 +53,7 @@ test('a message that needs no change is not copied', () => {
   assert.equal(admitted.bytes, bytes);
 });
 
-test('behaviour 102: an expiration that is no number of milliseconds is refused', () => {
+test('behaviour 102: an expiration that is not a number of milliseconds is refused', () => {
   const cases = [
     ['abc', `invalid expiration 'abc': no_integer`],
     ['-1', `invalid expiration '-1': {value_negative,-1}`],

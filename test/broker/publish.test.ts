@@ -199,7 +199,7 @@ test('behaviour 104: CC and BCC keys are routed too, one copy per queue', async 
   );
 });
 
-test('a route is current until the topology, a user, a permission or a policy changes', async () => {
+test('a cached route stays valid until the topology, a user, a permission or a policy changes', async () => {
   const scene = new Scene();
   const route = scene.route('amq.fanout', 'k');
   assert.ok(scene.publisher.isCurrent(route));
@@ -259,7 +259,7 @@ test('an immediate "moved" is retried at the end of the turn, and later messages
   assert.equal(scene.publish('amq.fanout', 'k'), PublishResult.accepted);
 });
 
-test('after moved, unanswered messages go to the new leader first, in order', async () => {
+test('after "moved", unanswered messages go to the new leader first, in order', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [pending];
@@ -289,7 +289,7 @@ test('after moved, unanswered messages go to the new leader first, in order', as
   ]);
 });
 
-test('after moved, a publish is retried only when all earlier ones are answered', async () => {
+test('after "moved", a publish is retried only when all earlier ones are answered', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [pending, moved, accepted];
@@ -305,7 +305,7 @@ test('after moved, a publish is retried only when all earlier ones are answered'
   );
 });
 
-test('repeated moved answers are retried with exponential backoff, up to 500 ms', async () => {
+test('repeated "moved" answers are retried with exponential backoff, up to 500 ms', async () => {
   const scene = new Scene();
   const [a] = await scene.queues('a');
   a!.outcomes = [moved];

@@ -13,7 +13,7 @@ function withOne(): { readonly book: Book; readonly number: number } {
 
 const cases: readonly (readonly [claim: string, flaw: Flaw | null, act: (book: Book, number: number) => void])[] = [
   [
-    'given once and acknowledged',
+    'a message is delivered once and acknowledged',
     null,
     (book, number) => {
       book.onDelivery(number, 'q', false, true);
@@ -21,24 +21,24 @@ const cases: readonly (readonly [claim: string, flaw: Flaw | null, act: (book: B
     },
   ],
   [
-    'given again, and it says so',
+    'a second delivery is marked as redelivered',
     null,
     (book, number) => [false, true].map((again) => book.onDelivery(number, 'q', again, true)),
   ],
-  ['nobody was given it', 'lost', () => {}],
+  ['a message is never delivered', 'lost', () => {}],
   [
-    'two say that they are the first',
+    'two deliveries are not marked as redelivered',
     'delivered twice',
     (book, number) => [1, 2].map(() => book.onDelivery(number, 'q', false, true)),
   ],
-  ['from a queue where it never was', 'unknown', (book, number) => book.onDelivery(number, 'other', false, true)],
+  ['a delivery from the wrong queue', 'unknown', (book, number) => book.onDelivery(number, 'other', false, true)],
   [
-    'with another body',
+    'a delivery with a changed body',
     'unknown',
     (book, number) => [false, true].map((isWhole) => book.onDelivery(number, 'q', false, isWhole)),
   ],
   [
-    'acknowledged while all was well, and there again',
+    'a message returns after an ack without a fault',
     'delivered after its ack',
     (book, number) => {
       book.onDelivery(number, 'q', false, true);
@@ -47,7 +47,7 @@ const cases: readonly (readonly [claim: string, flaw: Flaw | null, act: (book: B
     },
   ],
   [
-    'acknowledged during a fault, and there again',
+    'a message returns after an ack during a fault',
     null,
     (book, number) => {
       book.beginFault();
@@ -57,7 +57,7 @@ const cases: readonly (readonly [claim: string, flaw: Flaw | null, act: (book: B
     },
   ],
   [
-    'after one that was published later',
+    'a message is delivered after a later one',
     'out of order',
     (book, number) => {
       book.onDelivery(book.onPublish('q', 'p.1'), 'q', false, true);
@@ -67,7 +67,7 @@ const cases: readonly (readonly [claim: string, flaw: Flaw | null, act: (book: B
 ];
 
 for (const [claim, flaw, act] of cases) {
-  test(`${claim}: ${flaw ?? 'all is well'}`, () => {
+  test(`${claim}: ${flaw ?? 'no flaw'}`, () => {
     const { book, number } = withOne();
     act(book, number);
     book.checkEnd();

@@ -17,7 +17,7 @@
 
 export type Flaw = 'lost' | 'delivered twice' | 'delivered after its ack' | 'out of order' | 'unknown' | 'wrong answer';
 
-/** Acknowledgements have no answer. So those shortly before and after a fault do not count as safe. */
+/** Acks are not confirmed, so an ack that is sent within this time before or after a fault may be lost. */
 const UNSURE_MS = 3000;
 const TOLD_MAX = 20;
 
@@ -28,7 +28,7 @@ interface Entry {
   /** Number of deliveries that were not marked as redelivered. */
   firsts: number;
   deliveries: number;
-  /** 0: not yet. */
+  /** The time of the acknowledgement, or 0 if there was none yet. */
   ackedAtMs: number;
 }
 
@@ -73,10 +73,7 @@ export class Book {
     this.answeredAtMs.set(client, nowMs);
   }
 
-  /**
-   * @param source the queue that delivered it. Dead letters come from another queue than the one to which
-   *   they were published
-   */
+  /** @param source the queue that delivered the message */
   onDelivery(number: number, source: string, isRedelivered: boolean, isWhole: boolean): void {
     this.count('delivered');
     this.deliveredAtMs.set(source, performance.now());

@@ -14,7 +14,7 @@ const PREFETCH = 50;
 /** Maximum number of unconfirmed messages. */
 const WINDOW = 30;
 const LOOK_MS = 20;
-/** Longer than a run. Shorter than a day, by which some clocks are wrong. */
+/** The TTL of messages. It is longer than a run, but shorter than the largest clock error (one day). */
 const TTL_MS = 12 * 3_600_000;
 /** How long a stopping publisher waits for its confirms. A cluster without a majority never sends them. */
 const LAST_CONFIRMS_MS = 60_000;
@@ -29,7 +29,7 @@ abstract class Client {
   readonly name: string;
   protected readonly plan: QueuePlan;
   protected readonly book: Book;
-  /** The nodes that these clients use, for clients that must be on different nodes. */
+  /** URLs of the nodes in use. Clients that must be on different nodes share this set. */
   private readonly taken: Set<string>;
   protected isStopping = false;
   private readonly urls: readonly string[];

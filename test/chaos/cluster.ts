@@ -114,7 +114,7 @@ export class ChaosNode {
     this.run({ ...this.settings, ...this.protocolSettings, ...this.peers });
   }
 
-  /** Starts the node as it was before the cluster existed: it knows no other node, and clients do not use it. */
+  /** Starts the node as a single node that knows no peers. The clients do not use it. */
   startAlone(): void {
     this.run({ ...this.settings, 'listeners.tcp.1': `${this.place.address}:0` });
   }

@@ -1,6 +1,6 @@
 /**
- * Faults that restore an outdated backup on one node. The node must not serve clients with it, because messages that it
- * confirms would be lost.
+ * Faults that restore an outdated backup on one node. The node must not serve clients from that backup, because the
+ * messages that it confirmed would be lost.
  */
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -11,11 +11,11 @@ import type { ChaosNode } from './cluster.ts';
 import { patiently } from './patiently.ts';
 import { type Fault, kill, READY_MS, shuffled, type World } from './world.ts';
 
-/** More than the TTL of the messages of the load. */
+/** A clock error that exceeds the TTL of the load's messages. */
 const DAY_MS = 24 * 3_600_000;
 const TTL_MS = 600_000;
 const COUNT = 200;
-/** The policy of the load gives it a replica on each node. */
+/** The name matches a policy of the load that puts a replica on each node. */
 const QUEUE = 'all.clocks';
 
 export const clockFaults: readonly Fault[] = [
@@ -36,7 +36,7 @@ export const clockFaults: readonly Fault[] = [
   },
 ];
 
-/** Either one clock is ahead, or no two clocks agree. */
+/** Returns a clock offset for each node. Either one clock is ahead, or no two clocks agree. */
 function offsetsFor({ nodes, random }: World): ReadonlyMap<ChaosNode, number> {
   const count = random.pick([1, nodes.length]);
   const wrong = shuffled(random, nodes).slice(0, count);
@@ -58,7 +58,7 @@ async function publish(node: ChaosNode): Promise<void> {
   }
 }
 
-/** Deletes the queue, too. */
+/** Deletes the queue, and returns the number of messages that it had. */
 async function takeAll(node: ChaosNode): Promise<number> {
   const connection = await connect(node.url);
   try {

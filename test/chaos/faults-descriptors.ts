@@ -36,7 +36,7 @@ class Crowd {
     this.port = port;
   }
 
-  /** Resolves when this number of clients has connected, including closed ones. */
+  /** Resolves when `size` connections have been opened, including those that were closed since. */
   fill(size: number): Promise<void> {
     return new Promise((resolve) => {
       this.onConnected = () => {

@@ -1,7 +1,7 @@
 /**
- * A disk that reported writes as synced and has lost them: a power failure with a
- * lying cache, or a restored snapshot of one machine. The other replicas are
- * complete, so nothing that was confirmed may be lost.
+ * Simulates a disk that loses writes after reporting them as synced. This happens in a power failure if the disk cache
+ * ignores syncs, or when a snapshot of one machine is restored. The other replicas are complete, so no confirmed
+ * message may be lost.
  */
 import { readdirSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ export const diskFaults: readonly Fault[] = [
       await Promise.all(others.map((one) => one.ready(READY_MS)));
       const said = await node.refusal(READY_MS);
       if (said === null) return `${node.name}, ${lost} bytes`;
-      // The truncated file was not the last one, so the node has noticed.
+      // The node refuses to start if the truncated file was not its newest log, because it can detect that damage.
       if (!said.includes('damaged')) throw new Error(`${node.name} does not start: ${said}`);
       await replaceDisk(node, others[0]!);
       return `${node.name}, ${lost} bytes: ${said}`;
@@ -34,7 +34,7 @@ export const diskFaults: readonly Fault[] = [
   },
 ];
 
-/** Truncates the write-ahead log of a database at any place. @returns how much is gone */
+/** Truncates each write-ahead log of a database at a random offset. Returns the number of bytes removed. */
 function loseWrites({ random }: World, folder: string): number {
   let lost = 0;
   for (const name of readdirSync(folder).filter((file) => file.endsWith('.log'))) {

@@ -41,7 +41,7 @@ import {
 
 const SLOW = { delayMs: 30, bytesPerSecond: 2 * 1024 * 1024 };
 const CLOCK_JUMP_MS = 3_600_000;
-/** More than the number of starts since the copy was made. */
+/** How often a node is started with an older copy of its disk. This exceeds its starts since the copy was made. */
 const OLDER_STARTS = 5;
 /** Free space on a full disk, for writes that happen meanwhile. */
 const LEFT_BYTES = 1024 * 1024;
@@ -173,7 +173,7 @@ const network: readonly Fault[] = [
   },
 ];
 
-/** With three nodes, two links would have to be cut, which is another fault. */
+/** Network faults that need five nodes. Three nodes cannot form these partitions. */
 const networkOfFive: readonly Fault[] = [
   {
     name: 'each node sees another majority',
@@ -317,10 +317,10 @@ const membership: readonly Fault[] = [
 ];
 
 /**
- * Waits until the damage is noticed. A start reads no messages, so this may happen later.
+ * Waits for the node to notice the damage while it runs, because it reads no messages at the start.
  *
- * @param logBytes size of its log when the byte was flipped
- * @throws if the node ends because of the damage and its log does not say so
+ * @param logBytes size of the node's log file when the byte was flipped
+ * @throws if the node exits and its log does not mention the damage
  */
 async function damageMetLater(world: World, node: ChaosNode, logBytes: number): Promise<string> {
   await pause(world);

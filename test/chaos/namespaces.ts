@@ -13,7 +13,7 @@ import { promisify } from 'node:util';
 import { CLIENTS, type NodePlace, SMALL_PACKET_BYTES, type Wires } from './wires.ts';
 
 const HOSTS_FOLDER = '/etc/netns';
-/** These rules come before the ones that look for a route. */
+/** The priority of the `ip rule` entries that cut a direction. They apply before the normal route lookup. */
 const RULE_PREFERENCE = 10;
 const run = promisify(execFile);
 
@@ -30,7 +30,7 @@ export class NamespaceWires implements Wires {
   private drops: readonly DropRule[] = [];
   /** Each change replaces all rules. Changes run in order, so that an earlier one can't restore a removed rule. */
   private firewallChange = Promise.resolve();
-  /** Prefix of this run, because several runs are possible at the same time. */
+  /** The name prefix of this run, which keeps concurrent runs apart. */
   private readonly prefix: string;
   private readonly count: number;
   private readonly network: number;
@@ -53,7 +53,7 @@ export class NamespaceWires implements Wires {
     return wires;
   }
 
-  /** Address of this process for the nodes. */
+  /** The address at which the nodes reach this process. */
   get outside(): string {
     return this.addressOf(CLIENTS);
   }
@@ -72,7 +72,7 @@ export class NamespaceWires implements Wires {
   }
 
   async join(from: number, to: number): Promise<void> {
-    // Expected if only one of both existed.
+    // Errors are expected, because the rule or the rate limit may not exist.
     await this.inRouter('rule', 'del', ...this.ruleOf(from, to)).catch(() => {});
     await this.limit('del', to).catch(() => {});
     const kept = this.drops.filter(({ directions }) => !directions.includes(`${from}>${to}`));

@@ -1,8 +1,7 @@
 /**
- * A network for users without root rights. The nodes reach each other through a relay in this process. Node 2
- * listens on 127.0.0.2, but node 1 uses the address 127.0.11.2 for it. There the relay listens on the same
- * port, and connects to node 2. A cut direction keeps its bytes, and the end of a connection, until it is
- * joined.
+ * A network for users without root rights. The nodes reach each other through a relay in this process. For example,
+ * node 2 listens on 127.0.0.2, but node 1 dials 127.0.11.2. The relay listens on that address, with the same port, and
+ * connects to node 2. While a direction is cut, the relay holds back its data and the closing of its connections.
  *
  * It needs Linux, where every address of 127.0.0.0/8 is this machine.
  */
@@ -17,7 +16,7 @@ const HELD_BYTES_MAX = 1024 * 1024;
 /** One direction between two nodes, for all connections. */
 class Direction {
   isCut = false;
-  /** A connection stops at its first larger piece, like TCP when its packets are dropped. */
+  /** A connection stalls at the first chunk above this size, as TCP does when large packets are dropped. */
   pieceBytesMax = Number.POSITIVE_INFINITY;
   delayMs = 0;
   bytesPerSecond = Number.POSITIVE_INFINITY;
@@ -33,7 +32,7 @@ class Direction {
     this.lanes.delete(lane);
   }
 
-  /** Returns the time at which `bytes` arrive that are sent now. */
+  /** Returns the arrival time of `bytes` bytes that are sent now. */
   arrivalMs(bytes: number): number {
     const nowMs = performance.now();
     this.busyUntilMs = Math.max(this.busyUntilMs, nowMs) + (bytes / this.bytesPerSecond) * 1000;

@@ -104,7 +104,7 @@ class Run {
   private readonly options: RunOptions;
   private readonly pauses = new Map<string, number[]>();
   private readonly failures: string[] = [];
-  /** They are failures too, but do not end the run. */
+  /** Pauses above the limit. They count as failures, but do not end the run. */
   private readonly longPauses: string[] = [];
   /** It has its own book, because most of its queues have one publisher, whose pauses are not those of the queue. */
   private protocols: ProtocolLoad | null = null;
@@ -206,7 +206,8 @@ async function wiresFor({ wires }: RunOptions, ports: readonly NodePorts[]): Pro
     try {
       return await NamespaceWires.open(ports.length);
     } catch (error) {
-      if (wires === 'namespaces') throw error; // otherwise expected: it needs root, and does not work everywhere
+      // Otherwise use the relay: namespaces need root, and do not work everywhere.
+      if (wires === 'namespaces') throw error;
     }
   }
   return RelayWires.open(ports.map(({ peer }) => peer));

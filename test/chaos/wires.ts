@@ -18,7 +18,7 @@ export interface NodePlace {
   readonly address: string;
   /** The command that launches the node's program, as a list of words. */
   readonly launcher: readonly string[];
-  /** Addresses by host, if its own system does not know them. */
+  /** Addresses by host name, for hosts that the node's system cannot resolve. */
   readonly hosts: Readonly<Record<string, string>>;
 }
 

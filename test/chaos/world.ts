@@ -26,8 +26,8 @@ export interface World {
 export interface Fault {
   readonly name: string;
   /**
-   * The reason why a publisher may have to wait as long as the fault lasts. Without it, every queue must
-   * confirm again within `--pause-max`, although the fault continues.
+   * If set, publishers may have to wait until the fault ends, and this text says why. If not set, every queue must
+   * confirm again within `--pause-max`, even while the fault continues.
    */
   readonly outage?: string;
   /** Runs the fault, and resolves when everything is repaired. Returns what was done to which nodes. */
@@ -51,7 +51,7 @@ export async function startAll(nodes: readonly ChaosNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.ready(READY_MS)));
 }
 
-/** Kills nodes and starts them again in random order, some before others are killed. */
+/** Kills `count` nodes at once, waits, and restarts them in random order. */
 export async function kill(world: World, count: number): Promise<string> {
   const hit = shuffled(world.random, world.nodes).slice(0, count);
   await Promise.all(hit.map((node) => node.end('SIGKILL')));
@@ -81,11 +81,11 @@ export function between(world: World, side: readonly number[]): readonly (readon
 }
 
 /**
- * Gives the node another, empty disk, like an operator.
+ * Replaces the node's disk by an empty one, as an operator would.
  * @param other a running member
  */
 export async function replaceDisk(node: ChaosNode, other: ChaosNode): Promise<void> {
-  // Refused until the other nodes consider it dead.
+  // The command is refused until the other nodes consider the node dead.
   await patiently(READY_MS, () => other.control('forget_cluster_node', node.name));
   rmSync(node.dataFolder, { recursive: true, force: true });
   await startAll([node]);

@@ -42,7 +42,7 @@ export const TABLE_OF_GROUPING = {
   parametersByVhost: 'parameters',
 } as const;
 
-/** Returns tables and groups in their orders. */
+/** Returns the tables and groups, including the order of their rows. */
 export function contentsOf(state: MetadataState): unknown {
   return {
     tables: TABLE_NAMES.map((table) => [table, state.size(table), [...state.rows(table)]]),
@@ -58,7 +58,7 @@ function groupsOf(state: MetadataState, name: (typeof GROUPINGS)[number]): unkno
   return [...grouping.names()].map((group) => [group, grouping.count(group), grouping.list(group)]);
 }
 
-/** Returns the same without orders: what two nodes must have in common. */
+/** Returns the contents with sorted rows. This value must be equal on all nodes. */
 export function unorderedContentsOf(state: MetadataState): unknown {
   return {
     tables: TABLE_NAMES.map((table) => [table, sorted(state.rows(table))]),
@@ -80,7 +80,7 @@ export function groupsTwice(state: MetadataState): readonly [indexed: unknown, r
 
 function recomputed(state: MetadataState, name: (typeof GROUPINGS)[number]): unknown[] {
   const groups = new Map<string, unknown[]>();
-  // Each grouping belongs to one table, which the compiler does not know.
+  // The cast is needed because the compiler does not know which table a grouping belongs to.
   const groupOf = state[name].groupOf as (row: unknown) => string | null;
   for (const row of state.rows(TABLE_OF_GROUPING[name])) {
     const group = groupOf(row);

@@ -1,6 +1,6 @@
 /**
- * A raft store in memory. A power failure can remove its unsynced commits from a certain one on. Commits run
- * when the schedule says so.
+ * A raft store in memory. A power failure can remove the newest of its unsynced commits. A schedule function decides
+ * when commits run.
  */
 import type { TimeNote } from '../../storage/directory/time-notes.ts';
 import type {

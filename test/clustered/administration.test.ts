@@ -8,7 +8,7 @@ import { ApiClient } from '../management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { control, LocalCluster } from './support/local-cluster.ts';
 
-test('with one node down, the others share their changes and name the missing node', async (t) => {
+test('with one node down, changes reach the other nodes, and answers name the missing node', async (t) => {
   const cluster = new LocalCluster(t);
   const [first, second, third] = await cluster.start();
   assert.ok(first && second && third);

@@ -6,7 +6,7 @@ import { ApiClient } from '../management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { control, LocalCluster } from './support/local-cluster.ts';
 
-test('a revoked login loses its connections on other nodes and can not return, while one node is down', async (t) => {
+test('revoking a login closes its connections on other nodes and prevents new ones, while one node is down', async (t) => {
   const [first, second, third] = await new LocalCluster(t).start();
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
   const api = new ApiClient(second.ports.management);

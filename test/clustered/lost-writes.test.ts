@@ -78,7 +78,7 @@ test('a late replica keeps messages that its leader lacks, cluster_status report
 
   writeFileSync(held, '');
   const second = join(cluster.folder, 'data', 'warren2', 'ready.json');
-  rmSync(second); // it has the ports of the killed process
+  rmSync(second); // this file has the ports of the killed process
   const starting = cluster.start();
   const countAt = async (file: string): Promise<number> => {
     if (!existsSync(file)) return 0;

@@ -128,7 +128,8 @@ async function twoMachines(context: TestContext): Promise<readonly [Machine, Mac
       machine.start(`cluster.port=${await freePort()}`, `warren.node_name=${machine.name}`),
     ),
   );
-  await waitFor(() => machines.every((machine) => machine.isServing)); // the admin service answers earlier
+  // The admin service answers before a node serves clients.
+  await waitFor(() => machines.every((machine) => machine.isServing));
   return machines;
 }
 
@@ -158,7 +159,7 @@ test('a single node joins a cluster, rejoins it after a restart, and leaves it',
   assert.doesNotMatch((await b.control('list_queues', 'name')).out, /of-b/, 'what it had alone is gone');
 
   await b.kill();
-  await b.start(); // with nothing but its data directory
+  await b.start(); // starts without settings, from its data directory alone
   await statusIs(b, BOTH);
 
   await b.does('stop_app', 'reset');

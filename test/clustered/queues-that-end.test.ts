@@ -58,7 +58,7 @@ test('a queue that is reported as gone can be declared again at once on any node
   });
 
   await context.test(
-    'who subscribes while the last consumer cancels stays subscribed, or is told 404',
+    'a consumer that subscribes while the last consumer cancels either stays subscribed or gets 404',
     async (inner) => {
       let subscribed = 0;
       for (let round = 0; round < ROUNDS; round++) {

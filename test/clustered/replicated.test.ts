@@ -105,12 +105,12 @@ async function vhostOf(context: TestContext, node: LocalNode): Promise<ConfirmCh
   return (await clientOf(context, node, 'host1')).channel;
 }
 
-test('a policy adds replicas to a queue with messages, sync_queue fills them, and they survive the leader', async (context) => {
+test('a policy adds replicas to a queue with messages, sync_queue fills them, and the messages survive a failover', async (context) => {
   const cluster = new LocalCluster(context);
   const [first, second] = await cluster.start();
   const channel = await vhostOf(context, first!);
   for (const queue of ['ha.q', 'two.q', 'nodes.q', 'here.q']) await channel.assertQueue(queue, { durable: true });
-  // More than the leader keeps in memory for new replicas.
+  // This is more data than the leader keeps in memory for new replicas.
   const texts = bodies(300).map((text) => text.padEnd(8192, '.'));
   await publish(channel, 'ha.q', texts);
   const places = (queue: string) => () => placesOf(second!, queue, '-p', 'host1');

@@ -36,7 +36,7 @@ test('scaling down loses no message, even of a queue with one replica, and the p
     ['two.copies', {}],
     ['three.copies', quorum],
   ] as const;
-  // More than the leader keeps in memory for new replicas.
+  // This is more data than the leader keeps in memory for new replicas.
   const texts = bodies(300).map((text) => text.padEnd(8192, '.'));
   for (const [name, args] of queues) {
     await onThird.assertQueue(name, { durable: true, arguments: args });

@@ -1,10 +1,10 @@
 /**
- * Simulated runs ("lives") of a cluster of brokers, each from one seed. There are queues of all kinds, clients on every
- * node, and many faults. At the end, all faults are repaired, and the queues must contain what the clients were
- * promised.
+ * Simulated runs ("lives") of a cluster of brokers, each from one seed. A life has queues of all kinds, clients on
+ * every node, and many faults. At the end, all faults are repaired, and the queues must contain every confirmed message
+ * that was not consumed.
  *
- * In calm lives, processes die, lose power or stop normally, but no links are cut. There, clients that keep
- * their connection must see no message twice.
+ * In a "calm" life, processes die, lose power or stop normally, but no links are cut. Clients that keep their
+ * connection must then see no message twice.
  */
 import assert from 'node:assert/strict';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
@@ -194,7 +194,8 @@ function fault(world: BrokerWorld, random: Random, nodes: readonly SimNode[], ex
   const known = FAULTS.filter(
     ([name]) => name !== 'empty disk' && (!world.ledger.isCalm || CALM_FAULTS.includes(name)),
   );
-  // A leader with a stalled disk learns late of its successor, like one that is cut off.
+  // Calm lives have no stalled disks. Like an isolated leader, a leader with a stalled disk learns late that it was
+  // replaced.
   const own = BROKER_FAULTS.filter(([name]) => name !== 'disk stands still' || !world.ledger.isCalm);
   const all = [...known, ...own].filter(([name]) => !world.ledger.isPeaceful || PEACEFUL_FAULTS.includes(name));
   const [name, make] = random.pick(all.filter(([name]) => !excluded.includes(name)));
@@ -209,7 +210,7 @@ const STEP_MS = 600_000;
 /** Longest delay of a disk without a fault. */
 const DISK_DELAY_MS_MAX = 2;
 
-/** Nodes that hand over their leaderships, and stop when this is done. */
+/** Nodes that are handing over their leaderships and will stop afterwards. */
 const leaving = new WeakSet<SimNode>();
 
 const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: readonly SimNode[]) => void])[] = [
@@ -227,7 +228,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
       part.driver.handOver(() => {
         part.metadata.member.stepDown(() => {
           leaving.delete(node);
-          // not from inside the call
+          // Stop the node in a later event, not inside this callback.
           node.post(0, () => restartLater(world, node, nodes, () => node.kill()));
         });
       });
@@ -237,7 +238,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
     'disk lost',
     (world, nodes) => {
       const node = pick(world, nodes);
-      // Otherwise, messages and single-replica queues that only this disk has would be lost permanently.
+      // Skip this fault if it could permanently lose messages or queues that exist only on this disk.
       if (nodes.filter(({ kind }) => kind === 'disc').length < 3 || !world.isAtRest(nodes) || world.isNeeded(node))
         return;
       world.tally('disk replaced');
@@ -260,7 +261,7 @@ const BROKER_FAULTS: readonly (readonly [string, (world: BrokerWorld, nodes: rea
       const node = leaderOfSome(world) ?? pick(world, nodes);
       node.diskDelayMs = 5000;
       node.post(50, () => {
-        node.diskDelayMs = 1; // writes that began meanwhile still need their normal time
+        node.diskDelayMs = 1; // only writes that began in these 50 ms are stalled
       });
     },
   ],
@@ -302,7 +303,7 @@ function leaderOfSome(world: BrokerWorld): SimNode | null {
   return world.nodes.find((node) => node.nodeId === leader) ?? null;
 }
 
-/** Repairs everything. All queues must then work without help, and contain the expected messages. */
+/** Repairs all faults. All queues must then recover automatically and contain the expected messages. */
 async function settle(
   world: BrokerWorld,
   nodes: readonly SimNode[],
@@ -353,19 +354,22 @@ async function settle(
   world.tally('world at rest');
 }
 
-/** The first node is alone for some time, with the database format of production. Its queues are then adopted. */
+/**
+ * A life that begins with a single node, which uses the production database format. Other nodes join later, and the
+ * logs of its queues become replicas.
+ */
 export function adoption(seed: number): Promise<BrokerWorld> {
   return brokers(seed, true);
 }
 
-/** Nodes leave the cluster for good all the time, and no message is lost. */
+/** A life in which nodes keep leaving the cluster permanently. No message may be lost. */
 export function departures(seed: number): Promise<BrokerWorld> {
   return brokers(seed, false, true);
 }
 
 /**
- * Without faults. Consumers, with and without acknowledgements, subscribe and cancel all the time, and lose
- * nothing.
+ * A life without faults, in which consumers with and without acknowledgements keep subscribing and cancelling. No
+ * message may be lost.
  */
 export function cancels(seed: number): Promise<BrokerWorld> {
   return brokers(seed, false, false, true);

@@ -36,7 +36,7 @@ const EVENTS = [
   'published again by its program',
 ];
 
-/** Runs inside a task of the event loop, because the world lets promises run between two events. */
+/** Runs one life for each seed, and returns how often each event occurred. */
 async function live(play: (seed: number) => Promise<BrokerWorld>, seeds: Iterable<number>) {
   const counts = new Map<string, number>();
   for (const seed of seeds) {
@@ -63,7 +63,7 @@ test('queues of a single node in its disk format get replicas and lose no messag
   assert.ok(adopted > ADOPTIONS, `${adopted} logs in ${ADOPTIONS} lives`);
 });
 
-test('when nodes leave for good, no message is lost, not even if they have the only replica', async () => {
+test('when nodes leave permanently, no message is lost, even if a leaving node has the only replica', async () => {
   const left =
     (await live(departures, [LATE_LINK_SEED, ...fromOne(LIVES_WITH_DEPARTURES)])).get('node left for good') ?? 0;
   assert.ok(left > LIVES_WITH_DEPARTURES / 3, `${left} nodes left in ${LIVES_WITH_DEPARTURES} lives`);

@@ -36,7 +36,7 @@ class Life {
       replicaLagMaxMs: 2000,
       tailBytesMax: 1_000_000,
       windowBytesMax: 1_000_000,
-      isLevel: count === 1, // otherwise, messages of a single node are not on its disk
+      isLevel: count === 1, // a single node stores messages only with the database format
     });
     this.nodes = ['a@h', 'b@h', 'c@h'].slice(0, count).map((name) => this.world.addNode(name));
   }
@@ -108,7 +108,7 @@ class Life {
     return this.nodes.find(({ nodeId }) => nodeId === this.world.definitionOf(PLAN.name)?.leader)!;
   }
 
-  /** Restarts a node with another clock. After all nodes have restarted, each has led the queue once. */
+  /** Restarts a node with a different clock offset. Restarting all nodes in turn makes each one lead the queue. */
   async restart(node: SimNode, wallOffsetMs: number): Promise<void> {
     node.kill();
     await this.world.live(3000);
@@ -184,7 +184,7 @@ const RESTARTS: readonly (readonly [what: string, downMs: number, offsetsMs: rea
   ];
 
 for (const [what, downMs, offsetsMs, isExpired] of RESTARTS) {
-  test(`all nodes are down ${what}: messages with a TTL are ${isExpired ? 'gone' : 'there'}`, async () => {
+  test(`all nodes are down for ${what}: messages with a TTL are ${isExpired ? 'gone' : 'there'}`, async () => {
     const life = new Life(offsetsMs.length);
     await life.begin();
     await life.publish(TTL_MS);
@@ -195,7 +195,8 @@ for (const [what, downMs, offsetsMs, isExpired] of RESTARTS) {
     await life.startAll();
     await life.world.live(1000); // a new leader deletes expired messages when its log is committed
     assert.equal(await life.count(), isExpired ? 0 : COUNT);
-    await life.world.live(TTL_MS + MINUTE_MS); // without agreement, the time continues from a note of the last minute
+    // If the clocks disagree, message time resumes from a saved value that is up to a minute old.
+    await life.world.live(TTL_MS + MINUTE_MS);
     assert.equal(await life.count(), 0, 'every message expires');
   });
 }

@@ -45,7 +45,7 @@ function hasQueue(world: MetadataWorld, node: SimNode, name: string): boolean {
   return world.partOf(node)!.member.metadata.view.get('queues', rowKey('/', name)) !== null;
 }
 
-/** Does the same to the disk of a stopped node as warrenctl force_boot. */
+/** Changes the disk of a stopped node as `warrenctl force_boot` does. */
 function force(world: MetadataWorld, node: SimNode): string {
   const commits: (() => void)[] = [];
   let result = '';
@@ -75,7 +75,7 @@ test('nodes that were told to join start in every order, and wait if the cluster
   }
 });
 
-test('each node loses its disk once and is told to join again: it is the same cluster', () => {
+test('the cluster keeps its identity when each node in turn loses its disk and joins again', () => {
   for (const count of [3, 5]) {
     const world = new MetadataWorld(count);
     const nodes = joined(world, count);
@@ -102,13 +102,13 @@ test('a node that was told to join founds no cluster, however long it waits', ()
   assert.match(world.lastWaiting, /^this node was told to join the cluster of [ab]@h: waiting for it$/);
 });
 
-test('one of two nodes is lost: the other continues by force, and has everything that both had confirmed', () => {
+test('if one of two nodes is lost, the other continues after force_boot and has all confirmed changes', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new MetadataWorld(seed);
     const [a, b] = joined(world, 2) as [SimNode, SimNode];
     declare(world, b, 'kept');
     b.kill();
-    // The changes that it began alone exist only in its log.
+    // Without b, this change cannot be committed. It exists only in the log of a.
     world.partOf(a)!.member.metadata.submit(declareQueue({ name: 'open' }), false, { resolve() {}, reject() {} });
     world.run(world.random.below(3000));
     a.kill();
@@ -133,13 +133,13 @@ test('one of two nodes is lost: the other continues by force, and has everything
   }
 });
 
-test('one of five continues by force, and an unfinished change of members has no effect', () => {
+test('one of five nodes continues after force_boot, and an unfinished membership change has no effect', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new MetadataWorld(seed);
     const nodes = joined(world, 4);
     const late = world.addNode('late@h');
     world.start(late, [nodes[0]!], TOLD);
-    world.run(world.random.below(300)); // at some moment between its request and its first vote
+    world.run(world.random.below(300)); // a random moment between the join request of `late` and its first vote
     const survivor = nodes[1]!;
     for (const node of [...nodes, late]) node.kill();
     assert.equal(force(world, survivor), 'forced');
@@ -149,7 +149,7 @@ test('one of five continues by force, and an unfinished change of members has no
   }
 });
 
-test('force has no effect on a node that waits for no other node', () => {
+test('force_boot has no effect on a node that is not waiting for other nodes', () => {
   const world = new MetadataWorld(1);
   const [a] = joined(world, 1) as [SimNode];
   a.kill();
@@ -157,13 +157,13 @@ test('force has no effect on a node that waits for no other node', () => {
   assert.equal(force(world, world.addNode('empty@h')), 'no-cluster');
 });
 
-test('nodes that discover each other one by one found one cluster, and only when they know all', () => {
+test('nodes that discover each other gradually create one cluster, and only after all nodes are known', () => {
   for (let seed = 1; seed <= 30; seed++) {
     const world = new MetadataWorld(seed);
     const nodes = NAMES.map((name) => world.addNode(name));
     for (const node of nodes) world.start(node, [], nodes.length);
     world.run(5000);
-    // Like a name service: each node sees the others at another time, and some of them earlier.
+    // Simulates a name service: each node discovers its peers in several steps, at different times.
     for (const node of nodes) {
       for (const count of [2, 4, 5]) {
         const known = nodes.toSorted(() => world.random.below(3) - 1).slice(0, count);

@@ -57,7 +57,7 @@ async function serve(seed: number): Promise<{ world: BrokerWorld; nodes: readonl
 
 for (const isOneWay of [false, true]) {
   const what = isOneWay ? 'one direction of a link' : 'a link';
-  test(`${what} of three is cut: no client waits longer than 5 s for any queue`, async () => {
+  test(`${what} is cut in a cluster of three: no client waits longer than 5 s for any queue`, async () => {
     for (const [seed, [one, other]] of PAIRS.entries()) {
       const { world, nodes, pulses } = await serve(seed + 1);
       const ends = [nodes[one]!.name, nodes[other]!.name] as const;

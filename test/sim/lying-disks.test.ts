@@ -13,7 +13,7 @@ const MESSAGES = 40;
 interface Lost {
   readonly world: ReplicationWorld;
   readonly nodes: readonly SimNode[];
-  /** Its disk has only the first ten messages. */
+  /** The node whose disk has only the first ten messages. */
   readonly incomplete: SimNode;
 }
 
@@ -49,7 +49,7 @@ test('after a power failure of all nodes, the most complete replica leads, which
   for (let seed = 1; seed <= 30; seed++) {
     const { world, nodes, incomplete } = powerLoss(seed, 3);
     const others = nodes.filter((node) => node !== incomplete);
-    // The incomplete one has most time to take over if it starts first and one of the others starts late.
+    // The incomplete replica has the best chance to become leader if it starts first and another node starts late.
     const order = world.random.oneIn(2) ? [incomplete, ...others] : [...others, incomplete];
     for (const node of order) {
       world.start(node, nodes);

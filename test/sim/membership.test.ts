@@ -25,7 +25,7 @@ interface Outcome {
   tookMs: number;
 }
 
-/** Begins a change through `node`. */
+/** Starts to declare a queue through `node`. */
 function declare(world: MetadataWorld, node: SimNode, name: string): Outcome {
   const outcome: Outcome = { reply: null, error: null, tookMs: -1 };
   const sinceMs = world.events.nowMs;
@@ -50,7 +50,7 @@ function hasQueue(world: MetadataWorld, node: SimNode, name: string): boolean {
   return world.partOf(node)!.member.metadata.view.get('queues', rowKey('/', name)) !== null;
 }
 
-/** Returns the answer of `forget` or `leave`. Undefined: none yet. */
+/** Returns an object that receives the answer of `forget` or `leave`. Its `why` is undefined until then. */
 function asked(ask: (done: (why: string | null) => void) => void): { why: string | null | undefined } {
   const answer: { why: string | null | undefined } = { why: undefined };
   ask((why) => {
@@ -99,7 +99,7 @@ test('a paused node delays only the first change, by half a second, and then kno
   assert.ok(hasQueue(world, slow, 'second'));
 });
 
-test('without a majority, a change is refused within a second, and the text names the missing nodes', () => {
+test('without a majority, a change is refused within a second, and the error names the missing nodes', () => {
   const { world, nodes } = cluster(3);
   const [a, b, c] = nodes as readonly [SimNode, SimNode, SimNode];
   cutOff(world, nodes, a);
@@ -219,7 +219,7 @@ test('a ram node never votes, and each start is a new member that replaces the f
   assert.equal(ids.size, 3);
 });
 
-test('the name of a node that is connected can not be used by another disk', () => {
+test('a node with another disk cannot use the name of a connected node', () => {
   const { world, nodes } = cluster(3);
   const twin = world.addNode('c@h');
   twin.loseDisk();
@@ -228,7 +228,7 @@ test('the name of a node that is connected can not be used by another disk', () 
   assert.match(world.refused[0]!, /^c@h is connected with another disk/);
 });
 
-test('a cluster of two whose other disk is empty can not continue alone, and logs why', () => {
+test('if one of two nodes loses its disk, the other refuses changes, and the error says why', () => {
   const { world, nodes } = cluster(2);
   const [a, b] = nodes as readonly [SimNode, SimNode];
   b.kill();

@@ -3,7 +3,7 @@
  *
  * `faults`: nodes found a cluster or join it, and clients change things on every node. Meanwhile, processes
  * die, lose power, pause or get new disks, links break, and the network splits in one or both directions or
- * becomes slow. At the end, all faults are repaired, and everything must come to rest.
+ * becomes slow. At the end, all faults are repaired, and all nodes must reach the same state.
  *
  * `founding`: nodes start in any order. Each is lost once and returns with an empty disk. There is never a
  * second cluster.
@@ -132,7 +132,7 @@ export const FAULTS: readonly (readonly [name: string, fault: Fault])[] = [
   [
     'empty disk',
     (world, nodes, peers) => {
-      // Only a minority, while the others are up. No cluster survives the loss of more disks.
+      // Only one disk is lost at a time, while all other nodes are up. No cluster survives losing a majority.
       if (nodes.length < 3 || !world.isAtRest(nodes)) return;
       restartLater(world, pick(world, nodes), peers, (node) => {
         node.kill();
@@ -180,7 +180,7 @@ function blockFor(world: MetadataWorld, from: SimNode, to: SimNode, forMs: numbe
   world.events.after(forMs, () => world.network.unblock(from.name, to.name));
 }
 
-/** Repairs everything. All nodes must then work, agree, and accept changes without help. */
+/** Repairs all faults. All nodes must then recover automatically, agree, and accept changes. */
 export function settle(world: MetadataWorld, nodes: readonly SimNode[], peers: readonly SimNode[]): void {
   world.network.unblockAll();
   world.network.delayMs = 0.3;
@@ -197,7 +197,7 @@ export function settle(world: MetadataWorld, nodes: readonly SimNode[], peers: r
   world.tally('world at rest');
 }
 
-/** Nodes start in any order, and each is lost and empty once. Links come up at random times. */
+/** A life in which nodes start in random order and links come up at random times. Each node loses its disk once. */
 export function founding(seed: number): MetadataWorld {
   const world = new MetadataWorld(seed);
   const { random } = world;
@@ -206,7 +206,7 @@ export function founding(seed: number): MetadataWorld {
   const order = shuffled(world, nodes);
   const spreadMs = [50, 500, 4000][random.below(3)]!;
   for (const node of order) world.events.after(random.below(spreadMs), () => world.start(node, nodes));
-  // Kills without data loss, while the founder is being decided.
+  // Kill some nodes, keeping their disks, while the founder is being chosen.
   for (let kills = random.below(4); kills > 0; kills--) {
     world.events.after(random.below(4000), () => restartLater(world, pick(world, nodes), nodes, (node) => node.kill()));
   }

@@ -1,6 +1,6 @@
 /**
- * Backups that replace a disk. An older copy of one node is refused, however often it is started and
- * whichever nodes are running. Copies of all nodes are accepted. Time is simulated.
+ * Tests of nodes whose disk is restored from a backup. An older copy of one node's disk is refused, however often the
+ * node is started and whichever nodes are running. Restoring the disks of all nodes together works. Time is simulated.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -45,7 +45,7 @@ function startInVain(world: MetadataWorld, node: SimNode, nodes: Three, reason =
   assert.equal(node.isRunning, false);
 }
 
-test('an older copy of a disk is refused however often it is started, and joins as a new node when it is empty', () => {
+test('a node with an older copy of its disk is refused at every start, and joins as a new node with an empty disk', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const { world, nodes } = cluster(seed);
     const [a, b, c] = nodes;
@@ -226,10 +226,7 @@ test('a node that received a snapshot of the metadata while it ran can restart',
   assert.deepEqual(world.refused, []);
 });
 
-/**
- * Creates a cluster of a and b. c was alone before it joined them with an empty disk, and `copy` is from that
- * time.
- */
+/** Creates a cluster of a, b and c. Node c is stopped, and its disk is restored from the time when it ran alone. */
 function joinedLater(seed: number) {
   const world = new MetadataWorld(seed);
   world.clustersMax = 2;
@@ -250,7 +247,7 @@ function joinedLater(seed: number) {
 const FORMER =
   /^the disk [0-9a-f]{32} of c@h is from before it joined the cluster a@h: .*; put the latest one back; or /;
 
-test('a copy from before its node joined the cluster does not serve', () => {
+test('a node does not serve with a disk copy from before it joined the cluster', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const { world, nodes } = joinedLater(seed);
     const [, , c] = nodes;
@@ -263,7 +260,7 @@ test('a copy from before its node joined the cluster does not serve', () => {
   }
 });
 
-test('a copy from before its node joined the cluster ends as soon as a majority of the cluster is there', () => {
+test('a node with a disk copy from before it joined exits as soon as a majority of the cluster is running', () => {
   const { world, nodes } = joinedLater(1);
   const [a, b, c] = nodes;
   for (const node of [a, b]) node.kill();
@@ -290,7 +287,7 @@ test('two nodes that were alone both serve clients, whichever nodes their config
   assert.deepEqual(world.refused, []);
 });
 
-test('a copy from before other nodes joined it does not serve', () => {
+test('a founder does not serve with a disk copy from before the other nodes joined', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const world = new MetadataWorld(seed);
     const nodes: Three = [world.addNode('a@h'), world.addNode('b@h'), world.addNode('c@h')];

@@ -1,7 +1,7 @@
 /**
- * Lives of replicated queues, each from one seed. Clients publish and settle while processes die, lose power,
- * pause or get new disks, and links break. At the end, all faults are repaired, everything must come to rest,
- * and nothing may be lost.
+ * Simulated runs ("lives") of replicated queues, each from one seed. Clients publish and settle while processes die,
+ * lose power, pause or get new disks, and links break. At the end, all faults are repaired. The cluster must then
+ * become stable, and no confirmed message may be lost.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { Random } from '../fuzz/core/random.ts';
@@ -52,8 +52,8 @@ function intervene(world: ReplicationWorld, nodes: readonly SimNode[]): void {
 }
 
 /**
- * All nodes lose power, and one disk had reported writes that it had not made. If one member of a set may
- * serve alone, it could be this one, so such queues keep their data.
+ * Cuts the power of all nodes, and makes one disk lose writes that it had reported as synced. Queues with a minimum
+ * in-sync set of one are exempt, because the affected replica could serve alone.
  */
 function loseWrites(world: ReplicationWorld, nodes: readonly SimNode[]): void {
   const node = pick(world, nodes);
@@ -68,7 +68,7 @@ function loseWrites(world: ReplicationWorld, nodes: readonly SimNode[]): void {
   });
 }
 
-/** Returns whether every disk of an in-sync set has all confirmed messages, so that one of them may lose some. */
+/** Returns whether all in-sync replicas are known to be complete. Only then may one disk lose writes. */
 function areComplete(world: ReplicationWorld): boolean {
   return [...world.clients.keys()].every((name) => world.queueOf(name)?.replication?.marked.length === 0);
 }

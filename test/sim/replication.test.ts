@@ -20,7 +20,7 @@ function publish(world: ReplicationWorld, name: string, text: string): number {
   return world.leadershipOf(name)!.leader.publish(true, 0, 0, Buffer.from(text));
 }
 
-test('a new queue has a leader immediately, and commits what all its replicas have', () => {
+test('a new queue has a leader immediately, and commits the messages that all its replicas have', () => {
   const { world, nodes } = cluster(3);
   world.declare('q', nodes);
   world.runUntil(() => world.leadershipOf('q') !== null, 50, 'the leader');
@@ -137,7 +137,7 @@ test('after a rolling restart, leaders are spread again automatically', () => {
   world.runUntil(() => counts() === '20 20 20', 15_000, 'evenness');
 });
 
-test('a new replica gets recent messages immediately, and older ones on request, by policy, or when they are gone', () => {
+test('a new replica catches up on request, by policy, or when the old messages that it lacks are settled', () => {
   const { world, nodes } = cluster(3);
   const [a, b] = nodes as [SimNode, SimNode];
   const isWhole = (name: string): boolean => world.queueOf(name)!.replication!.inSync.length === 3;

@@ -115,7 +115,7 @@ test('behaviour 133: without a dead-letter routing key the original keys are use
   assert.equal(new Map(headersOf(targets[0]!.taken[1]!.message)).get('CC'), undefined);
 });
 
-test('behaviour 135: without exchange, without queue, or without dead-letter exchange the message is dropped', async () => {
+test('behaviour 135: a message is dropped if its dead-letter exchange is unset, missing, or routes to no queue', async () => {
   const yard = new Graveyard();
   for (const queue of [
     await yard.queue('a', 'missing'),
@@ -226,7 +226,7 @@ test('a limited number of dead letters wait for a target without a leader; the r
   assert.equal(source.counters.deadLettersLost, DYING_COUNT_MAX / 2);
 });
 
-test('with the strategy at-least-once a target that refuses is asked again, and only that one', async () => {
+test('with the strategy at-least-once, a dead letter is resent only to the target that refused it', async () => {
   const yard = new Graveyard();
   yard.world.policies.byName.set('source', { 'dead-letter-strategy': 'at-least-once' });
   const source = await yard.queue('source', 'amq.fanout');
@@ -306,7 +306,7 @@ function countIn(headers: FieldTable): unknown {
   return count !== null && 'v' in count ? count.v : null;
 }
 
-/** Queues whose messages expire from one into the next; a client takes them from the last. */
+/** Creates a chain of queues in which messages expire from one into the next. A client reads the last queue. */
 async function delays(yard: Graveyard): Promise<(headers: FieldTable) => FieldTable | null> {
   const chain: FakeQueue[] = [];
   for (const [name, next] of [
@@ -328,7 +328,7 @@ async function delays(yard: Graveyard): Promise<(headers: FieldTable) => FieldTa
   };
 }
 
-test('a message that a client publishes again with its x-death is delayed again, and its counts go on', async () => {
+test('a message that a client republishes with its x-death header is delayed again, and its counts keep rising', async () => {
   const yard = new Graveyard();
   const delay = await delays(yard);
   const first = delay([]);

@@ -64,7 +64,7 @@ function deathsOf(headers: FieldTable): readonly string[] {
   });
 }
 
-test('behaviour 132: the same queue and reason again raises the count and comes to the front', () => {
+test('behaviour 132: a death with the same queue and reason raises the count and moves the entry to the front', () => {
   let headers: FieldTable = [];
   const steps: readonly (readonly [Partial<Death>, readonly string[]])[] = [
     [{ queue: 'a', reason: 'rejected' }, ['1 rejected a']],

@@ -43,7 +43,7 @@ test('behaviours 60 and 67: removing a binding that does not exist succeeds', as
   assert.equal(world.metadata.proposed.length, 1, 'only the queue');
 });
 
-test('behaviour 93: binding twice is one binding and one log entry; other arguments make another one', async () => {
+test('behaviour 93: a repeated bind adds no binding and no log entry, but a bind with other arguments does', async () => {
   const world = await worldWithQueue();
   const session = world.session();
   await session.bind(binding());

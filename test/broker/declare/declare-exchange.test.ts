@@ -67,7 +67,7 @@ test('behaviours 48 and 49: a redeclare has to be equivalent, and the first diff
   assert.equal(world.metadata.proposed.length, 1);
 });
 
-test('behaviours 50 and 51: of the arguments only alternate-exchange is compared', async () => {
+test('behaviours 50 and 51: a redeclare compares no argument except alternate-exchange', async () => {
   const world = new World();
   const where = `inequivalent arg 'alternate-exchange' for exchange 'px2' in vhost '/'`;
   await declare(world, 'px2');
@@ -124,7 +124,7 @@ test('behaviour 54: the default exchange cannot be declared, deleted or bound', 
   for (const attempt of attempts) await assert.rejects(attempt, refusal);
 });
 
-test('behaviours 55 and 56: predeclared exchanges are not deleted, a missing one is no error', async () => {
+test('behaviours 55 and 56: predeclared exchanges cannot be deleted, and deleting a missing exchange succeeds', async () => {
   const world = new World();
   const session = world.session();
   const refusal = denied(`deletion of system exchange 'amq.direct' in vhost '/' not allowed`);

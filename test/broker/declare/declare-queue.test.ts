@@ -19,7 +19,7 @@ const locked = {
     'connection or the exclusive property value does not match that of the original declaration.',
 };
 
-test('behaviour 63: an empty name gets one from the server', async () => {
+test('behaviour 63: the server generates a name for a queue that is declared with an empty name', async () => {
   const session = new World().session();
   const queue = await session.declareQueue(queueRequest(''));
   assert.match(queue.definition.name, /^amq\.gen-[\w-]{22}$/);
@@ -221,7 +221,7 @@ test('behaviour 146: a vhost at its queue limit refuses new queues, but allows r
   );
 });
 
-test('behaviour 127: a dead reply address is a missing queue', async () => {
+test('behaviour 127: the reply address of a closed consumer is reported as a missing queue', async () => {
   const session = new World().session();
   const name = 'amq.rabbitmq.reply-to.gone';
   await assert.rejects(session.declareQueue(queueRequest(name)), missing(name));

@@ -165,7 +165,7 @@ const tableOf = fc.uniqueArray(fc.tuple(fc.constantFrom('a', 'b', 'c', 'x-a', 'x
   selector: ([name]) => name,
 });
 
-test('a headers pattern agrees with counting hits one by one', () => {
+test('a headers pattern gives the same result as a naive matcher', () => {
   const modes = ['all', 'any', 'all-with-x', 'any-with-x'] as const;
   const property = fc.property(fc.constantFrom(...modes), tableOf, tableOf, (mode, wanted, headers) => {
     const counted = wanted.filter(([name]) => mode.endsWith('x') || !name.startsWith('x-'));

@@ -8,7 +8,7 @@ import type { Binding } from '../../../node/broker/exchange/binding.ts';
 import { TopicTrie } from '../../../node/broker/exchange/topic-trie.ts';
 import { RoutingTable } from '../support/routing.ts';
 
-test('behaviour 94: a star is one word, a hash any number, the empty key has no words', () => {
+test('behaviour 94: * matches one word, # matches any number of words, and the empty key has no words', () => {
   const cases: readonly (readonly [pattern: string, key: string, isMatch: boolean])[] = [
     ['a.b', 'a.b', true],
     ['a.b', 'a.c', false],

@@ -32,7 +32,7 @@ test('a word keeps its id while it is in use', () => {
   fc.assert(property, { numRuns: 200 });
 });
 
-test('releasing a word more often than it was acquired is a bug and says so', () => {
+test('releasing a word more often than it was acquired is reported as a bug', () => {
   const table = new WordTable(1);
   const id = table.acquire('a');
   table.release(id);

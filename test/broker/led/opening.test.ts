@@ -90,7 +90,7 @@ test('the claims of a node that leaves before the queue opens are dropped', () =
   const opening = new Opening();
   opening.peer.onAttach(1, 70, held(5));
   opening.peer.onAttach(1, 71, held(8));
-  opening.peer.onRelease(1, 71); // waits
+  opening.peer.onRelease(1, 71); // deferred until the queue opens
   opening.peer.end();
   opening.gathered();
   assert.deepEqual(opening.calls, ['release 1', 'release 2', 'open']);

@@ -1,6 +1,6 @@
 /**
- * Argument checks, equivalence of redeclares, and argument against policy: the
- * texts were taken from RabbitMQ 3.10.8.
+ * Tests the validation of queue arguments, the equivalence of redeclares, and conflicts between arguments and policies.
+ * The error texts are those of RabbitMQ 3.10.8.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -66,7 +66,7 @@ test("behaviours 80 to 87 and 91: a wrong argument is refused with RabbitMQ's te
   for (const [type, name, value, term] of cases) assert.equal(check(type, [[name, value]]), wrong(name, term));
 });
 
-test('behaviour 86: dead-letter arguments of a wrong type, and a routing key without exchange', () => {
+test('behaviour 86: dead-letter arguments of a wrong type, and a routing key without an exchange, are refused', () => {
   assert.equal(
     check('classic', [['x-dead-letter-exchange', int(5)]]),
     `invalid type 'signedint' for arg 'x-dead-letter-exchange' in ${WHERE}`,

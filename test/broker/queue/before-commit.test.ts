@@ -215,7 +215,7 @@ function publishIdempotent(bench: TestBench, body: string, sequence: number): Pu
   return bench.queue.publish(message, bench.publisher, bench.publisher.nextToken++);
 }
 
-test('an idempotent publish is delivered once, and it and its repetition wait for the commit', () => {
+test('an idempotent publish is delivered once, and both the original and its repetition wait for the commit', () => {
   const { bench, log } = replicated();
   const { consumer } = bench.subscribe();
   for (const body of ['a', 'again']) assert.equal(publishIdempotent(bench, body, 1), PublishOutcome.pending);

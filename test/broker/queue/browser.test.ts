@@ -1,4 +1,4 @@
-/** Reading and removing ready messages, compared with a list, while the queue pages, delivers and requeues. */
+/** Browses and removes ready messages while the queue pages, delivers and requeues. A plain list is the reference. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type BrowseRequest, type Place, SLICE_BYTES_MAX, type Slice } from '../../../node/broker/queue/browser.ts';

@@ -8,7 +8,7 @@ function deathsOf(bench: TestBench): string[] {
   return bench.deadLetters.deaths.map(({ body, reason }) => `${body} ${reason}`);
 }
 
-test('128: drop-head keeps the newest, by number and by body bytes', () => {
+test('128: drop-head keeps the newest messages, with a limit on the count or on the body bytes', () => {
   const byLength = new TestBench({ arguments: { 'x-max-length': 2 } });
   byLength.publishAll('1', '2', '3', '4');
   assert.deepEqual(byLength.drain(), ['3', '4']);
@@ -18,7 +18,7 @@ test('128: drop-head keeps the newest, by number and by body bytes', () => {
   assert.deepEqual(byBytes.drain(), ['bbb', 'cc', 'd']);
 });
 
-test('128: length 0 keeps nothing but still delivers to a waiting consumer', () => {
+test('128: a queue with maximum length 0 keeps nothing, but still delivers to a waiting consumer', () => {
   const bench = new TestBench({ arguments: { 'x-max-length': 0 } });
   bench.publish('1');
   assert.equal(bench.queue.readyCount, 0);
@@ -66,7 +66,7 @@ test('109, 134: reject-publish refuses the new message, and reject-publish-dlx a
   }
 });
 
-test('129: the smaller of queue TTL and expiration counts', () => {
+test('129: the smaller of queue TTL and message expiration applies', () => {
   const bench = new TestBench({ arguments: { 'x-message-ttl': 100, 'x-dead-letter-exchange': 'dlx' } });
   bench.publish('50', { expirationMs: 50 });
   bench.publish('500', { expirationMs: 500 });
@@ -92,7 +92,7 @@ test('129: a message expires only at the head of the queue', () => {
   assert.deepEqual(deathsOf(bench), ['20ms expired']);
 });
 
-test('129: expiration 0 is delivered only where a consumer is ready', () => {
+test('129: a message with expiration 0 is delivered only if a consumer is ready', () => {
   const without = new TestBench();
   without.publish('1', { expirationMs: 0 });
   without.turn();
@@ -120,7 +120,7 @@ test('129: a message with expiration 0 expires before a get, a count or a purge 
   assert.equal(bench.queue.counters.expired, 3);
 });
 
-test('129: expiration 0 waits for a consumer whose backlog takes more than one turn', () => {
+test('129: a message with expiration 0 waits for a consumer whose backlog takes more than one turn', () => {
   const bench = new TestBench();
   const { consumer } = bench.subscribe({ isAutoAck: true });
   for (let i = 0; i < 5000; i++) bench.publish(String(i), { expirationMs: 0 });

@@ -196,7 +196,8 @@ class Run {
     one.held.splice(index, 1);
     this.model.set(delivery.body, outcome === SettleOutcome.requeue ? 'ready' : 'gone');
     this.bench.queue.settle(one.holder, delivery.epoch, delivery.position, outcome);
-    this.bench.queue.settle(one.holder, delivery.epoch, delivery.position, outcome); // again: to no effect
+    // a second settle must have no effect.
+    this.bench.queue.settle(one.holder, delivery.epoch, delivery.position, outcome);
   }
 
   private release(at: number): void {

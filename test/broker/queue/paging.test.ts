@@ -7,7 +7,7 @@ import { MESSAGE_OVERHEAD_BYTES } from '../../../proto/entry/message.ts';
 import { bodyOf, FakePublisher, messageOf, TestBench } from '../../support/queues/test-bench.ts';
 
 const BODY = 'x'.repeat(36);
-/** With two bytes of properties. */
+/** The accounted size of one test message, including two bytes of properties. */
 const MESSAGE_BYTES = MESSAGE_OVERHEAD_BYTES + BODY.length + 6 + 2;
 const WINDOW = MESSAGE_BYTES * 20;
 

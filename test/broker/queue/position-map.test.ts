@@ -33,7 +33,7 @@ const step = fc.record({
   count: fc.integer({ min: 1, max: 2 * SHARD_SPAN }),
 });
 
-test('it agrees with a Map, and tracks the oldest delivery and whether positions are in order', () => {
+test('the map agrees with a plain Map, and tracks the oldest delivery and whether positions are in order', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const map = new PositionMap();

@@ -35,13 +35,13 @@ const cases: readonly Case[] = [
     expected: [[4, 5, 6], [1, 3], [2], []],
   },
   {
-    name: 'a full consumer is passed over',
+    name: 'a full consumer is skipped',
     consumers: [{ prefetch: 1 }, { prefetch: 3 }],
     messages: 6,
     expected: [[1], [2, 3, 4]],
   },
   {
-    name: 'a closed one is passed over',
+    name: 'a closed consumer is skipped',
     consumers: [{ isClosed: true }, {}, { isClosed: true }, {}],
     messages: 4,
     expected: [[], [1, 3], [], [2, 4]],

@@ -71,7 +71,7 @@ describe('a queue that another node leads', () => {
     assert.deepEqual(onA.bodies, ['2', '3', '4']);
   });
 
-  test('serves the clients of a node that is considered dead but has a link', async () => {
+  test('serves the clients of a node that is considered dead but still has a link', async () => {
     const { two, onA, onB } = await setUp();
     onB.subscribe();
     two.settle();
@@ -258,7 +258,7 @@ describe('the link breaks', () => {
     two.cut();
     two.connect();
     onA.publish('1');
-    two.a.endTurns(); // before A has heard anything of B
+    two.a.endTurns(); // before A has received anything from B
     two.settle();
     assert.deepEqual(
       onB.deliveries.map((d) => [d.body, d.isRedelivered]),

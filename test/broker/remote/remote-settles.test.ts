@@ -5,7 +5,7 @@ import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import type { QueueRequests } from '../../../node/broker/remote/queue-session.ts';
 import { RemoteSettles } from '../../../node/broker/remote/remote-settles.ts';
 
-test('an answer for part of a run leaves the remaining settles pending', () => {
+test('an answer for some settles of a range leaves the others pending', () => {
   const settles = new RemoteSettles(1);
   for (let position = 10; position < 20; position++) settles.add(3, 1, position, SettleOutcome.accept, null);
   settles.add(4, 1, 20, SettleOutcome.accept, null);
@@ -23,7 +23,7 @@ test('an answer for part of a run leaves the remaining settles pending', () => {
   assert.equal(settles.count, 0);
 });
 
-test('a closed channel is attached at the next leader while its settles are resent', () => {
+test('a closed channel is attached at the next leader only to resend its settles, and is then released', () => {
   const settles = new RemoteSettles(1);
   settles.add(3, 1, 10, SettleOutcome.accept, null);
   settles.add(4, 1, 11, SettleOutcome.accept, null);

@@ -117,9 +117,12 @@ export class RecordingSink implements PublisherSink {
 }
 
 export interface WorldOptions {
-  /** Applied before the broker is made. */
+  /** Commands that are applied before the broker is created. */
   readonly before?: readonly Command[];
-  /** Puts rows into the metadata before the broker is made, past all checks. Policies then come from the metadata. */
+  /**
+   * Inserts rows into the metadata without validation, before the broker is created. Policies then come from the
+   * metadata.
+   */
   readonly putRows?: (state: MetadataState) => void;
   /** Uses real queues with a store in memory instead of fake queues. */
   readonly hasRealQueues?: boolean;

@@ -1,11 +1,11 @@
 /**
- * Which nodes the answer to a client waits for.
+ * Tests which nodes must have applied a change before the client gets its answer.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AppliedWatch } from '../../../cluster/drivers/applied-watch.ts';
 
-test('answers do not wait for a node that is behind, until it has caught up or this node was cut off itself', () => {
+test('answers skip a lagging node until it has caught up, or until this node has been isolated itself', () => {
   const watch = new AppliedWatch();
   watch.setLive(['b', 'c'].map((nodeId) => ({ nodeId, incarnation: 1 })));
   const answered: number[] = [];

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { LinkHealth } from '../../../cluster/drivers/peer/link-health.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 
-test('a node that was silent within the last minute may be silent for twice as long, others may not', () => {
+test('the silence time-out is doubled for a minute after a node was silent, and only for that node', () => {
   let nowMs = 5000;
   const clock = { monotonicMs: () => nowMs } as Clock;
   const life = new LinkHealth(clock, { lifeMs: 300, silenceMs: 600, stalledMs: 1000 }, new Map());
@@ -17,7 +17,7 @@ test('a node that was silent within the last minute may be silent for twice as l
   assert.equal(life.silenceMsOf('b'), 600);
 });
 
-test('a bulk connection that was slow gets more time, unless full packets were lost', () => {
+test('the stall time-out of a slow bulk connection is doubled, unless full-size packets were lost', () => {
   const life = new LinkHealth(
     { monotonicMs: () => 5000 } as Clock,
     { lifeMs: 300, silenceMs: 600, stalledMs: 1000 },

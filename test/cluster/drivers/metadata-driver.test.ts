@@ -97,7 +97,7 @@ test('a reply comes after the listeners have seen the changes', async () => {
   });
 });
 
-test('answered changes survive a power failure, transient objects and the old epoch do not', async () => {
+test('answered changes survive a power failure, but transient objects and the old epoch do not', async () => {
   const disk = new SimDisk();
   const first = await started(disk, 1);
   await first.driver.propose(declareExchange());
@@ -213,7 +213,7 @@ test('the reply to a refused batch has the index of the invalid command, and lis
   assert.equal(driver.view.queueCount('/'), 0);
 });
 
-test('readers see the part of a batch that the listeners know, and nothing of a refused batch', async () => {
+test('readers see only those changes of a batch that listeners have received, and none of a refused batch', async () => {
   const { driver } = await started(new SimDisk());
   await driver.propose(declareExchange());
   await driver.propose(declareQueue({ name: 'old' }));
@@ -392,7 +392,7 @@ test('a large batch is answered before its rows are saved, and stays in the log 
   for (let i = 0; i < 3000; i++) assert.ok(second.driver.view.get('queues', rowKey('/', `q${i}`)) !== null, `q${i}`);
 });
 
-test('a removal of many rows is reported in slices, readers see what was reported, and later changes wait', async () => {
+test('a removal of many rows is reported in slices, readers see only reported slices, and later changes wait', async () => {
   const { driver, told } = await started(new SimDisk());
   const bindings = 2000;
   await driver.propose({

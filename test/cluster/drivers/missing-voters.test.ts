@@ -43,7 +43,7 @@ test('nothing is reported while all voters answer, or if one restarts', () => {
   assert.deepEqual(pass(10), []);
 });
 
-test('a voter without a link, or one that is considered dead, is reported once, and so is its return', () => {
+test('a voter that has no link or is considered dead is reported once, and its return is reported too', () => {
   const { rows, linked, pass } = watching();
   linked.delete('C');
   assert.deepEqual(pass(10), ['voters missing: 1 of 3 rabbit@C']);

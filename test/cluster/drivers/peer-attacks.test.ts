@@ -1,6 +1,6 @@
 /**
- * Clients without the cookie that reach the port for nodes, and faulty nodes with the cookie. They are
- * limited and refused, and other nodes can still connect.
+ * Tests the cluster port with clients that lack the cookie, and with faulty nodes that have it. Both are limited and
+ * refused, and other nodes can still connect.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -15,12 +15,12 @@ const withinMs = { timeout: 60_000 };
 const RAW_ID = '0'.repeat(32);
 const token = 'cd'.repeat(16);
 
-test('a connection without a proof is dropped in time, whatever it sends', withinMs, async (context) => {
+test('a connection that does not prove the cookie is dropped in time, whatever it sends', withinMs, async (context) => {
   const node = new TestNode({ timings: { handshakeMs: 150 } });
   await startNodes(context, node);
   for (const said of ['', 'GET / HTTP/1.1\r\n\r\n', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', '\0'.repeat(1000)]) {
     const socket = connect(node.links.port, '127.0.0.1');
-    socket.on('error', () => {}); // a reset is an answer too
+    socket.on('error', () => {}); // the node may reset the connection
     socket.write(said);
     socket.resume();
     await once(socket, 'close');
@@ -32,7 +32,7 @@ test('a connection without a proof is dropped in time, whatever it sends', withi
   await halfWay.bulk.closed;
 });
 
-test('many connections do not exclude a node', withinMs, async (context) => {
+test('many unauthenticated connections do not prevent a node from connecting', withinMs, async (context) => {
   const a = new TestNode({ name: 'rabbit@a', timings: { pendingMax: 8 } });
   const b = new TestNode({ name: 'rabbit@b' });
   await startNodes(context, a, b);
@@ -150,7 +150,7 @@ test('a node with the cookie that sends invalid messages loses only its link', w
   assert.deepEqual(friend.events, ['up rabbit@a 1']);
 });
 
-test('changed bytes end a link, but never a node', withinMs, async (context) => {
+test('corrupted bytes end a link, but never stop a node', withinMs, async (context) => {
   const node = new TestNode({ name: 'rabbit@a' });
   await startNodes(context, node);
   const random = new Random(20);

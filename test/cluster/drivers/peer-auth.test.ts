@@ -1,5 +1,5 @@
 /**
- * The proof of the cookie, and that nothing else produces it.
+ * Tests the proof that a node knows the cookie. Any other input must give a different proof.
  */
 import assert from 'node:assert/strict';
 import { createHmac, hkdfSync } from 'node:crypto';

@@ -1,8 +1,8 @@
 /**
- * Goal: data that was changed between two nodes is noticed and never used.
+ * Goal: data that is corrupted between two nodes is detected and never used.
  *
- * Method: each bit of messages that were recorded on a real link is changed, and random combinations. A
- * second test changes some bytes of a link that is in use.
+ * Method: messages are recorded on a real link. The test flips each bit of them, and then random combinations of bits.
+ * A second test changes some bytes of a link that is in use.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -19,10 +19,7 @@ const RAW_ID = '0'.repeat(32);
 const CHANGES = 20_000;
 const DAMAGES = 12;
 
-/**
- * Returns the messages on the bulk stream for the frames of a queue's replicas: one frame in each, then all
- * together.
- */
+/** Records the bulk messages that carry replication frames: one message for each frame, and one with all frames. */
 async function recordedMessages(context: Parameters<typeof startNodes>[0]): Promise<readonly Buffer[]> {
   const node = new TestNode({ name: 'rabbit@a' });
   await startNodes(context, node);
@@ -76,7 +73,7 @@ test('a message of a link is refused if any part of it was changed', withinMs, a
 });
 
 test(
-  'a link over a wire that changes bytes ends and comes back, and nothing wrong arrives',
+  'a link whose bytes are corrupted ends and reconnects, and delivers no corrupted frame',
   withinMs,
   async (context) => {
     const watchful = { timings: { lifeMs: 60, silenceMs: 300 } };

@@ -71,7 +71,10 @@ const floods: readonly (readonly [what: string, bytes: Buffer])[] = [
   ],
 ];
 
-test('floods without the cookie are cheap and end no link', { timeout: 60_000, skip }, async (context) => {
+test('floods from clients without the cookie use few resources and end no link', {
+  timeout: 60_000,
+  skip,
+}, async (context) => {
   const flooded = await Flooded.start(context, new URL('./support/flooded-node.js', import.meta.url));
   const friend = new TestNode({ name: 'rabbit@friend' });
   await startNodes(context, friend);
@@ -85,7 +88,10 @@ test('floods without the cookie are cheap and end no link', { timeout: 60_000, s
   assert.deepEqual(friend.events, ['up rabbit@flooded 1']);
 });
 
-test('a host with many connections does not exclude other hosts', { timeout: 60_000, skip }, async (context) => {
+test('a host with many connections does not prevent other hosts from connecting', {
+  timeout: 60_000,
+  skip,
+}, async (context) => {
   const a = new TestNode({ name: 'rabbit@a', timings: { pendingMax: 4 } });
   await startNodes(context, a);
   const sockets: Socket[] = [];
@@ -96,7 +102,7 @@ test('a host with many connections does not exclude other hosts', { timeout: 60_
   const connectFrom = (localAddress: string): void => {
     const socket = connect({ host: '127.0.0.1', port: a.links.port, localAddress });
     sockets.push(socket);
-    socket.on('error', () => {}); // a reset is an answer too
+    socket.on('error', () => {}); // the node may reset the connection
     socket.on('close', () => {
       dropped.push(localAddress);
       a.look();

@@ -35,13 +35,13 @@ const cases: readonly Case[] = [
     text: /rabbit@listener belongs to cluster c2, rabbit@dialer belongs to cluster c1/,
   },
   {
-    what: 'what the members say of the dialer',
+    what: 'the dialer is refused as a member',
     dialer: {},
     listener: { judge: ({ name }) => `${name} has another disk now` },
     text: /rabbit@dialer has another disk now/,
   },
   {
-    what: 'what the members say of the listener',
+    what: 'the listener is refused as a member',
     dialer: { judge: ({ name }) => `${name} was removed` },
     listener: {},
     text: /rabbit@listener was removed/,

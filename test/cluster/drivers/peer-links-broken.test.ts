@@ -1,6 +1,6 @@
 /**
- * Links that end: how soon the other node notices, what it is told, and that no frame of an old link follows
- * after the new one is up (rule 22).
+ * Tests links that end: how soon the other node notices, and which reason it reports. No frame of an old link may
+ * arrive after the new link is up (rule 22).
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -24,26 +24,30 @@ test('other nodes notice immediately that a node stops', withinMs, async (contex
   assert.equal(a.links.linkOf(b.nodeId), 0);
 });
 
-test('reset connections mean that the process has ended, and are opened again', withinMs, async (context) => {
-  const a = new TestNode({ name: 'rabbit@a' });
-  const b = new TestNode({ name: 'rabbit@b' });
-  await startNodes(context, a, b);
-  const wire = await Wire.to(b.links.port);
-  context.after(() => wire.close());
-  a.links.setPeers([{ name: null, host: '127.0.0.1', port: wire.port }]);
-  await untilLinked(a, b);
-  wire.cut();
-  for (const [node, other] of [
-    [a, b],
-    [b, a],
-  ] as const) {
-    await node.until(() => node.events.length >= 3);
-    assert.deepEqual(node.events, [`up ${other.name} 1`, `down ${other.name} 1 refused`, `up ${other.name} 2`]);
-  }
-  await a.until(() => a.isLinkedTo(b));
-  a.send(b, 'again');
-  await b.until(() => b.texts.includes('again'));
-});
+test(
+  'a connection reset is reported as the end of the process, and the link is opened again',
+  withinMs,
+  async (context) => {
+    const a = new TestNode({ name: 'rabbit@a' });
+    const b = new TestNode({ name: 'rabbit@b' });
+    await startNodes(context, a, b);
+    const wire = await Wire.to(b.links.port);
+    context.after(() => wire.close());
+    a.links.setPeers([{ name: null, host: '127.0.0.1', port: wire.port }]);
+    await untilLinked(a, b);
+    wire.cut();
+    for (const [node, other] of [
+      [a, b],
+      [b, a],
+    ] as const) {
+      await node.until(() => node.events.length >= 3);
+      assert.deepEqual(node.events, [`up ${other.name} 1`, `down ${other.name} 1 refused`, `up ${other.name} 2`]);
+    }
+    await a.until(() => a.isLinkedTo(b));
+    a.send(b, 'again');
+    await b.until(() => b.texts.includes('again'));
+  },
+);
 
 test('both nodes end a silent link, and open it again after the silence', withinMs, async (context) => {
   const a = new TestNode({ name: 'rabbit@a', ...watchful });
@@ -65,7 +69,7 @@ test('both nodes end a silent link, and open it again after the silence', within
   await untilLinked(a, b);
 });
 
-test('an idle link is not silent', withinMs, async (context) => {
+test('an idle link stays up because of its heartbeats', withinMs, async (context) => {
   const a = new TestNode({ name: 'rabbit@a', ...watchful });
   const b = new TestNode({ name: 'rabbit@b', timings: { lifeMs: 60 } });
   const c = new TestNode({ name: 'rabbit@c', timings: { lifeMs: 2_000_000_000 } });
@@ -73,13 +77,13 @@ test('an idle link is not silent', withinMs, async (context) => {
   a.know(b, c);
   await untilLinked(a, b);
   await a.until(() => a.events.some((event) => event.startsWith('down rabbit@c')));
-  await a.until(() => a.isLinkedTo(b)); // up for longer than the silent one
+  await a.until(() => a.isLinkedTo(b)); // the link to b has outlasted the silent link to c
 });
 
 for (const idOfA of ['1'.repeat(32), 'f'.repeat(32)]) {
   const who = idOfA < '8' ? 'smaller' : 'larger';
   test(
-    `a restarted node first ends the link with its previous process, seen by the ${who} id`,
+    `a node with the ${who} id ends the old link of a restarted peer before it uses the new one`,
     withinMs,
     async (context) => {
       const bId = '8'.repeat(32);
@@ -107,21 +111,25 @@ for (const idOfA of ['1'.repeat(32), 'f'.repeat(32)]) {
     },
   );
 
-  test(`a link that only one end has lost is replaced, chosen by the ${who} id`, withinMs, async (context) => {
-    const b = new TestNode({ name: 'rabbit@b', nodeId: '8'.repeat(32), ...watchful });
-    const a = new TestNode({ name: 'rabbit@a', nodeId: idOfA });
-    await startNodes(context, a, b);
-    const wire = await Wire.to(a.links.port);
-    context.after(() => wire.close());
-    b.links.setPeers([{ name: null, host: '127.0.0.1', port: wire.port }]);
-    await untilLinked(a, b);
-    wire.freeze(); // b ends the link, and a does not notice it
-    await b.until(() => b.events.some((event) => event.startsWith('down')));
-    b.know(a);
-    await b.until(() => b.isLinkedTo(a) && b.events.length >= 3);
-    await a.until(() => a.events.length >= 3);
-    assert.deepEqual(a.events.slice(0, 3), ['up rabbit@b 1', 'down rabbit@b 1 lost', 'up rabbit@b 2']);
-  });
+  test(
+    `a link that only one end has lost is replaced, if the other end has the ${who} id`,
+    withinMs,
+    async (context) => {
+      const b = new TestNode({ name: 'rabbit@b', nodeId: '8'.repeat(32), ...watchful });
+      const a = new TestNode({ name: 'rabbit@a', nodeId: idOfA });
+      await startNodes(context, a, b);
+      const wire = await Wire.to(a.links.port);
+      context.after(() => wire.close());
+      b.links.setPeers([{ name: null, host: '127.0.0.1', port: wire.port }]);
+      await untilLinked(a, b);
+      wire.freeze(); // b ends the link, and a does not notice it
+      await b.until(() => b.events.some((event) => event.startsWith('down')));
+      b.know(a);
+      await b.until(() => b.isLinkedTo(a) && b.events.length >= 3);
+      await a.until(() => a.events.length >= 3);
+      assert.deepEqual(a.events.slice(0, 3), ['up rabbit@b 1', 'down rabbit@b 1 lost', 'up rabbit@b 2']);
+    },
+  );
 }
 
 // Every connection uses a wire that is cut again and again while all nodes send. At each moment: link-up and

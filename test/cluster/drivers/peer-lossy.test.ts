@@ -1,6 +1,6 @@
 /**
- * Connections that lose data while others work. A link is used only after full packets have arrived on both
- * of its connections, and ends soon when they stop arriving.
+ * Tests links in which one connection loses data while others work. A link is used only after full-size packets have
+ * arrived on both of its connections. It ends soon after such packets stop arriving.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -47,7 +47,7 @@ for (const isBusy of [false, true]) {
 for (const ids of ['af', 'fa']) {
   for (const connection of [0, 1]) {
     const which = `${connection === 0 ? 'first' : 'second'} connection, dialed by the ${ids === 'af' ? 'smaller' : 'larger'} id`;
-    test(`a link is used only when full packets arrive on the ${which}`, withinMs, async (context) => {
+    test(`a link is used only when full-size packets arrive on the ${which}`, withinMs, async (context) => {
       const { a, b, wire, link } = await linked(context, ids);
       wire.pieceBytesMax = SMALL_BYTES;
       wire.isLimited = (number) => number % 2 === connection;

@@ -31,7 +31,7 @@ function register(state: MetadataState, nodeId: string, port: number): void {
   assert.equal(end, null);
 }
 
-test('a single node has every feature immediately; the founder of a cluster leaves this to the controller', () => {
+test('a single node enables all features immediately, but in a new cluster the controller enables them', () => {
   const alone = new MetadataState();
   register(alone, 'a', 0);
   assert.equal(featureLevelOf(alone), FEATURE_LEVEL);

@@ -1,7 +1,7 @@
 /**
- * The objects that a command deletes along with its target: the contents of a vhost, the queues of a connection, an
- * exchange after its last binding, the objects of a node's earlier incarnation. Also the state after a refused batch or
- * command.
+ * Tests which objects a command deletes along with its target: the contents of a vhost, the queues of a connection, an
+ * exchange after its last binding, and the objects of a node's earlier incarnation. Also tests the state after a
+ * refused batch or command.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -113,7 +113,7 @@ test('deleting one exchange of a cycle of auto-delete exchanges deletes the othe
   assert.equal(state.get('exchanges', rowKey('/', 'b')), null);
 });
 
-test('bindings differ if the type of an argument differs, not if the order of names differs', () => {
+test('the types of arguments distinguish bindings, but the order of arguments does not', () => {
   const a = { t: 'I', v: 1 } as const;
   const b = { t: 'S', v: 'x' } as const;
   const before = [

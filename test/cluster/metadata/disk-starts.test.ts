@@ -1,5 +1,5 @@
 /**
- * Which disks are accepted, depending on what they know about the latest registered start (rule 17).
+ * Tests which disks are accepted, depending on whether they record the node's latest registered start (rule 17).
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -25,7 +25,7 @@ function row(text: string) {
   return node({ incarnation: start!.incarnation, ...(start!.token === '-' ? {} : { startToken: start!.token }) });
 }
 
-test('a disk that does not know the latest registered start is an older copy', () => {
+test('a disk that has no record of the latest registered start is an older copy', () => {
   const cases: readonly (readonly [
     what: string,
     row: string,

@@ -60,7 +60,7 @@ class World {
     return [...this.state.rows('nodes')].map((row) => ({ ...row, replicas: 0, leaders: 0, isLost: false }));
   }
 
-  /** Takes the steps of the planner until there are none. After each step, all running nodes catch up. */
+  /** Applies the planner's steps until none is left. After each step, all running nodes catch up. */
   settle(): string {
     for (let steps = 0; ; steps++) {
       assert.ok(steps < 20, 'the planner does not come to an end');
@@ -93,7 +93,7 @@ class World {
 const two = { 'ha-mode': 'exactly', 'ha-params': 2 };
 const named = { 'ha-mode': 'nodes', 'ha-params': ['rabbit@A', 'rabbit@C'] };
 
-test('the replicas of a leaving node move to other nodes, whatever policy and type say', () => {
+test('the replicas of a leaving node move to other nodes, whatever the policy and the queue type', () => {
   const cases: readonly (readonly [type: 'classic' | 'quorum', policy: Policy, before: string, after: string])[] = [
     ['classic', null, 'A: A', 'B: B'], // the only replica
     ['classic', two, 'A: AB', 'B: BC'],
@@ -127,7 +127,7 @@ test('a node that is about to stop does not get the leaderships of a leaving nod
   assert.equal(world.settle(), 'C: BCD');
 });
 
-test('the other nodes share its queues', () => {
+test('the queues of a leaving node are spread evenly over the other nodes', () => {
   const world = new World();
   world.drain('A', true);
   const goals = Array.from({ length: 6 }, (_, i) => {

@@ -19,7 +19,7 @@ describe('elections', () => {
     assert.equal(w.queue().replication?.version, 2);
   });
 
-  test('the other nodes share the queues of a dead node, whatever the order of their ids', () => {
+  test('the queues of a dead node are spread over the other nodes, whatever the order of the ids', () => {
     for (const step of [1, 2, 3, 4, 10]) {
       const chosen = Array.from({ length: 1000 }, (_, i) => choiceOf(7 + i * step, ['B', 'C']));
       const share = chosen.filter((nodeId) => nodeId === 'B').length;
@@ -29,10 +29,10 @@ describe('elections', () => {
   });
 
   for (const [what, replicas, minInSync, expected] of [
-    ['leaves the set where two others and the floor are left', ['A', 'B', 'C'], 2, ['A', 'B']],
-    ['stays where one other is left: that one may be dead as well', ['A', 'C'], 1, ['A', 'C']],
-    ['stays where the floor needs it', ['A', 'B', 'C'], 3, ['A', 'B', 'C']],
-    ['stays where the others are ram nodes', ['A', 'C', 'R'], 1, ['A', 'C', 'R']],
+    ['leaves the set if two members and the floor remain', ['A', 'B', 'C'], 2, ['A', 'B']],
+    ['stays if only one other member remains, which may be dead too', ['A', 'C'], 1, ['A', 'C']],
+    ['stays if the set would shrink below the floor', ['A', 'B', 'C'], 3, ['A', 'B', 'C']],
+    ['stays if the other followers are ram nodes', ['A', 'C', 'R'], 1, ['A', 'C', 'R']],
   ] as const) {
     test(`node-down: a follower ${what}`, () => {
       const w = world(replicas, minInSync);
@@ -75,7 +75,7 @@ describe('elections', () => {
     assert.deepEqual([w.queue().leader, w.queue().epoch], ['A', 1]);
   });
 
-  test('rule 19: registering ends the leadership, keeps the membership, and marks it', () => {
+  test('rule 19: a leader that registers again loses its leadership, and stays in the set as a marked member', () => {
     const w = world();
     w.restart('A');
     assert.equal(w.queue().leader, 'B');
@@ -116,7 +116,7 @@ describe('elections', () => {
     assert.deepEqual(w.queue().replication?.marked, []);
   });
 
-  test('rule 10: a member that registers again raises the version, marked or not', () => {
+  test('rule 10: a member that registers again raises the version, even if it is already marked', () => {
     const w = world();
     w.restart('B');
     const { version } = w.queue().replication!;
@@ -156,7 +156,7 @@ describe('elections', () => {
     assert.deepEqual([w.queue().leader, w.queue().epoch, w.queue().replication?.inSync], ['C', 3, ['C']]);
   });
 
-  test('rule 37: a policy that accepts message loss also vacates if it is set after the leader was lost', () => {
+  test('rule 37: the leadership is also vacated if promotion "always" is set after the leader was lost', () => {
     const w = world(['A', 'B', 'C'], 1);
     alter(w, ['A']);
     w.down('A');
@@ -242,7 +242,7 @@ describe('rules 41 and 42: members compare their logs', () => {
     assert.equal(w.queue().leader, 'A');
   });
 
-  test('absent members are remembered until the leader has found them complete', () => {
+  test('members that were absent at a promotion stay listed until the leader has found their logs complete', () => {
     const w = restarted();
     w.down('C');
     promote(w, 'A', { uncompared: ['B', 'C'] });

@@ -54,7 +54,7 @@ class World {
     this.apply({ type: 'alter-in-sync', queue: ref, epoch, version, inSync: all, marked: [], added });
   }
 
-  /** Takes the steps for the operator's change, then those of the placement, until there are none. */
+  /** Applies the steps of the operator's change, and then the steps of the placement until none is left. */
   change(nodeId: string, isMember: boolean): string {
     for (let step = memberStep(this.queue, { nodeId, isMember }, this.wish, this.nodes()); step !== null; ) {
       this.apply(step);

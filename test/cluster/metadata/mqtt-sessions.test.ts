@@ -13,7 +13,7 @@ const put = (version: number): Command => ({
   session: { ...ID, version, owner, disconnectedAtMs: 0, expirySeconds: 1, will: null, sharedQueues: [] },
 });
 const end = (version: number): Command => ({ type: 'end-mqtt-session', ...ID, version });
-/** Leaves a session with version 3. */
+/** Commands that create a session with version 3. */
 const SETUP = [putVhost(), declareQueue({ name: 'mqtt-subscription-cqos1' }), put(0)];
 
 for (const [claim, commands, lastReply, sessions, queues] of [

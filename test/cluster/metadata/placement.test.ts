@@ -45,14 +45,18 @@ describe('a new queue', () => {
   for (const [what, policy, expected] of [
     ['all: the leader, then every disc node, then ram nodes', { 'ha-mode': 'all' }, ['B', 'A', 'C', 'D', 'R']],
     ['exactly 2: the leader and one more', { 'ha-mode': 'exactly', 'ha-params': 2 }, ['B', 'A']],
-    ['exactly more than there are: every disc node', { 'ha-mode': 'exactly', 'ha-params': 9 }, ['B', 'A', 'C', 'D']],
+    [
+      'exactly, with more replicas than nodes: every disc node',
+      { 'ha-mode': 'exactly', 'ha-params': 9 },
+      ['B', 'A', 'C', 'D'],
+    ],
     ['nodes with the leader', { 'ha-mode': 'nodes', 'ha-params': ['rabbit@c', 'rabbit@b'] }, ['B', 'C']],
     [
       'nodes without the leader: the first named leads',
       { 'ha-mode': 'nodes', 'ha-params': ['rabbit@c', 'rabbit@d'] },
       ['C', 'D'],
     ],
-    ['nodes nobody knows: it stays where it is', { 'ha-mode': 'nodes', 'ha-params': ['rabbit@x'] }, ['B']],
+    ['unknown nodes: the queue stays on the declaring node', { 'ha-mode': 'nodes', 'ha-params': ['rabbit@x'] }, ['B']],
   ] as const) {
     test(what, () => {
       assert.deepEqual(placed(policy, 'B'), expected);
@@ -69,11 +73,15 @@ describe('a new queue', () => {
   });
 
   for (const [what, policy, floor] of [
-    ['a pair goes on alone', { 'ha-mode': 'exactly', 'ha-params': 2 }, 1],
-    ['three need a majority', { 'ha-mode': 'exactly', 'ha-params': 3 }, 2],
+    ['one of two replicas may continue alone', { 'ha-mode': 'exactly', 'ha-params': 2 }, 1],
+    ['three replicas need a majority', { 'ha-mode': 'exactly', 'ha-params': 3 }, 2],
     ['ram copies do not count', { 'ha-mode': 'all' }, 3],
-    ['ha-min-in-sync is taken', { 'ha-mode': 'exactly', 'ha-params': 3, 'ha-min-in-sync': 1 }, 1],
-    ['ha-min-in-sync is never more than there are', { 'ha-mode': 'exactly', 'ha-params': 2, 'ha-min-in-sync': 5 }, 2],
+    ['ha-min-in-sync overrides the default', { 'ha-mode': 'exactly', 'ha-params': 3, 'ha-min-in-sync': 1 }, 1],
+    [
+      'ha-min-in-sync is capped at the number of replicas',
+      { 'ha-mode': 'exactly', 'ha-params': 2, 'ha-min-in-sync': 5 },
+      2,
+    ],
   ] as const) {
     test(`floor: ${what}`, () => {
       assert.equal(placeQueue(wishOf(policy), nodes(), 'A')?.minInSync, floor);
@@ -113,13 +121,13 @@ describe('a new queue', () => {
     ['nothing asked', 'classic', null, null, 'client-local'],
     ['an argument', 'classic', null, 'min-masters', 'balanced'],
     [
-      'the policy before the argument',
+      'the policy overrides the argument',
       'quorum',
       { 'queue-leader-locator': 'client-local' },
       'balanced',
       'client-local',
     ],
-    ['a name that is out of use', 'quorum', { 'queue-leader-locator': 'random' }, null, 'balanced'],
+    ['a deprecated name', 'quorum', { 'queue-leader-locator': 'random' }, null, 'balanced'],
     ['an unknown name', 'classic', { 'queue-master-locator': 'elsewhere' }, null, 'client-local'],
     ['the other key', 'classic', { 'queue-leader-locator': 'balanced' }, null, 'balanced'],
     [
@@ -144,8 +152,8 @@ describe('a new queue', () => {
 });
 
 /**
- * Takes the steps of the planner until there are none. After each step, all running nodes catch up. Returns
- * the replicas after each step.
+ * Applies the planner's steps until none is left. After each step, all running nodes catch up. Returns the replicas
+ * after each step.
  */
 function settle(
   state: MetadataState,
@@ -220,7 +228,7 @@ describe('an existing queue', () => {
     assert.deepEqual(steps, ['A:ABDC']);
   });
 
-  test('exactly: a lower number keeps the leader and complete replicas', () => {
+  test('ha-mode exactly: lowering the number keeps the leader and the in-sync replicas', () => {
     const state = stateWith({ 'ha-mode': 'exactly', 'ha-params': 3 });
     const found = state.get('queues', rowKey('/', 'q'))!;
     const ref = { vhost: '/', name: 'q', id: found.id };
@@ -232,7 +240,7 @@ describe('an existing queue', () => {
     assert.deepEqual(settle(state, { 'ha-mode': 'exactly', 'ha-params': 2 }, nodes(), false), ['A:AC']);
   });
 
-  test('exactly: a lost replica is replaced on another node; a temporarily absent one is not', () => {
+  test('ha-mode exactly: a lost replica is replaced on another node, but a temporarily absent one is not', () => {
     const policy = { 'ha-mode': 'exactly', 'ha-params': 2 };
     const away = nodes({ B: { isUp: false } });
     assert.deepEqual(settle(stateWith(policy), policy, away), []);

@@ -77,7 +77,7 @@ test("an operator's policy is combined with the user's: the lower of two limits 
   assert.deepEqual(matcher.effectivePolicy(exchange('x')).definition, user, 'operator policies are for queues');
 });
 
-test('a name without a policy has none', () => {
+test('a name that matches no pattern gets no policy', () => {
   const found = new PolicyMatcher([policy({ pattern: '^a' })], []).effectivePolicy(classic('b'));
   assert.deepEqual(found, { policy: null, operatorPolicy: null, definition: {}, tooComplex: [] });
 });

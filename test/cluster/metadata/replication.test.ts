@@ -133,7 +133,7 @@ describe('members', () => {
     assert.match(refusal(alter(w, ['A', 'B', 'C'], { added: [before] })), /C has assignment 4, 1 was in sync/);
   });
 
-  test('the leader stays a member, and nodes without a replica or with a new mark can not join', () => {
+  test('a change cannot remove the leader from the set, add a node without a replica, or mark a member', () => {
     const w = world();
     assert.match(refusal(alter(w, ['B', 'C'])), /the leader must be in sync/);
     assert.match(refusal(alter(w, ['A', 'B', 'R'])), /R holds no replica/);

@@ -23,7 +23,7 @@ function started(stored: readonly MetadataRow[]): Record<string, Record<string, 
 const before = { queues: { old: '{"id":7}' }, users: { anna: '{}' } };
 const finished = { queues: { new: '{"id":8}' }, users: { anna: '{}' } };
 
-test('with the mark, rows move to their tables; without it, they are deleted, because the log has the batch', () => {
+test('a start moves staged rows to their tables if they are marked as complete, and deletes them otherwise', () => {
   assert.deepEqual(started([]), before);
   assert.deepEqual(started(STAGED), before);
   assert.deepEqual(started([...STAGED, stagedMark(9)]), finished);

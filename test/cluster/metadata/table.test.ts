@@ -59,7 +59,7 @@ test('a row that changes its group is only in the new one', () => {
   assert.deepEqual([[...grouping.names()], values(table.rows())], [['g'], [4, 2]]);
 });
 
-test('numbers that JSON does not support are restored, and only those of doubles and floats', () => {
+test('NaN, infinities and -0 survive the JSON encoding, and strings that look like them stay strings', () => {
   const numbers = [Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, -0, 1.5];
   const table = numbers.map((v, i) => [`k${i}`, { t: i % 2 === 0 ? 'd' : 'f', v }]);
   assert.deepEqual(fromJson(toJson(table)), table);

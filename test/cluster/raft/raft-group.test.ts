@@ -134,7 +134,7 @@ test('a single voter leads after its first commit, without a tick', () => {
   assert.deepEqual(member.committed, ['one']);
 });
 
-test('the proposals of one turn, and those that arrive while it is written, need two commits', () => {
+test('the proposals of one turn share a commit, and those that arrive during that commit share the next', () => {
   const member = new Member('a', new SimDisk(), { founds: true });
   member.loop.run();
   const before = member.store.syncCount;
@@ -250,7 +250,7 @@ test('no answered proposal of a durable object is lost or applied twice, wheneve
         if (member.appliedIndex > 20 && life.calls % 2 === 0) {
           const index = member.appliedIndex - 5;
           member.rows.compact(index, member.group.status.term);
-          // A log in memory is not truncated, because the process ends here.
+          // The log in memory need not be truncated, because the process ends here.
         }
         member.store.kill();
         disk.losePower(life.kept);
@@ -368,7 +368,7 @@ test('a founder admits a second and third member, which then work without it', (
   assert.deepEqual([...a.faults, ...b.faults, ...c.faults], []);
 });
 
-test('a leadership is handed over, and a removed member has no part in the group', () => {
+test('a leadership is handed over, and a removed member no longer takes part in the group', () => {
   const members = new Map([['a', new Member('a', new SimDisk(), { founds: true })]]);
   const a = members.get('a')!;
   converse(members);

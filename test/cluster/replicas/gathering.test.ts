@@ -32,7 +32,7 @@ test('operations with a waiting client are sent immediately, until everything is
   assert.equal(gathering.delays(12), true);
 });
 
-test('a large amount of data is not held back, and nothing is left for the end of the delay', () => {
+test('a large amount of data is sent at once, and the end of the delay then has nothing to send', () => {
   const { gathering } = begun();
   assert.equal(gathering.delays(10), true);
   assert.equal(gathering.delays(9 + GATHERED_MAX), false);

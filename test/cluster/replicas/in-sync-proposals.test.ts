@@ -51,7 +51,7 @@ test('changes of many queues are sent as one command, and a refused one does not
   assert.equal(world.ended, 1, 'who was refused may ask again');
 });
 
-test('if node-down removes a missing member soon, no leader proposes this', () => {
+test('a leader does not propose to remove a missing member if node-down removes it first', () => {
   const world = new World();
   world.ask('q');
   world.tick(50);

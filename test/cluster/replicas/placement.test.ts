@@ -53,7 +53,7 @@ class World {
 }
 
 describe('a new queue', () => {
-  test('has one replica and a record without a policy, and no record if it ends with its node', () => {
+  test('has one replica and a record if there is no policy, but no record if it ends with its node', () => {
     const { placement } = new World();
     assert.deepEqual(placement.ofNew(queue(), 'B')?.replicas, ['B']);
     const owner = { nodeId: 'B', incarnation: 1, connectionId: null };

@@ -103,7 +103,7 @@ test('appends to a classic queue are delayed, those to a quorum queue are writte
   }
 });
 
-/** Returns a log with a transient message that the last process has lost. The new epoch begins with its settle. */
+/** Returns a log whose transient message was lost in a restart. The new epoch first settles that message. */
 function state(): SimReplicaState {
   const made = new SimReplicaState();
   made.last = made.watermark = 0;

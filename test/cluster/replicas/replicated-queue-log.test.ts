@@ -1,6 +1,6 @@
 /**
- * The log of a leader as its queue uses it: large bodies in pieces, purges, messages that clients already
- * have, and logs of former queues without replicas. There is one replica, in memory.
+ * Tests the log of a leader as its queue uses it: large bodies in pieces, purges, messages that were already delivered,
+ * and logs from before the queue had replicas. There is one replica, in memory.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -21,7 +21,7 @@ import { type ItemOptions, Listener, queued, turnQueue, until } from '../../stor
 const QUEUE = 7;
 const LARGE = 700_000;
 
-/** Several leaderships with the same disk. */
+/** Runs several leaderships, one after the other, on the same disk. */
 class Bench implements LeaderOutput, Flushable {
   readonly turnStage = TurnStage.confirms;
   isDirty = false;
@@ -155,7 +155,7 @@ test('large bodies are sent in pieces; later messages keep their order, and a se
     bench.append('d', { bytes: LARGE, isPersistent: false }),
     bench.append('e'),
   ];
-  bench.log!.settle(items[2]!); // before it is in the log
+  bench.log!.settle(items[2]!); // settled before it is in the log
   assert.ok(bench.replica!.last < items[1]!.position, 'nine megabytes are not sent at once');
   bench.log!.barrier(bench.listener, 1);
   await turns(1);
@@ -176,7 +176,8 @@ test('the pieces of an incomplete message are deleted by one of the next two lea
     bench.append('b', { bytes: 9_000_000 });
     await turns(2);
     assert.ok(bench.liveCount > 4);
-    if (isSecondCutShort) bench.beginEpoch().settle(true, [1_000_000, 1_000_000]); // holes, and the leadership ends
+    // This leadership ends before it has deleted the pieces.
+    if (isSecondCutShort) bench.beginEpoch().settle(true, [1_000_000, 1_000_000]);
     await bench.lead();
     await bench.committed();
     assert.equal(bench.liveCount, 4, 'the first message and its pieces');

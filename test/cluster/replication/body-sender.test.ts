@@ -11,10 +11,10 @@ import { NO_PARTS } from '../../../proto/entry/message.ts';
 
 const TICK_MS = 50;
 
-/** A queue with a replica that lacks messages. Each message is a portion. */
+/** A queue with a replica that lacks messages. Each message is sent as one portion. */
 class SyncingQueue {
   sentBytes = 0;
-  /** Reads without an answer, for a slow disk. */
+  /** The pending reads, if the disk is slow. The test completes them. */
   readonly reading: (() => void)[] = [];
   readonly sender: BodySender;
 
@@ -51,7 +51,7 @@ test('while one queue is in use, the replicas of all queues together get 4 MiB p
   }
 });
 
-test('a replica gets everything that it asked for only after no queue was used for a second', () => {
+test('the rate limit of a sync ends only after all queues have been unused for a second', () => {
   const pace = new SyncPace();
   pace.advance(1000, true);
   const queue = new SyncingQueue(pace, 100, 100_000);

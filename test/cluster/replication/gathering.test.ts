@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { GATHERED_MAX } from '../../../cluster/replication/follower-session.ts';
 import { ScriptedWorld } from './model/scripted-world.ts';
 
-/** a leads. b and c were sent one message and have not answered. */
+/** Returns a world in which a leads. It has sent one message to b and c, which have not answered yet. */
 function withOneUnderWay(): ScriptedWorld {
   const world = new ScriptedWorld(null);
   publish(world, 1);

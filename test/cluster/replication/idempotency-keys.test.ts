@@ -28,7 +28,7 @@ function publish(table: PublisherTable, position: number, [id, sequence]: readon
 
 const sorted = (rows: Iterable<PublisherRow>) => [...rows].sort((a, b) => a.position - b.position);
 
-test('a key is known for an hour, and only with all bits of its hash', () => {
+test('a key is remembered for an hour, and matches only if all bits of its hash are equal', () => {
   const sequences = new LastSequences();
   const [id, sequence] = keyOf(1);
   sequences.add(id, sequence);
@@ -65,7 +65,7 @@ test('a diff sync transfers a full table, although it does not fit into one fram
   );
 });
 
-test('after truncations and restarts, the table and its stored rows equal those of a replica that had none', () => {
+test('truncations and restarts do not change the final contents of the table and its stored rows', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new Random(seed);
     const table = new PublisherTable();

@@ -10,7 +10,7 @@ import { ALL, ScriptedWorld, story } from './model/scripted-world.ts';
 /** The leader keeps no committed operations in memory, so a follower that was away needs a diff sync. */
 const SHORT = { tailBytesMax: 0 };
 
-/** c was away while messages were published. Now it has a link with a. */
+/** Publishes messages while c is disconnected, and then connects c to a. */
 function withReturning(world: ScriptedWorld, publishes: number): void {
   world.separate('c');
   world.agree(['a', 'b', 'x']);
@@ -20,7 +20,7 @@ function withReturning(world: ScriptedWorld, publishes: number): void {
   world.connect('a', 'c');
 }
 
-/** c knows the live messages and has requested them. */
+/** Starts a diff sync. Afterwards, c has the list of live messages and has requested them. */
 function beginSync(world: ScriptedWorld): void {
   const c = world.node('c');
   while (c.applyNext());
@@ -30,49 +30,57 @@ function beginSync(world: ScriptedWorld): void {
   assert.ok(c.replica!.isSyncOpen);
 }
 
-story('F6a: a settle that is not committed does not travel with a diff sync', 'diffP', (broken) => {
+story('F6a: a diff sync does not include an uncommitted settle', 'diffP', (broken) => {
   const world = new ScriptedWorld(broken, SHORT);
   withReturning(world, 1);
   world.client.settle('1:0');
-  world.arrive('x', 'a'); // b does not learn of it
+  world.arrive('x', 'a'); // the settle does not reach b
   world.pump(['a', 'c']);
   world.applyFirst('alter');
   world.kill('a');
   world.end();
 });
 
-story('F6b: what a follower has from a lost tail does not stand for what its leader has there', 'diffCut', (broken) => {
-  const world = new ScriptedWorld(broken, SHORT);
-  world.truth.isPersistent.set(99, true);
-  world.truth.onAppended(1, 0, 99);
-  world.node('a').leader!.publish(true, 0, 0, Buffer.from([0, 0, 0, 99, 0]));
-  world.pump(['a', 'c']); // b does not learn of it
-  world.separate('c');
-  world.kill('a');
-  world.agree(['b', 'x']);
-  world.miss();
-  world.agree(['b', 'x']);
-  for (let i = 0; i < 2; i++) {
-    world.client.publish(true);
-    world.pump(['b', 'x']);
-  }
-  assert.deepEqual([world.truth.confirmed.size, world.live('b'), world.live('c')], [2, [0, 1], [0]]);
-  world.end();
-});
+story(
+  'F6b: a diff sync replaces uncommitted messages of a follower whose positions the new leader has reused',
+  'diffCut',
+  (broken) => {
+    const world = new ScriptedWorld(broken, SHORT);
+    world.truth.isPersistent.set(99, true);
+    world.truth.onAppended(1, 0, 99);
+    world.node('a').leader!.publish(true, 0, 0, Buffer.from([0, 0, 0, 99, 0]));
+    world.pump(['a', 'c']); // the message does not reach b
+    world.separate('c');
+    world.kill('a');
+    world.agree(['b', 'x']);
+    world.miss();
+    world.agree(['b', 'x']);
+    for (let i = 0; i < 2; i++) {
+      world.client.publish(true);
+      world.pump(['b', 'x']);
+    }
+    assert.deepEqual([world.truth.confirmed.size, world.live('b'), world.live('c')], [2, [0, 1], [0]]);
+    world.end();
+  },
+);
 
-story('F6c: a follower that crashed in the middle of a diff sync still lacks the rest', 'diffMark', (broken) => {
-  const world = new ScriptedWorld(broken, SHORT);
-  withReturning(world, 3);
-  beginSync(world);
-  world.store('c');
-  world.crash(world.node('c'), false);
-  world.restart('c');
-  world.connect('a', 'c');
-  world.agree(['a', 'b', 'c']);
-  assert.deepEqual(world.live('c'), [0, 1, 2]);
-});
+story(
+  'F6c: a follower that crashes during a diff sync fetches the remaining messages after its restart',
+  'diffMark',
+  (broken) => {
+    const world = new ScriptedWorld(broken, SHORT);
+    withReturning(world, 3);
+    beginSync(world);
+    world.store('c');
+    world.crash(world.node('c'), false);
+    world.restart('c');
+    world.connect('a', 'c');
+    world.agree(['a', 'b', 'c']);
+    assert.deepEqual(world.live('c'), [0, 1, 2]);
+  },
+);
 
-story('F6d: a follower in the middle of a diff sync is not let in', 'diffAck', (broken) => {
+story('F6d: a follower does not enter the in-sync set during a diff sync', 'diffAck', (broken) => {
   const world = new ScriptedWorld(broken, SHORT);
   withReturning(world, 1);
   beginSync(world);
@@ -81,7 +89,7 @@ story('F6d: a follower in the middle of a diff sync is not let in', 'diffAck', (
   world.end();
 });
 
-story('F6e: a message that is settled while it is fetched does not live again', 'diffWanted', (broken) => {
+story('F6e: a message that is settled while a follower fetches it stays settled', 'diffWanted', (broken) => {
   const world = new ScriptedWorld(broken, SHORT);
   withReturning(world, 1);
   beginSync(world);
@@ -102,11 +110,11 @@ story('F6e: a message that is settled while it is fetched does not live again', 
   world.node('a').flush();
   world.arrive('a', 'c');
   assert.deepEqual(world.live('a'), []);
-  world.node('a').log!.endRead(); // the result includes the message
+  world.node('a').log!.endRead(); // the result of the read still includes the settled message
   world.end();
 });
 
-story('F7a: the table of publishers comes with a diff sync', 'dedupSync', (broken) => {
+story('F7a: a diff sync includes the table of publishers', 'dedupSync', (broken) => {
   const world = new ScriptedWorld(broken, SHORT);
   world.separate('c');
   world.agree(['a', 'b', 'x']);
@@ -115,7 +123,7 @@ story('F7a: the table of publishers comes with a diff sync', 'dedupSync', (broke
   world.cut('a', 'x'); // before the confirm
   world.pump(['a', 'b']);
   const { leader } = world.node('a');
-  leader!.settle(true, [leader!.watermark, leader!.watermark]); // it expires
+  leader!.settle(true, [leader!.watermark, leader!.watermark]); // the message expires
   world.node('a').flush();
   world.truth.onSettleCommitted(1);
   world.connect('a', 'c');
@@ -126,24 +134,28 @@ story('F7a: the table of publishers comes with a diff sync', 'dedupSync', (broke
   assert.deepEqual(world.live('c'), [], 'it is not taken again');
 });
 
-story('F7b: a publish that was cut from a log is not known to it', 'dedupRoll', (broken) => {
-  const world = new ScriptedWorld(broken);
-  world.client.publish(true);
-  world.deliver('x', 'a');
-  world.down('a'); // by mistake, and before another node has it
-  world.agree(['a', 'b', 'c']);
-  assert.deepEqual(world.live('a'), []);
-  world.execute({ type: 'up', nodeId: 'a', incarnation: 1 });
-  world.agree(['a', 'b', 'c']);
-  world.down('b');
-  assert.equal(world.register.head.leader, 'a');
-  world.agree(ALL); // x sends it again
-  world.client.publish(true);
-  world.pump(ALL);
-  world.end();
-});
+story(
+  'F7b: a publish that was truncated from the log is not treated as a duplicate when it is resent',
+  'dedupRoll',
+  (broken) => {
+    const world = new ScriptedWorld(broken);
+    world.client.publish(true);
+    world.deliver('x', 'a');
+    world.down('a'); // a is wrongly declared dead before another node has the message
+    world.agree(['a', 'b', 'c']);
+    assert.deepEqual(world.live('a'), []);
+    world.execute({ type: 'up', nodeId: 'a', incarnation: 1 });
+    world.agree(['a', 'b', 'c']);
+    world.down('b');
+    assert.equal(world.register.head.leader, 'a');
+    world.agree(ALL); // x sends the message again
+    world.client.publish(true);
+    world.pump(ALL);
+    world.end();
+  },
+);
 
-story('F7c: a publish that comes again is confirmed when the first one is committed', 'dedupWait', (broken) => {
+story('F7c: a repeated publish is confirmed only when the original is committed', 'dedupWait', (broken) => {
   const world = new ScriptedWorld(broken);
   world.client.publish(true);
   world.arrive('x', 'a');
@@ -156,7 +168,7 @@ story('F7c: a publish that comes again is confirmed when the first one is commit
   world.end();
 });
 
-story('F9: the settle of a persistent message survives when the power fails everywhere', 'settlePersist', (broken) => {
+story('F9: the settle of a persistent message survives a power failure of all nodes', 'settlePersist', (broken) => {
   const world = new ScriptedWorld(broken);
   world.client.publish(true);
   world.pump(ALL);
@@ -167,20 +179,24 @@ story('F9: the settle of a persistent message survives when the power fails ever
   assert.deepEqual(world.live('a'), []);
 });
 
-story('F10a: a transient message that a restart has lost is fetched before anything else counts', 'holes', (broken) => {
-  const world = new ScriptedWorld(broken);
-  for (const isPersistent of [false, true]) world.client.publish(isPersistent);
-  world.pump(ALL);
-  world.kill('a');
-  world.restart('a');
-  for (const other of ['b', 'c', 'x']) world.connect('a', other);
-  world.agree(ALL);
-  const { inSync, marked } = world.register.head;
-  assert.deepEqual([inSync.length, marked], [3, []]);
-  assert.deepEqual(world.live('a'), [0, 1]);
-});
+story(
+  'F10a: a restarted follower fetches its lost transient messages before it counts as complete',
+  'holes',
+  (broken) => {
+    const world = new ScriptedWorld(broken);
+    for (const isPersistent of [false, true]) world.client.publish(isPersistent);
+    world.pump(ALL);
+    world.kill('a');
+    world.restart('a');
+    for (const other of ['b', 'c', 'x']) world.connect('a', other);
+    world.agree(ALL);
+    const { inSync, marked } = world.register.head;
+    assert.deepEqual([inSync.length, marked], [3, []]);
+    assert.deepEqual(world.live('a'), [0, 1]);
+  },
+);
 
-story('F10b: what a leader has lost ends for everybody', 'dropTr', (broken) => {
+story('F10b: a transient message that the leader lost in a restart is settled on all replicas', 'dropTr', (broken) => {
   const world = new ScriptedWorld(broken);
   world.client.publish(false);
   world.pump(ALL);
@@ -192,31 +208,35 @@ story('F10b: what a leader has lost ends for everybody', 'dropTr', (broken) => {
   world.end();
 });
 
-story('F10c: and lives as long as that is not committed: another one may have it', 'liveLost', (broken) => {
-  const world = new ScriptedWorld(broken, SHORT);
-  world.separate('c');
-  world.agree(['a', 'b', 'x']);
-  world.client.publish(false);
-  world.pump(['a', 'b', 'x']);
-  world.crash(world.node('a'), false);
-  world.down('b'); // by mistake
-  world.restart('a');
-  world.pump(['a']);
-  world.promote(); // b had enough time to return
-  assert.deepEqual([world.register.head.leader, world.register.head.inSync], ['a', ['a', 'b']]);
-  world.connect('a', 'c');
-  world.pump(['a', 'c']);
-  world.applyFirst('alter'); // c has everything that a has
-  world.execute({ type: 'up', nodeId: 'b', incarnation: 1 });
-  for (const nodeId of ['c', 'a']) world.kill(nodeId);
-  world.pump(['b']);
-  world.promote();
-  assert.equal(world.register.head.leader, 'b');
-  world.end();
-});
+story(
+  'F10c: a message that the leader lost stays live until its settle is committed, as another replica may have it',
+  'liveLost',
+  (broken) => {
+    const world = new ScriptedWorld(broken, SHORT);
+    world.separate('c');
+    world.agree(['a', 'b', 'x']);
+    world.client.publish(false);
+    world.pump(['a', 'b', 'x']);
+    world.crash(world.node('a'), false);
+    world.down('b'); // b is wrongly declared dead
+    world.restart('a');
+    world.pump(['a']);
+    world.promote(); // b had enough time to return
+    assert.deepEqual([world.register.head.leader, world.register.head.inSync], ['a', ['a', 'b']]);
+    world.connect('a', 'c');
+    world.pump(['a', 'c']);
+    world.applyFirst('alter'); // c has everything that a has
+    world.execute({ type: 'up', nodeId: 'b', incarnation: 1 });
+    for (const nodeId of ['c', 'a']) world.kill(nodeId);
+    world.pump(['b']);
+    world.promote();
+    assert.equal(world.register.head.leader, 'b');
+    world.end();
+  },
+);
 
 story(
-  'F11: who has applied what its leader does not have is world what lives, and does not cut',
+  'F11: a follower that has applied operations which its leader lacks gets a diff sync, not a truncation',
   'cutDiff',
   (broken) => {
     const world = new ScriptedWorld(broken, { isAlways: true });
@@ -236,7 +256,7 @@ story(
 );
 
 story(
-  'F12a: a settle without an answer is said again, and its message does not come back',
+  'F12a: an unanswered settle is resent to the new leader, and its message is not redelivered',
   'settleResend',
   (broken) => {
     const world = new ScriptedWorld(broken);
@@ -250,7 +270,7 @@ story(
   },
 );
 
-story('F12b: what a former leader still delivers reaches no client', 'dlvEpoch', (broken) => {
+story('F12b: late deliveries from a former leader reach no client', 'dlvEpoch', (broken) => {
   const world = new ScriptedWorld(broken);
   world.client.publish(true);
   world.pump(['a', 'b', 'c']);
@@ -309,7 +329,7 @@ test('rule 25: a diff sync keeps the operations above its sync point that both l
   world.client.publish(true);
   world.arrive('x', 'a');
   world.node('a').flush();
-  world.arrive('a', 'c'); // not to b, so it is not committed
+  world.arrive('a', 'c'); // the operation does not reach b, so it is not committed
   world.cut('a', 'c');
   world.connect('a', 'c');
   beginSync(world);
@@ -338,7 +358,7 @@ for (const isRestarted of [false, true]) {
     assert.ok(world.promote());
     if (isRestarted) {
       while (world.node('c').applyNext());
-      world.store('c'); // but does not know that it is committed
+      world.store('c'); // c has stored the message, but does not know that it is committed
       world.crash(world.node('c'), false);
       world.restart('c');
       world.connect('c', 'x');
@@ -350,7 +370,7 @@ for (const isRestarted of [false, true]) {
   });
 }
 
-test('rule 40: this is also true if it is promoted again before it has received the missing messages', () => {
+test('rule 40: a replica also forgets these publishers if it is promoted again before the missing messages arrive', () => {
   const world = new ScriptedWorld(null, { ...SHORT, isAlways: true });
   world.separate('c');
   world.agree(['a', 'b', 'x']);
@@ -367,7 +387,7 @@ test('rule 40: this is also true if it is promoted again before it has received 
   world.agree(['c']);
   assert.ok(world.promote());
   while (world.node('c').applyNext());
-  world.store('c'); // but does not know that it is committed
+  world.store('c'); // c has stored the message, but does not know that it is committed
   world.kill('c');
   world.restart('b');
   world.agree(['b']);

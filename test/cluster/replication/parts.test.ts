@@ -184,7 +184,7 @@ test('the tail returns the operations after a position, keeps uncommitted ones, 
   assert.deepEqual([tail.first, tail.bytes, tail.at(14)], [14, 0, null]);
 });
 
-test('the best replica is one without an open sync, then one with the latest epoch, then the longest', () => {
+test('replicas are ranked by having no unfinished sync, then by latest epoch, then by length of the log', () => {
   const report = { incarnation: 1, epoch: 5, isSyncOpen: false, lastEpoch: 3, last: 10 };
   const long = { ...report, nodeId: 'long', last: 90 };
   const late = { ...report, nodeId: 'late', lastEpoch: 4 };
@@ -204,8 +204,8 @@ test('rule 42: two reports suffice for a promotion; one suffices only if a membe
   const syncing = report('b', 40, true);
   const set = ['a', 'b', 'c'];
   const table = [
-    // reports, floor, absent members are down, absent members are late, promoted member, other members whose messages
-    // count
+    // Columns: reports, floor, whether absent members are down, whether they are late, the promoted member, and the
+    // other members whose messages count.
     [[a, b, c], 2, false, false, 'b', []],
     [[a, b], 2, false, false, null, []],
     [[a, b], 2, true, false, 'b', []],
@@ -224,7 +224,7 @@ test('rule 42: two reports suffice for a promotion; one suffices only if a membe
   }
 });
 
-test('two logs differ if both know the epoch of a position, and it is not the same', () => {
+test('two logs differ if they record different epochs for the same position', () => {
   const history = (...starts: readonly (readonly [number, number])[]): EpochHistory =>
     new EpochHistory(starts.map(([epoch, first]) => ({ epoch, first })));
   const follower = history([1, 0], [4, 50]);
@@ -233,7 +233,7 @@ test('two logs differ if both know the epoch of a position, and it is not the sa
     [history([1, 0], [4, 50], [6, 71]), 70, false],
     [history([1, 0], [4, 50], [6, 70]), 70, true],
     [history([1, 0], [6, 40]), 70, true],
-    [history([6, 71]), 70, false], // it has forgotten earlier epochs
+    [history([6, 71]), 70, false], // the leader has forgotten earlier epochs
     [history([6, 40]), 70, true],
   ] as const) {
     assert.equal(leader.differsFrom(follower, until), expected, JSON.stringify(leader.all));

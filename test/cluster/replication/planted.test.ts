@@ -1,7 +1,7 @@
 /**
- * The walks detect a missing rule. Each rule is disabled once, in a configuration in which it matters, and a walk must
- * fail within a limited number. Rules that rarely matter in random walks are in stories.test.ts. `walk-main --table`
- * tests all rules with more walks.
+ * Tests that the random walks detect a missing rule. Each rule is disabled once, in a configuration in which it
+ * matters, and one of a limited number of walks must fail. Rules that rarely matter in random walks are in
+ * stories.test.ts. `walk-main --table` tests all rules with more walks.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

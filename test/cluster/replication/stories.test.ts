@@ -9,32 +9,36 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ALL, ScriptedWorld, story } from './model/scripted-world.ts';
 
-story('F1: a replica is not in sync because it has reached the watermark of a new leader', 'expandStart', (broken) => {
-  const world = new ScriptedWorld(broken);
-  world.separate('c');
-  world.agree(['a', 'b']);
-  assert.deepEqual(world.register.head.inSync, ['a', 'b']);
-  world.client.publish(true);
-  world.deliver('x', 'a');
-  world.node('a').flush();
-  world.arrive('a', 'b');
-  for (const nodeId of ['a', 'b']) world.store(nodeId);
-  world.arrive('b', 'a');
-  assert.equal(world.truth.confirmed.size, 1, 'b has answered, and does not know the watermark');
-  assert.equal(world.node('b').replica!.watermark, -1);
-  world.kill('a');
-  world.connect('b', 'c');
-  const [b, c] = [world.node('b'), world.node('c')];
-  for (const node of [b, c]) while (node.applyNext());
-  assert.ok(c.tryJoin());
-  const isAnswered = world.deliver('c', 'b') && world.deliver('b', 'c') && world.deliver('c', 'b');
-  assert.ok(isAnswered, 'join, cut, stored: no messages');
-  world.applyFirst('alter'); // in sync at watermark -1, with an empty log
-  world.agree(['b', 'c']);
-  assert.ok(world.register.head.inSync.includes('c'), 'it joins the set when it has everything');
-});
+story(
+  'F1: reaching the watermark of a new leader is not enough for a replica to enter the in-sync set',
+  'expandStart',
+  (broken) => {
+    const world = new ScriptedWorld(broken);
+    world.separate('c');
+    world.agree(['a', 'b']);
+    assert.deepEqual(world.register.head.inSync, ['a', 'b']);
+    world.client.publish(true);
+    world.deliver('x', 'a');
+    world.node('a').flush();
+    world.arrive('a', 'b');
+    for (const nodeId of ['a', 'b']) world.store(nodeId);
+    world.arrive('b', 'a');
+    assert.equal(world.truth.confirmed.size, 1, 'b has answered, and does not know the watermark');
+    assert.equal(world.node('b').replica!.watermark, -1);
+    world.kill('a');
+    world.connect('b', 'c');
+    const [b, c] = [world.node('b'), world.node('c')];
+    for (const node of [b, c]) while (node.applyNext());
+    assert.ok(c.tryJoin());
+    const isAnswered = world.deliver('c', 'b') && world.deliver('b', 'c') && world.deliver('c', 'b');
+    assert.ok(isAnswered, 'join, cut, stored: no messages');
+    world.applyFirst('alter'); // without the rule, c now enters the set with an empty log
+    world.agree(['b', 'c']);
+    assert.ok(world.register.head.inSync.includes('c'), 'it joins the set when it has everything');
+  },
+);
 
-story('F2: an ack of a message that is lost does not settle the one that got its place', 'msgId', (broken) => {
+story('F2: an ack of a lost message does not settle the message that reuses its position', 'msgId', (broken) => {
   const world = new ScriptedWorld(broken);
   for (const nodeId of ['b', 'c']) world.separate(nodeId);
   world.agree(['a', 'x']);
@@ -54,44 +58,52 @@ story('F2: an ack of a message that is lost does not settle the one that got its
   world.end();
 });
 
-story('F3: who has restarted since it was heard is not let in', 'expandInc', (broken) => {
-  const world = new ScriptedWorld(broken);
-  world.separate('c');
-  world.agree(['a', 'b', 'x']);
-  world.client.publish(false);
-  world.pump(['a', 'b', 'x']);
-  assert.ok(world.client.isDone);
-  world.connect('a', 'c');
-  world.pump(['a', 'b', 'c']); // c has everything, and the proposal to admit it was sent
-  world.crash(world.node('c'), false);
-  world.restart('c');
-  world.applyFirst('alter');
-  const { inSync, marked } = world.register.head;
-  assert.ok(!inSync.includes('c') || marked.includes('c'), 'in sync, without the transient message');
-  world.end();
-});
+story(
+  'F3: a replica that has restarted since its last answer does not enter the in-sync set as complete',
+  'expandInc',
+  (broken) => {
+    const world = new ScriptedWorld(broken);
+    world.separate('c');
+    world.agree(['a', 'b', 'x']);
+    world.client.publish(false);
+    world.pump(['a', 'b', 'x']);
+    assert.ok(world.client.isDone);
+    world.connect('a', 'c');
+    world.pump(['a', 'b', 'c']); // c has everything, and the proposal to admit it was sent
+    world.crash(world.node('c'), false);
+    world.restart('c');
+    world.applyFirst('alter');
+    const { inSync, marked } = world.register.head;
+    assert.ok(!inSync.includes('c') || marked.includes('c'), 'in sync, without the transient message');
+    world.end();
+  },
+);
 
-story('F4: a replica that was dropped and added again is not let in for what it had before', 'asg', (broken) => {
-  const world = new ScriptedWorld(broken);
-  world.client.publish(true);
-  world.pump(ALL);
-  world.execute({ type: 'drop', nodeId: 'c' });
-  world.execute({ type: 'add', nodeId: 'c' });
-  const [a, c] = [world.node('a'), world.node('c')];
-  while (a.applyNext()); // a has applied it, c has not
-  for (let i = 0; i < 3; i++) {
-    c.tryJoin();
-    world.arrive('c', 'a');
-    world.arrive('a', 'c');
-  }
-  world.applyFirst('alter');
-  c.applyNext(); // removed, so it deletes its data
-  world.check();
-  world.end();
-  assert.deepEqual(world.register.head.inSync, ['a', 'b', 'c']);
-});
+story(
+  'F4: a replica that was removed and added again does not enter the in-sync set because of its old data',
+  'asg',
+  (broken) => {
+    const world = new ScriptedWorld(broken);
+    world.client.publish(true);
+    world.pump(ALL);
+    world.execute({ type: 'drop', nodeId: 'c' });
+    world.execute({ type: 'add', nodeId: 'c' });
+    const [a, c] = [world.node('a'), world.node('c')];
+    while (a.applyNext()); // a has applied both changes, but c has not
+    for (let i = 0; i < 3; i++) {
+      c.tryJoin();
+      world.arrive('c', 'a');
+      world.arrive('a', 'c');
+    }
+    world.applyFirst('alter');
+    c.applyNext(); // c applies its removal and deletes its data
+    world.check();
+    world.end();
+    assert.deepEqual(world.register.head.inSync, ['a', 'b', 'c']);
+  },
+);
 
-story('F5: a node that has restarted leads nothing by what it knew before', 'waitReg', (broken) => {
+story('F5: a restarted node does not lead a queue until it has registered', 'waitReg', (broken) => {
   const world = new ScriptedWorld(broken);
   world.client.publish(true);
   world.deliver('x', 'a');
@@ -103,7 +115,7 @@ story('F5: a node that has restarted leads nothing by what it knew before', 'wai
   world.end();
 });
 
-story('F8: a full stop takes nobody out of the in-sync set', 'regMark', (broken) => {
+story('F8: a power failure of all nodes removes no replica from the in-sync set', 'regMark', (broken) => {
   const world = new ScriptedWorld(broken);
   world.client.publish(true);
   world.pump(ALL);
@@ -115,37 +127,45 @@ story('F8: a full stop takes nobody out of the in-sync set', 'regMark', (broken)
   assert.ok(['b', 'c'].includes(world.register.head.leader), 'two disks hold everything');
 });
 
-story('F8: a set does not shrink below its floor, so that one disk may die after it', 'floor', (broken) => {
-  const world = new ScriptedWorld(broken, { minInSync: 2 });
-  world.client.publish(true);
-  world.pump(ALL);
-  for (const nodeId of ['c', 'b']) {
-    world.separate(nodeId);
-    world.agree(['a']);
-  }
-  world.kill('a');
-  assert.equal(world.register.head.leader, 'b', 'it has every confirmed message');
-});
-
-story('F13: a leader that needs nobody confirms nothing when another one may lead', 'lease', (broken) => {
-  const world = new ScriptedWorld(broken, { isAlways: true });
-  world.separate('a');
-  world.agree(['a', 'x']);
-  assert.deepEqual(world.register.head.inSync, ['a']);
-  world.down('a'); // it does not learn of the change
-  world.agree(['b', 'c']);
-  assert.ok(world.promote());
-  world.client.publish(true);
-  world.arrive('x', 'a');
-  world.store('a');
-  world.node('a').flush();
-  world.check();
-  assert.equal(world.truth.confirmed.size, 0);
-  world.end();
-});
+story(
+  'F8: the in-sync set does not shrink below its floor, so the queue survives the loss of one more disk',
+  'floor',
+  (broken) => {
+    const world = new ScriptedWorld(broken, { minInSync: 2 });
+    world.client.publish(true);
+    world.pump(ALL);
+    for (const nodeId of ['c', 'b']) {
+      world.separate(nodeId);
+      world.agree(['a']);
+    }
+    world.kill('a');
+    assert.equal(world.register.head.leader, 'b', 'it has every confirmed message');
+  },
+);
 
 story(
-  'F13: only who has applied that nobody leads, and so takes nothing more from the former leader, may be promoted',
+  'F13: a leader that is the only in-sync replica confirms nothing once another replica may lead',
+  'lease',
+  (broken) => {
+    const world = new ScriptedWorld(broken, { isAlways: true });
+    world.separate('a');
+    world.agree(['a', 'x']);
+    assert.deepEqual(world.register.head.inSync, ['a']);
+    world.down('a'); // a does not learn that it was declared dead
+    world.agree(['b', 'c']);
+    assert.ok(world.promote());
+    world.client.publish(true);
+    world.arrive('x', 'a');
+    world.store('a');
+    world.node('a').flush();
+    world.check();
+    assert.equal(world.truth.confirmed.size, 0);
+    world.end();
+  },
+);
+
+story(
+  'F13: a replica is promoted only after it has applied the vacancy, and so ignores the former leader',
   'vacate',
   (broken) => {
     const world = new ScriptedWorld(broken, { isAlways: true });
@@ -164,7 +184,7 @@ story('F14: followers of an idle leader know the last watermark', 'idleHw', (bro
   world.pump(ALL);
   for (const key of [...world.client.held.keys()]) world.client.settle(key);
   world.pump(ALL);
-  world.node('a').advance(); // its settles wait only for this
+  world.node('a').advance(); // sends the watermark, which the followers need to apply the settles
   world.pump(ALL);
   assert.deepEqual([world.live('a'), world.live('b'), world.live('c')], [[], [], []]);
 });

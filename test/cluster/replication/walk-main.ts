@@ -16,7 +16,7 @@ const { values } = parseArgs({
     broken: { type: 'string' },
     table: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
-    /** Number of failures after which it ends. */
+    /** The program stops after this number of failures. */
     failures: { type: 'string', default: '3' },
   },
 });

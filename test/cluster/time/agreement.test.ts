@@ -1,5 +1,5 @@
 /**
- * Decisions about several clocks, as tables.
+ * Table tests for the functions that derive one time from the clocks of several nodes.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -35,8 +35,8 @@ const RESUMED: readonly (readonly [
   reachedMs: number,
   expected: number,
 ])[] = [
-  ['a majority agrees: the time when nodes were down counts', [T, T, T + HOUR_MS], 3, T - HOUR_MS, T],
-  ['no majority agrees: it does not count', [T, T + HOUR_MS], 2, T - 500, T - 500],
+  ['the downtime counts if a majority of the clocks agrees', [T, T, T + HOUR_MS], 3, T - HOUR_MS, T],
+  ['the downtime does not count if no majority agrees', [T, T + HOUR_MS], 2, T - 500, T - 500],
   ['a majority has clocks that were set back: the time never goes back', [T - HOUR_MS, T - HOUR_MS, T], 3, T, T],
   ['no majority agrees, and no node has a note: the earliest clock counts', [T + HOUR_MS, T], 2, 0, T],
 ];
@@ -54,7 +54,7 @@ const DIFFERENCES: readonly (readonly [
   ['clocks within a second', { a: T, b: T + 999, c: T + 500 }, {}],
   ['one that is ahead', { a: T, b: T + HOUR_MS, c: T }, { b: HOUR_MS }],
   ['one that is behind', { a: T, b: T, c: T - 2500.4 }, { c: -2500 }],
-  ['two nodes: nobody knows which is right', { a: T, b: T + 2000 }, { a: 0, b: 2000 }],
+  ['two nodes that disagree are both reported', { a: T, b: T + 2000 }, { a: 0, b: 2000 }],
   ['three nodes that all differ', { a: T + HOUR_MS, b: T, c: T + 2000 }, { a: HOUR_MS, b: 0, c: 2000 }],
 ];
 

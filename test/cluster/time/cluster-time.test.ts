@@ -21,7 +21,7 @@ class Member implements PeerNetwork {
   readonly time: RunningTime;
   readonly clusterTime: ClusterTime;
   isServing = false;
-  /** How long its monotonic clock stood still. */
+  /** How long the node's monotonic clock was stopped. */
   suspendedMs = 0;
   private readonly bench: Bench;
   private listener: PeerListener | null = null;
@@ -242,7 +242,7 @@ test('a node that starts does not rely on the first frame, which may be late', (
   assert.deepEqual(bench.offsets, [0, 0, 0]);
 });
 
-test('after a suspension, a member adopts the time of the others; if it is the controller, they adopt its time', () => {
+test('a member that was suspended adopts the time of the others, but a suspended controller imposes its time', () => {
   for (const [suspended, expected] of [
     ['b', 0],
     ['a', -HOUR_MS],

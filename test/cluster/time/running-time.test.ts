@@ -56,7 +56,7 @@ test('a restart adds the downtime to message time, even if the clock was wrong b
   }
 });
 
-test('message time never goes back over a restart, except to the last note', () => {
+test('a restart never sets message time back further than its last saved value', () => {
   const machine = new Machine();
   const time = machine.start();
   machine.pass(HOUR_MS, time);
@@ -65,7 +65,7 @@ test('message time never goes back over a restart, except to the last note', () 
   assert.ok(restartedMs > T + HOUR_MS - 61_000 && restartedMs <= T + HOUR_MS, `${restartedMs - T} ms`);
 });
 
-test('a node writes a note once a minute, and at once after its clock was set', () => {
+test('a node saves its message time once a minute, and at once after its clock was set', () => {
   const machine = new Machine();
   const time = machine.start();
   machine.pass(10 * 60_000, time);

@@ -32,7 +32,7 @@ export interface LocalNode {
 
 const READY_MS = 60_000;
 
-/** Resolves with the nodes when all of them serve clients. */
+/** A cluster of real processes. `start` resolves with the nodes when all of them serve clients. */
 export class LocalCluster {
   readonly folder: string;
   private readonly options: readonly string[];
@@ -96,8 +96,8 @@ export async function clientOf(
   vhost = '',
 ): Promise<{ model: ChannelModel; channel: ConfirmChannel }> {
   const model = await connect(`amqp://127.0.0.1:${node.ports.amqp}/${vhost}`);
-  model.on('error', () => {}); // its node is killed
-  context.after(() => model.close().catch(() => {})); // it may be gone
+  model.on('error', () => {}); // expected when the test kills the node
+  context.after(() => model.close().catch(() => {})); // the connection may be closed already
   return { model, channel: await model.createConfirmChannel() };
 }
 

@@ -1,5 +1,5 @@
 /**
- * A rule of the cluster, and how to break it: a text of a built file, and its replacement.
+ * The type of a planted fault: a rule of the cluster, and a text replacement in a built file that breaks the rule.
  */
 
 /** The fastest check that must detect the broken rule. */
@@ -8,7 +8,7 @@ export type Catcher =
   | { readonly lives: 'brokers' | 'cancels' | 'replicas' }
   /** Walks of the replication model in this configuration: `test/cluster/replication/walk-main`. */
   | { readonly walks: string }
-  /** A test below dist/test, for rules that random lives need too rarely. */
+  /** A test below dist/test. Used for rules that rarely matter in random lives. */
   | { readonly test: string };
 
 export interface PlantedFault {

@@ -1,5 +1,5 @@
 /**
- * The planted faults fit the current code. `planted/main` runs them, which takes long.
+ * Checks that the planted faults still match the code. Running them takes long, so only `planted/main` does that.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -23,7 +23,7 @@ export const BROKER_SEEDS: readonly { readonly seed: number; readonly found: str
   },
 ];
 
-/** The same for the scenario `adoption`. */
+/** Seeds that have found a bug in the scenario `adoption`. */
 export const ADOPTION_SEEDS: typeof BROKER_SEEDS = [
   {
     seed: 2400328,

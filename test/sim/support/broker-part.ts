@@ -28,14 +28,14 @@ export interface BrokerPartOptions {
 }
 
 export interface BrokerPartEvents {
-  /** Called when clients can connect. */
+  /** Called when the broker starts to accept clients. */
   onServing(part: BrokerPart): void;
-  /** Called when its clients have lost their connections. */
+  /** Called when the broker's clients have lost their connections. */
   onBrokerGone(part: BrokerPart): void;
   onQueueLed(part: BrokerPart, queueId: number, epoch: number): void;
   onQueueDeposed(part: BrokerPart, queueId: number): void;
   onText(part: BrokerPart, text: string): void;
-  /** Called for each new promise. The world lets it continue between two events. */
+  /** Called for each new promise, so that the world can run its callbacks between two events. */
   onPromise(part: BrokerPart, promise: Promise<unknown>): void;
   fail(error: unknown): void;
 }
@@ -44,7 +44,7 @@ export class BrokerPart implements NodePart {
   readonly process: Process;
   readonly metadata: MetadataPart;
   readonly driver: ReplicationDriver;
-  /** Null before it serves and after it has ended. */
+  /** Null before the node serves clients and after its process has ended. */
   broker: Broker | null = null;
   stores: SimStores | null = null;
   private readonly remote: RemotePeers;
@@ -109,7 +109,7 @@ export class BrokerPart implements NodePart {
     else if (this.metadata.isServing) this.serve();
   }
 
-  /** Called when the metadata contains this start of the node. */
+  /** Called when this incarnation of the node is registered in the metadata. */
   onRegistered(): void {
     if (this.stores !== null) this.serve();
   }
@@ -147,7 +147,7 @@ export class BrokerPart implements NodePart {
     events.onServing(this);
   }
 
-  /** Reports the promises that the metadata returns. */
+  /** Wraps the metadata client so that each promise that it returns is reported to the world. */
   private seenMetadata(metadata: MetadataClient): MetadataClient {
     return {
       view: metadata.view,

@@ -1,13 +1,13 @@
 /**
- * A world of complete brokers. Clients on every node publish to replicated queues and consume from them while
+ * A simulated world of complete brokers. Clients on every node publish to replicated queues and consume from them while
  * faults happen.
  *
- * Brokers use promises for some tasks, so this world is asynchronous: pending promises can run between two events. The
- * same seed still produces the same events.
+ * Brokers use promises, so this world is asynchronous: promise callbacks can run between two events. The same seed
+ * still produces the same events.
  *
- * It checks, in addition to MetadataWorld and the Ledger: each queue and epoch has one leader; all confirmed
- * messages are on the disks of all in-sync replicas; settled messages do not return; at rest, the replicas of
- * a queue are equal, and its counts match its contents.
+ * In addition to the checks of MetadataWorld and Ledger, it checks that each queue has one leader per epoch, that all
+ * in-sync replicas have all confirmed messages on disk, and that settled messages do not return. At the end, the
+ * replicas of a queue must be equal, and its counts must match its contents.
  */
 import assert from 'node:assert/strict';
 import type { Command } from '../../../cluster/metadata/commands.ts';
@@ -52,7 +52,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
    * not know the dead-letter queue yet.
    */
   deadLettersLostUntilMs = -1;
-  /** By node: the dead-letter queue that it learned of last. */
+  /** By node: the id of the newest dead-letter queue that the node knows. */
   private readonly deadLetterQueueAt = new Map<string, number>();
   private lastNoted = 0;
   private readonly brokers = new Map<SimNode, BrokerPart>();
@@ -107,7 +107,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     if (what !== null && !isReached && !isDone()) assert.fail(`${what}: not within ${withinMs} ms. ${this.describe()}`);
   }
 
-  /** The database format uses promises for its reads. */
+  /** Whether promise callbacks may be pending. The database format uses promises for its reads. */
   private get isPromising(): boolean {
     return this.options.isLevel || this.promises.size > 0;
   }
@@ -187,7 +187,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
       this.noteMembers(before as QueueDefinition | null, after as QueueDefinition | null, index);
       const { name } = (after ?? before) as QueueDefinition;
       if (before !== null && before.replication === null && after?.replication) this.noteAdopted(name);
-      // Its only process has ended, and the next one has started before the cluster noticed it.
+      // The queue's only node has restarted before the cluster noticed that it was down.
       const isNextLife = before !== null && after?.replication === null && after.epoch > before.epoch;
       if (isNextLife) this.ledger.awayAtMs.set(name, this.nowMs);
       this.noteReplaced(name, after === null, index);
@@ -205,7 +205,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   }
 
   /**
-   * Called when its log becomes a replica's. Transient messages are lost, and clients receive their
+   * Called when a queue's log becomes a replica's log. Transient messages are lost, and clients receive their
    * deliveries again.
    */
   private noteAdopted(name: string): void {
@@ -215,13 +215,13 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
       if (copy.plan.name !== name && copy.plan.deadLetters !== name) continue;
       copy.deathsBefore = -1;
       if (copy.plan.name !== name) continue;
-      copy.position = -1; // if it had only transient messages, its positions are used again
+      copy.position = -1; // a queue that had only transient messages reuses its positions
     }
   }
 
   /**
-   * Called when a queue was deleted or replaced. Its messages are gone, and so are dead letters until it
-   * exists again.
+   * Called when a queue was deleted or replaced. Its messages are lost. Dead letters for this queue are lost too, until
+   * it is declared again.
    */
   private noteReplaced(name: string, isDeleted: boolean, index: number): void {
     const plan = this.plans.find((one) => one.name === name);
@@ -304,10 +304,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
 
   // Invariants
 
-  /**
-   * Returns the definition according to the node that has applied most. Agreed changes stay, whichever nodes
-   * are down.
-   */
+  /** Returns the newest definition that any node has applied. Committed changes last even if that node is down. */
   definitionOf(name: string): QueueDefinition | null {
     return this.newest.get(name)?.definition ?? null;
   }
@@ -322,10 +319,10 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     });
   }
 
-  /** Checks the replicas regularly, until the world is at rest. */
+  /** Checks the replicas periodically, until all clients have stopped. */
   watchReplicas(): void {
     if (this.isResting) return;
-    // Messages on their way to a consumer without acknowledgements are on no disk.
+    // Skip lives without faults: a message in transit to an auto-ack consumer is no longer on any disk.
     if (!this.ledger.isPeaceful) this.check(() => this.checkReplicas());
     for (const { process, member } of this.serving) {
       if (!member.liveness.isLeaseHeld(process.clock.monotonicMs())) this.tally('lease not held');
@@ -416,10 +413,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     }
   }
 
-  /**
-   * Empties a queue through any node.
-   * @returns its messages; null if no node could be asked
-   */
+  /** Empties a queue through any node, and returns its messages. */
   async drain(plan: QueuePlan): Promise<Set<Copy>> {
     const found = new Set<Copy>();
     const connection = this.connect()!;
@@ -446,7 +440,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
       const copy = this.ledger.copies[Number(text.toString('latin1', at, text.indexOf(ID_MARK, at)))]!;
       this.ledger.note(copy, `drained from ${plan.name}: position ${reply.position}, epoch ${reply.epoch}`);
       const isSecond = found.has(copy);
-      // A paused leader and its successor may both have forwarded it. The second message must be marked.
+      // A paused leader and its successor may both have dead-lettered the message. Other duplicates must be marked.
       const isSaid = reply.isRedelivered || copy.plan.name !== plan.name;
       assert.ok(!isSecond || isSaid, `${copy} is there twice without a word`);
       this.ledger.onDelivery(copy, message, plan.name, reply, reply.isRedelivered, connection, holder);

@@ -32,7 +32,7 @@ export class EventList {
 
   /**
    * Runs all events up to `untilMs`, or until `isDone` returns true.
-   * @returns whether it did
+   * @returns whether `isDone` returned true
    */
   runUntil(untilMs: number, isDone: () => boolean = () => false): boolean {
     while (!isDone()) {

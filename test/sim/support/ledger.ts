@@ -1,18 +1,17 @@
 /**
- * Records what the clients of a simulated cluster have published, what was confirmed, and what was delivered.
- * There is one entry for each publish, including retries, because a retry is a new message for the cluster.
+ * Records what the clients of a simulated cluster have published, what was confirmed, and what was delivered. There is
+ * one entry (`Copy`) for each publish, including retries, because a retry is a new message for the cluster.
  *
  * Checks at each delivery:
  *
  * - The content is what was published.
  * - A second delivery is marked `redelivered`.
- * - A message that a client has, or has settled, is not delivered to other clients while its connection
- *   lives, unless its leader ended before it was confirmed. In worlds with partitions, the cluster may do so
- *   after a grace period.
+ * - If a client holds or has settled a message, no other client gets it while the first client stays connected.
+ *   Exceptions: the leader failed before the message was confirmed, or a partition outlasted the grace period.
  * - No message has expired before its TTL.
  *
- * Checks at the end, with the contents of the queues: no confirmed message is missing, and the messages of
- * each publisher are in order.
+ * Checks at the end, with the contents of the queues: no confirmed message is missing, and the messages of each
+ * publisher are in order.
  */
 import assert from 'node:assert/strict';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -25,7 +24,7 @@ export interface QueuePlan {
   /** The policy of the queue. Null: one replica. */
   policy: Readonly<Record<string, unknown>> | null;
   readonly arguments: readonly (readonly [name: string, value: number | string])[];
-  /** Messages may end without being settled, and are not dead-lettered. */
+  /** Whether the queue may drop messages without dead-lettering them. */
   readonly isLossy: boolean;
   /** The operator prefers availability: a replica that lacks messages may lead. */
   mayLose?: boolean;
@@ -39,11 +38,11 @@ export type Fate = 'sent' | 'confirmed' | 'refused' | 'unknown';
 
 export class Copy {
   readonly id: number;
-  /** Connection and channel, and the sequence number there. */
+  /** The connection and channel that published the message. `sequence` is its number on that channel. */
   readonly publisher: string;
   readonly sequence: number;
   readonly plan: QueuePlan;
-  /** Id of the queue that its publisher's node knew. */
+  /** Id of the queue, as known to the publisher's node. */
   readonly queueId: number;
   readonly isPersistent: boolean;
   readonly priority: number;
@@ -54,29 +53,29 @@ export class Copy {
   /** By queue: the number of deliveries. */
   readonly deliveries = new Map<string, number>();
   /**
-   * Queues whose first known delivery was marked as redelivered. The real first one may be on a paused link,
-   * and arrive later.
+   * Queues whose first recorded delivery was marked as redelivered. The actual first delivery may be delayed on a
+   * paused link and arrive later.
    */
   readonly late = new Set<string>();
-  /** How it was settled, by any client that had it. */
+  /** How the message was settled, by any client that received it. */
   settled: 'no' | 'accepted' | 'by its delivery' | 'rejected' = 'no';
   settledAtMs = Number.POSITIVE_INFINITY;
-  /** All clients that have it now. In a partition, there may be several, and the settle of each counts. */
+  /** The unsettled deliveries of the message. A partition can cause several, and settling any of them is valid. */
   readonly holds = new Set<string>();
-  /** The last one of `holds`. An earlier delivery may be settled after a later one. */
+  /** The newest entry of `holds`. An earlier delivery may be settled after a later one. */
   lastHold = '';
-  /** Whether a client has accepted it. Deliveries that arrive later may have been in transit for a long time. */
+  /** Whether a client has accepted the message. A delivery that was in transit may still arrive much later. */
   wasAccepted = false;
-  /** The client that has it, or has settled it. */
+  /** The client that holds the message or has settled it. */
   holder: SimConnection | null = null;
-  /** Its number at the node of that connection. */
+  /** The holder id on the node of that client. */
   holderId = 0;
   heldSinceMs = 0;
-  /** Its position at the first delivery from its own queue; -1 before. */
+  /** The position of the message at its first delivery from its own queue. -1 until then. */
   position = -1;
-  /** The epoch of that position. A later epoch may use positions again that a lost leader had assigned. */
+  /** The epoch of that position. A later epoch may reuse positions that a failed leader had assigned. */
   epoch = -1;
-  /** For messages that end with processes: the number of processes that had ended when it was published. */
+  /** The number of processes that had ended before the publish. Used for messages that a crash may lose. */
   deathsBefore = 0;
 
   constructor(
@@ -113,7 +112,7 @@ export class Copy {
   }
 }
 
-/** Separates the id from the rest, so that an entry of a log can be searched for it. */
+/** Surrounds the id of a message, so that the id can be found in the bytes of a log entry. */
 export const ID_MARK = '~copy~';
 
 /** Largest error of the common message time on a node. */
@@ -122,7 +121,7 @@ const TIME_ERROR_MS = 5;
 /** Approximate time during which a fault has effects. */
 const FAULT_MS = 500;
 
-/** Longest time until a death is noticed and the settles of its leader are committed. */
+/** Longest time to notice that a leader has died and to commit its settles. */
 const UNSETTLED_MS = 2500;
 
 export class Ledger {
@@ -198,7 +197,7 @@ export class Ledger {
     if (holder?.isOpen === true) {
       this.tally(copy.settled === 'no' ? 'delivered while held' : 'delivered after its settle');
       const wasAway = (this.awayAtMs.get(queueName) ?? -1) >= copy.heldSinceMs;
-      // Until a dead letter has arrived, it belongs to its queue. Another leader sends it again.
+      // A dead letter stays in its source queue until the target has it. A new leader may therefore send it again.
       const { deadLetters } = copy.plan;
       const isDying =
         copy.settled === 'rejected' || (deadLetters !== null && copy.deliveries.has(deadLetters)) || !isAtHome;
@@ -209,12 +208,11 @@ export class Ledger {
         wasAway || isDying || mayRefuse || copy.plan.mayLose === true || this.wasUnsure(copy, queueName);
       must(!this.isCalm || isExcused, `${holder.name} has it, and its connection lives`);
     }
-    // A quorum queue appends returned messages at its end, and a delivery may have been lost on its way to a
-    // client. A full queue that refuses messages may accept a message again.
+    // The position of a message can change in two cases. A quorum queue moves a requeued message to its end, even if
+    // the delivery never reached a client. A full queue that has refused a message may accept it later.
     const mayMove = copy.plan.type === 'quorum' || copy.plan.arguments.some(([name]) => name === 'x-overflow');
     const isFirst = !isRedelivered || !mayMove;
-    // If a queue has accepted it twice, the second one may be delivered first, while another client gets the
-    // first one.
+    // If a queue has accepted the message twice, the second copy may reach its client first. Keep the lower position.
     const isNearer = copy.position < 0 || (epoch === copy.epoch && position < copy.position);
     if (isAtHome && isFirst && isNearer) {
       copy.position = position;
@@ -228,7 +226,7 @@ export class Ledger {
     copy.settled = 'no';
   }
 
-  /** @param message as a dead letter */
+  /** Returns whether the dead letter `message` has expired before its TTL. */
   private isEarly(copy: Copy, message: Message): boolean {
     const [, ttlMs = 0] = copy.plan.arguments.find(([name]) => name === 'x-message-ttl') ?? [];
     if (!message.properties().includes('expired')) return false;

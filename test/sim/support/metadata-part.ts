@@ -13,9 +13,9 @@ export const NODE_TIMEOUT_MS = 1500;
 export interface MetadataPartEvents {
   onLeading(part: MetadataPart, term: number): void;
   onChanges(part: MetadataPart, changes: readonly Change[], index: number): void;
-  /** Called when it serves. */
+  /** Called when the node starts to serve. */
   onStarted(part: MetadataPart): void;
-  /** Called when it stopped by itself, because it was removed or refused. A fault throws. */
+  /** Called when the node has stopped because it was removed or refused. Faults are thrown instead. */
   onRefused(part: MetadataPart, text: string): void;
   onWaiting(part: MetadataPart, text: string): void;
   /** Called for an error that must not happen. */

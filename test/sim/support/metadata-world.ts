@@ -5,9 +5,9 @@
  * - Each term has one leader.
  * - Nodes that have applied the same index have the same rows.
  * - An answered change is applied on every live node that is not behind.
- * - Answered changes stay, and deleted objects do not return, which a repeated declaration would cause.
+ * - Answered changes last. A deleted object does not return, as it would if a declaration were applied twice.
  * - Without a majority, a change is refused in less than a second.
- * - A node that is silent for the controller holds no lease.
+ * - A node that the controller considers silent holds no lease.
  * - There is one cluster id.
  */
 import assert from 'node:assert/strict';
@@ -24,7 +24,7 @@ import { type NodePart, type PartFactory, SimNode } from './sim-node.ts';
 const REFUSED_WITHIN_MS = 1000;
 const DIGEST_EVERY_MS = 200;
 
-/** For a node that founds no cluster. */
+/** The value of `namesMin` for a node that was told to join a cluster, and therefore never founds one. */
 export const TOLD = Number.POSITIVE_INFINITY;
 
 type Fate = 'declaring' | 'declared' | 'unknown' | 'deleting' | 'deleted' | 'refused';
@@ -36,7 +36,7 @@ export class MetadataWorld implements MetadataPartEvents {
   readonly nodes: SimNode[] = [];
   readonly counts = new Map<string, number>();
   readonly clusterIds = new Set<string>();
-  /** More than one if nodes were alone before. */
+  /** The allowed number of cluster ids. It is above one in tests whose nodes first run alone. */
   clustersMax = 1;
   readonly refused: string[] = [];
   lastWaiting = '';
@@ -65,9 +65,9 @@ export class MetadataWorld implements MetadataPartEvents {
   }
 
   /**
+   * Starts a process on `node`.
    * @param peers the configured peers
-   * @param namesMin number of nodes that must be known before it founds a cluster; `TOLD`: it was told to
-   *   join the peers
+   * @param namesMin number of nodes that it must know before it founds a cluster, or `TOLD` to join the peers
    */
   start(node: SimNode, peers: readonly SimNode[], namesMin = 0): void {
     const names = peers.map(({ name }) => name);
@@ -101,7 +101,7 @@ export class MetadataWorld implements MetadataPartEvents {
     return this.serving.find((part) => part.member.metadata.isController)?.process.machine ?? null;
   }
 
-  /** Runs assertions from inside the tested code. */
+  /** Runs assertions and records a failure instead of throwing it, because the tested code might catch it. */
   protected check(assertAll: () => void): void {
     try {
       assertAll();
@@ -181,7 +181,7 @@ export class MetadataWorld implements MetadataPartEvents {
         this.check(() => assert.ok(!isLate, `refused after ${tookMs} ms: ${message}`));
       },
     });
-    // A process that has ended does not answer.
+    // Poll until the answer arrives. If the process ends first, the outcome is unknown.
     const watch = (): void => {
       if (!isOpen) return;
       if (this.partOf(machine) === part) {
@@ -210,7 +210,7 @@ export class MetadataWorld implements MetadataPartEvents {
     return this.partOf(machine)?.member.metadata.status?.membership.voters ?? [];
   }
 
-  /** Returns the voters that can answer `machine`, directly or through a relay, including itself. */
+  /** Returns the voters that can answer `machine`, directly or through a relay. `machine` counts if it is a voter. */
   private reachableFrom(machine: SimNode): readonly string[] {
     const areLinked = (one: SimNode, other: SimNode): boolean =>
       other.isRunning &&
@@ -310,10 +310,9 @@ export class MetadataWorld implements MetadataPartEvents {
   /** Checks rule 39: if the controller considers a node silent, that node holds no lease. */
   private checkLeases(controller: MetadataPart): void {
     const { liveness } = controller.member;
-    // it has lost the role of controller and does not know it yet
+    // A controller without a lease has lost its role, although it may not know that yet.
     if (!liveness.isLeaseHeld(controller.process.clock.monotonicMs())) return;
-    // It may have lost its role a moment ago. Then its opinion does not matter, and another controller grants
-    // the leases.
+    // Skip a controller that has just been replaced: its successor grants the leases.
     const term = controller.member.metadata.status?.term ?? 0;
     if (this.serving.some(({ member }) => (member.metadata.status?.term ?? 0) > term)) return;
     for (const { member, process } of this.serving) {

@@ -1,8 +1,8 @@
 /**
- * A client of replicated queues in a simulated world. It publishes in order, repeats unconfirmed publishes
- * when another node leads (rule 22), settles committed messages, and records what it was promised.
+ * A client of replicated queues in a simulated world. It publishes in order, repeats unconfirmed publishes when another
+ * node leads (rule 22), settles committed messages, and records the confirms that it receives.
  *
- * It is not on a node: its requests reach a leader immediately, unless that process is paused.
+ * The client does not run on a node. Its requests reach a leader immediately, unless the leader's process is paused.
  */
 import type { CommitListener } from '../../../cluster/replicas/leaderships.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
@@ -25,7 +25,7 @@ export class Leadership implements CommitListener {
   readonly leader: LeaderLog;
   watermark: number;
   client: ReplicaClient | null = null;
-  /** Positions of the settles of these messages in the log. */
+  /** Uncommitted settles, by position of the message. `at` is the position of the settle, `id` the message's id. */
   readonly settles = new Map<number, { readonly at: number; readonly id: number }>();
 
   constructor(part: ReplicationPart, queueId: number, leader: LeaderLog) {
@@ -48,7 +48,7 @@ export class Leadership implements CommitListener {
 export class ReplicaClient {
   readonly publisherId: number;
   readonly confirmed = new Map<number, boolean>();
-  /** A settle was requested, perhaps without an answer. */
+  /** Ids of the messages whose settle was requested, whether or not it was answered. */
   readonly settling = new Set<number>();
   readonly settled = new Set<number>();
   unconfirmed: Unconfirmed[] = [];
@@ -91,7 +91,7 @@ export class ReplicaClient {
     if (this.leadership !== null) this.say(this.leadership, message);
   }
 
-  /** Settles any existing message. */
+  /** Settles one committed message, if there is any. */
   settleOne(): void {
     const { leadership } = this;
     if (leadership === null) return;

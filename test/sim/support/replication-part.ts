@@ -1,5 +1,5 @@
 /**
- * The replicas of a simulated node, with a minimal queue for those that it leads.
+ * The replicas of a simulated node. Each replica that the node leads gets a minimal queue.
  */
 import { MetadataPolicySource } from '../../../cluster/policy-source.ts';
 import type { CommitListener, LeadershipListener } from '../../../cluster/replicas/leaderships.ts';

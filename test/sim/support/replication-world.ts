@@ -21,7 +21,7 @@ import { statesOf } from './sim-replicas.ts';
 const ignore = { resolve: () => {}, reject: () => {} };
 
 export class ReplicationWorld extends MetadataWorld implements ReplicationPartEvents {
-  /** The latest leadership of each queue, by id. A former leader that does not know its successor is not included. */
+  /** The latest leadership of each queue, by queue id. Replaced leaders are excluded, even if they still run. */
   readonly leaderships = new Map<number, Leadership>();
   /** All leaderships that a broker considers valid. */
   readonly claims = new Set<Leadership>();
@@ -40,8 +40,8 @@ export class ReplicationWorld extends MetadataWorld implements ReplicationPartEv
   }
 
   /**
-   * Replaces the logs of this node's replicas by earlier ones. Logs of other queues are not changed. Call it
-   * while the node is down.
+   * Replaces the logs of this node's replicas by the `earlier` states. Logs of queues that are not in `earlier` stay
+   * unchanged. Call it while the node is down.
    */
   loseWrites(node: SimNode, earlier: ReadonlyMap<number, SimReplicaState>): void {
     const states = statesOf(node.disk);
@@ -83,7 +83,7 @@ export class ReplicationWorld extends MetadataWorld implements ReplicationPartEv
     }
   }
 
-  /** Returns the queue according to the node that has applied most. */
+  /** Returns the newest definition of the queue that any node has applied. */
   queueOf(name: string): QueueDefinition | null {
     const parts = this.serving.sort((a, b) => b.member.metadata.appliedIndex - a.member.metadata.appliedIndex);
     return parts[0]?.member.metadata.view.get('queues', rowKey('/', name)) ?? null;

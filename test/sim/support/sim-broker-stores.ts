@@ -19,12 +19,12 @@ import { SimReplicas } from './sim-replicas.ts';
 export interface SimStores {
   readonly messages: MessageStore;
   readonly replicas: ReplicaStore;
-  /** Null with the database format. */
+  /** The fast store of the simulator. Null if the node uses the database format. */
   readonly quick: SimReplicas | null;
   readonly stalls: StallWatch;
   /**
    * Ends the process.
-   * @param isRunningWritten whether a running commit was written
+   * @param isRunningWritten whether the commit in progress reached the disk
    */
   crash(isPowerLost: boolean, isRunningWritten: boolean): void;
   /** Makes the disk full until it is called with false. Only the database format notices this. */
@@ -37,7 +37,7 @@ export interface SimStoreEvents {
   readonly onCut: () => void;
 }
 
-/** The database of a disk, and how the current process waits for it. */
+/** The database of a disk, and the function that schedules its answers in the current process. */
 interface SimVolume {
   database: SimDatabase;
   schedule: (run: () => void) => void;
@@ -141,7 +141,7 @@ class SimSpace extends Space {
     this.look();
   }
 
-  /** A second of the simulated world. */
+  /** If the disk is not full, notifies the waiting callbacks after one simulated second. */
   private look(): void {
     if (!this.isFull) this.process.machine.post(1000, () => this.isFull || this.tell());
   }

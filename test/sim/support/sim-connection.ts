@@ -59,8 +59,8 @@ export class SimConnection {
   }
 
   /**
-   * Asks the leader of the queue, also if it changes meanwhile. Nothing is answered after the end of the
-   * connection.
+   * Sends a request to the leader of the queue, and repeats it if the leader changes. No answer arrives after the
+   * connection has ended.
    */
   ask(
     queue: Queue,

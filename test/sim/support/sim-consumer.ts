@@ -1,7 +1,7 @@
 /**
- * Programs that consume messages from one queue of a simulated cluster. They either subscribe, with the
- * Consumer of the front-end, or get one message after the other. They settle messages in all ways, after
- * random times, and connect again when their node dies.
+ * Simulated clients that consume messages from one queue. They either subscribe, using the Consumer class of the
+ * front-end, or get one message at a time. They accept, requeue or reject each message after a random delay, and
+ * reconnect when their node dies.
  */
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { Consumer, type ConsumerOwner } from '../../../node/protocols/amqp091/consumer.ts';
@@ -55,7 +55,7 @@ abstract class Taker {
   /** Forgets the deliveries of a lost connection. */
   protected abstract forget(): void;
 
-  /** @returns the client that has the message, or null if a check has failed */
+  /** Records a delivery. Returns the ledger's entry for the message, or null if it cannot be identified. */
   protected take(
     message: Message,
     place: HeldMessage,
@@ -172,7 +172,9 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     if (!this.isStopped) connection.later(this.random.below(500), () => this.begin(connection));
   }
 
-  /** Returns whether closing the channel could lose messages: deliveries in transit that already count as settled. */
+  /**
+   * Returns whether the consumer must cancel, because closing its channel could lose auto-ack deliveries in transit.
+   */
   private mustCancel(consumer: Consumer): boolean {
     return this.world.ledger.isPeaceful && consumer.isAutoAck;
   }

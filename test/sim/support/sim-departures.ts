@@ -1,7 +1,7 @@
 /**
- * Nodes leave the cluster for good, one after the other, like a node that is scaled down. A node announces
- * this, waits until the others have all its data, and ends. Its disk is then lost, and a new node takes its
- * place.
+ * Makes nodes leave the cluster permanently, one after the other, as in a scale-down. A node announces that it is
+ * leaving, waits until the other nodes have all its data, and exits. Its disk is then discarded, and a new node takes
+ * its place.
  */
 import { membersOf } from '../../../cluster/metadata/members.ts';
 import type { Random } from '../../fuzz/core/random.ts';
@@ -18,8 +18,8 @@ export class SimDepartures {
   private isStopped = false;
 
   /**
-   * @param nodes the nodes of the cluster. With only two disc nodes, none leaves: its disk would be lost
-   *   while it is still a voter
+   * @param nodes the nodes of the cluster. With fewer than three disc nodes, no node leaves, because a voter that is
+   *   needed for the majority would lose its disk
    */
   constructor(world: BrokerWorld, random: Random, nodes: readonly SimNode[]) {
     this.world = world;
@@ -53,13 +53,13 @@ export class SimDepartures {
     this.world.after(LOOK_MS, () => {
       if (this.isStopped) return;
       if (this.world.brokerOf(node) !== part)
-        this.start(); // it has died meanwhile
+        this.start(); // the node has died meanwhile
       else if (this.isEmpty(part) && this.world.isAtRest(this.nodes)) this.leave(node);
       else this.watch(node, part);
     });
   }
 
-  /** Returns whether the node considers the move of its data complete. */
+  /** Returns whether the node is leaving and, according to its own metadata, has no replicas left. */
   private isEmpty({ process, metadata }: BrokerPart): boolean {
     const { view } = metadata.member.metadata;
     if (view.get('nodes', process.nodeId)?.drain?.isLeaving !== true) return false;

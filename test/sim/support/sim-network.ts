@@ -62,7 +62,7 @@ class Link {
   readonly number: number;
   readonly directions: readonly [Direction, Direction];
   isEnded = false;
-  /** -1: data arrives in both directions. */
+  /** The time since which a direction is blocked. -1 while data arrives in both directions. */
   silentSinceMs = -1;
 
   constructor(number: number, a: SimEndpoint, b: SimEndpoint) {
@@ -180,7 +180,7 @@ export class SimNetwork {
     return endpoint;
   }
 
-  /** Ends all links of a process that has ended. Nodes that its kernel can reach notice this immediately. */
+  /** Ends all links of a process that has ended. Peers notice this immediately, unless the path is blocked. */
   close(endpoint: SimEndpoint): void {
     this.endpoints.delete(endpoint);
     for (const link of endpoint.links.values()) {
@@ -356,7 +356,7 @@ export class SimNetwork {
   }
 }
 
-/** Returns whether both nodes belong to different clusters, like the handshake of real links. */
+/** Returns whether the two nodes belong to different clusters. The handshake of real links checks this too. */
 function areOfTwoClusters(a: SimEndpoint, b: SimEndpoint): boolean {
   const [first, second] = [a.clusterId(), b.clusterId()];
   return first !== null && second !== null && first !== second;

@@ -52,7 +52,7 @@ export interface DiskCopy {
   readonly incarnation: number;
 }
 
-/** In the order of their start. They are killed in reverse order. */
+/** Creates the parts of a process, in the order in which they start. They are killed in reverse order. */
 export type PartFactory = (process: Process) => readonly NodePart[];
 
 /** The time on the wall clocks when a world begins. */
@@ -70,7 +70,7 @@ export class SimNode {
   diskDelayMs = 1;
   /** The time at which the current operation of the disk ends, whatever `diskDelayMs` is now. */
   diskDoneAtMs = 0;
-  /** How far its wall clock is ahead of the world's time. */
+  /** How far the node's wall clock is ahead of the world's time. */
   wallOffsetMs = 0;
   parts: readonly NodePart[] = [];
   network: SimEndpoint | null = null;
@@ -162,7 +162,7 @@ export class SimNode {
     this.incarnation = 0;
   }
 
-  /** Like `putBack`, call it only while the node does not run. */
+  /** Returns a backup of the disk. Call this and `putBack` only while the node is stopped. */
   copyDisk(): DiskCopy {
     return { disk: this.disk.copy(), nodeId: this.nodeId, incarnation: this.incarnation };
   }

@@ -120,7 +120,7 @@ export class SimPublisher implements PublisherSink {
     this.publishTo(connection, this.random.pick(this.world.plans), isLarge);
   }
 
-  /** Does the same as a transaction: when the queue answers, all earlier messages are as safe as they will be. */
+  /** Imitates tx.commit: sends a barrier, and treats its answer as the confirm of all earlier publishes. */
   private commit(connection: SimConnection): void {
     const plan = this.random.pick(this.world.plans);
     const queue = connection.find(plan.name);
@@ -132,7 +132,7 @@ export class SimPublisher implements PublisherSink {
       (reply) => {
         this.world.tally(`transaction: ${reply.type}`);
         if (reply.type !== 'stored' || plan.isLossy) return;
-        // A full queue refuses with its own answer.
+        // Queues with x-overflow are excluded, because they may refuse a publish in a separate answer.
         for (const copy of copies) {
           const isAnswered = copy.fate !== 'sent' || plan.arguments.some(([name]) => name === 'x-overflow');
           if (!isAnswered) copy.confirm(this.world.nowMs);

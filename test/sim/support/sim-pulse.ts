@@ -30,7 +30,7 @@ export class SimPulse implements PublisherSink {
     this.publish();
   }
 
-  /** Includes the publish in flight. */
+  /** The longest wait for a confirm, including the wait for the publish in flight. */
   get pauseMs(): number {
     return Math.max(this.longestMs, this.isWaiting ? this.nowMs() - this.sentAtMs : 0);
   }

@@ -1,6 +1,6 @@
 /**
- * The logs of the replicas on a simulated machine. All of them share one commit at a time, which takes the
- * time of the disk. The next process finds what the previous one has left.
+ * The logs of the replicas on a simulated machine. All logs share their commits. One commit runs at a time, and takes
+ * as long as the disk's delay. The stored data survives a restart of the process.
  */
 
 import type { CommitProgress } from '../../../storage/database/stall-watch.ts';
@@ -88,14 +88,14 @@ export class SimReplicas implements ReplicaStore, CommitProgress {
     });
   }
 
-  /** @param isRunningWritten whether a running commit was written */
+  /** @param isRunningWritten whether the commit in progress reached the disk */
   crash(isPowerLost: boolean, isRunningWritten: boolean): void {
     for (const [queueId, log] of this.logs) this.states.set(queueId, log.crash(isPowerLost, isRunningWritten));
     this.logs.clear();
   }
 }
 
-/** Tells its store when there is work. */
+/** A log that notifies its store when it has something to write. */
 class OwnedLog extends SimReplicaLog {
   private readonly owner: SimReplicas;
   private readonly queueId: number;

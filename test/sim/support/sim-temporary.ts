@@ -1,7 +1,7 @@
 /**
- * A program that uses an auto-delete queue together with others. It declares the queue, subscribes, cancels
- * after some time, and begins again. It checks the guarantees for clients: an answered subscription lasts,
- * and when the last cancel was answered, no node has the queue any more.
+ * A simulated client that shares an auto-delete queue with other clients. It declares the queue, subscribes, cancels
+ * after some time, and begins again. It checks two guarantees: a confirmed subscription lasts, and no node has the
+ * queue after the last cancel was answered.
  */
 import type { ConsumerSink, Queue } from '../../../node/broker/queue/queue.ts';
 import type { Random } from '../../fuzz/core/random.ts';
@@ -20,7 +20,7 @@ const REQUEST = {
 export class SimTemporary implements ConsumerSink {
   private readonly world: BrokerWorld;
   private readonly random: Random;
-  /** By queue id: the programs that subscribe to it, or wait for the answer to a cancel. Shared by all programs. */
+  /** By queue id: the number of clients that are subscribed or are cancelling. All clients share this map. */
   private readonly users: Map<number, number>;
   private isSubscribed = false;
   private isStopped = false;

@@ -1,7 +1,7 @@
 /**
- * What the trace of a commit says about earlier commits. A sync includes only LevelDB's newest write-ahead
- * log. An unsynced commit may be at the end of the previous log. A power failure can remove it although later
- * commits were synced.
+ * Tests which earlier commits are known to be on disk, according to the record ("trace") that each commit writes. A
+ * sync covers only LevelDB's newest write-ahead log. An unsynced commit may be at the end of the previous log, so a
+ * power failure can remove it although later commits were synced.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -22,7 +22,7 @@ test('synced commits are known to be on disk', () => {
   for (let i = 0; i < 10; i++) assert.equal(commit(history, 100, true), history.syncedThrough);
 });
 
-test('the next sync does not prove that an unsynced commit is on disk, but two more write buffers do', () => {
+test('an unsynced commit is known to be on disk only after two more write buffers, not after the next sync', () => {
   const history = new CommitHistory(1, 1, 1, WRITE_BUFFER_BYTES);
   const before = commit(history, 100, true);
   commit(history, 100, false);

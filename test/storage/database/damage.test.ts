@@ -60,7 +60,7 @@ before(async () => {
   await store.close();
 });
 
-/** Copies an open database while LevelDB's own thread changes no file. */
+/** Copies an open database. Retries if LevelDB's background thread changes a file meanwhile. */
 async function copyQuiet(from: string, to: string): Promise<void> {
   for (let attempt = 0; attempt < 1000; attempt++) {
     const listed = await listing(from);
@@ -182,8 +182,8 @@ for (const kind of ['.log', '.ldb', 'MANIFEST', 'CURRENT'] as const) {
 }
 
 /**
- * Returns the offsets at which a byte is flipped: all at both ends, where headers and footers are, and some
- * in between.
+ * Returns the offsets at which a byte is flipped: every offset near both ends of the file, where headers and footers
+ * are, and a sample in between.
  */
 function places(bytes: number): number[] {
   const found = new Set<number>();

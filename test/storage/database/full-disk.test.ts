@@ -48,7 +48,7 @@ test('while the disk is full, nothing is confirmed and reads work; everything is
   assert.equal(space.reserved, false);
   assert.ok(store.unwrittenBytes > 0);
   assert.deepEqual(positions(await readWhole(log, listener)), [0]);
-  space.writable!(); // still full: it waits again, but is reported only once
+  space.writable!(); // the disk is still full: the store waits again, without a second report
   for (let i = 0; i < 20; i++) await nextTurn();
   assert.deepEqual([events.noSpace, events.spaceBack, listener.lastStored], [1, 0, 0]);
   kv.failWrites(null);
@@ -103,7 +103,7 @@ test('a read without a free file descriptor is repeated', async () => {
   assert.equal(failures, -1, 'it is read once more, not each second');
 });
 
-test('with a little space, current work continues; normal work waits until there is enough space', async () => {
+test('with little free space, writes continue, but the disk is reported as full until there is enough space', async () => {
   const { kv, events, space, listener, log } = await openStore();
   kv.failWrites(noSpaceError());
   log.append(queued(1));
@@ -192,7 +192,7 @@ test('a failed read is fatal, and the error names the queue', async () => {
   assert.match(events.fatal[0]!.message, /message store, queue 1: a block can not be decoded/);
 });
 
-test('a lost or changed record is reported by the read that passes it', async () => {
+test('a lost or changed record is reported when a read reaches it', async () => {
   for (const change of ['flip', 'lose'] as const) {
     const kv = new SimDatabase((run) => {
       setImmediate(run);

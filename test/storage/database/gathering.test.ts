@@ -32,7 +32,7 @@ class Writer implements CommitSource {
   }
 }
 
-/** A clock that a test moves, with pauses that a test ends. */
+/** Returns a fake clock and fake pauses. The test advances the clock and ends the pauses. */
 function somePatience() {
   const pauses: (() => void)[] = [];
   const time = { nowMs: 1000 };

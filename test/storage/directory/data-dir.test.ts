@@ -49,7 +49,7 @@ test('a second start finds the same disk, with the next incarnation', async () =
   }
 });
 
-test('two processes can not share it, and the second changes nothing', async () => {
+test('two processes cannot share a data directory, and the second one changes nothing', async () => {
   const path = join(base, 'data');
   const first = await openDataDir(path, OPTIONS);
   await assert.rejects(openDataDir(path, OPTIONS), DatabaseLocked);
@@ -100,7 +100,7 @@ const MISSING: readonly { gone: readonly string[]; named: RegExp; isAcceptable: 
 ];
 
 for (const { gone, named, isAcceptable } of MISSING) {
-  test(`without ${gone.join(' and ')} it is damaged, not new; ${isAcceptable ? 'with' : 'even with'} damage accepted it ${isAcceptable ? 'starts' : 'does not start'}`, async () => {
+  test(`a directory without ${gone.join(' and ')} is damaged, not new; ${isAcceptable ? 'with' : 'even with'} damage accepted it ${isAcceptable ? 'starts' : 'does not start'}`, async () => {
     const path = join(base, 'data');
     const diskId = await used(path);
     for (const name of gone) await rm(join(path, name), { recursive: true });
@@ -162,7 +162,7 @@ test('a block that LevelDB can not read at all is removed if damage is accepted'
   const [table] = (await readdir(join(path, 'messages'))).filter((name) => name.endsWith('.ldb'));
   const file = join(path, 'messages', table!);
   const bytes = await readFile(file);
-  bytes.fill(0xff, 150_000, 154_200); // lengths of keys and restarts of one or two blocks
+  bytes.fill(0xff, 150_000, 154_200); // overwrites the key lengths and restart points of one or two blocks
   await writeFile(file, bytes);
   const accepted = await openDataDir(path, { ...OPTIONS, acceptDamage: true });
   assert.match(accepted.accepted.join('; '), /table .*\.ldb is damaged: the block of/);
@@ -201,7 +201,7 @@ test('parts that do not belong together are refused, and the error names the exp
   await close(await openDataDir(path, OPTIONS));
 });
 
-test('the reserve is written only if there is enough space besides it, or later when there is', async () => {
+test('the reserve file is written only when enough free space would remain', async () => {
   const path = join(base, 'data');
   const file = join(path, 'reserve');
   await mkdir(path);
@@ -219,7 +219,7 @@ test('the reserve is written only if there is enough space besides it, or later 
   space.stop();
 });
 
-test('each waiting callback is called when it has the space that it needs', async () => {
+test('each waiting callback is called as soon as the disk has the free space that it waits for', async () => {
   let freeBytes = 30_000_000;
   const space = spaceWatch(base, () => freeBytes);
   const told: string[] = [];
@@ -237,7 +237,7 @@ test('each waiting callback is called when it has the space that it needs', asyn
   space.stop();
 });
 
-test('space that reopening would free after a compaction counts only for reopening the database', async () => {
+test('the space of orphaned tables counts as free for reopening the database, but not for normal work', async () => {
   let orphanBytes = 1_000_000;
   const space = spaceWatch(
     base,
@@ -255,7 +255,7 @@ test('space that reopening would free after a compaction counts only for reopeni
   space.stop();
 });
 
-test('the callback of the reserve is called when the reserve exists', async () => {
+test('the callback of `reserve` is called once, when the reserve file has been written', async () => {
   const path = join(base, 'data');
   await mkdir(path);
   let freeBytes = 71_000_000;

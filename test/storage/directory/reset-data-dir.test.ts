@@ -50,7 +50,7 @@ test('after a reset, the node is new, and keeps its cookie and its instruction t
   assert.equal(await readMembership(path), '');
 });
 
-test('an interrupted reset is finished by the next start, and takes effect with its first step', async (context) => {
+test('a reset takes effect with its first step, and the next start finishes an interrupted reset', async (context) => {
   const { path } = await used(context);
   await writeFile(join(path, 'reset'), 'join them\n');
   await rm(join(path, 'raft'), { recursive: true });

@@ -1,6 +1,6 @@
 /**
- * A lost CURRENT is restored, and the database is unchanged. This is also true if a crash has left tables
- * with deleted data, which LevelDB's repair would restore.
+ * A lost CURRENT file of LevelDB is restored without changing the database. This also holds if a crash has left old
+ * tables with deleted data, which LevelDB's own repair would bring back.
  */
 import assert from 'node:assert/strict';
 import { copyFileSync, mkdtempSync, readdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -44,7 +44,7 @@ for (const { what, lose } of [
   { what: 'is gone', lose: (path: string) => rmSync(join(path, 'CURRENT')) },
   { what: 'is empty', lose: (path: string) => truncateSync(join(path, 'CURRENT')) },
   {
-    what: 'is gone beside a MANIFEST that was not completed',
+    what: 'is missing and there is an incomplete MANIFEST',
     lose: (path: string) => {
       rmSync(join(path, 'CURRENT'));
       writeFileSync(join(path, 'MANIFEST-999999'), Buffer.alloc(20, 7));
@@ -65,7 +65,7 @@ for (const { what, lose } of [
   });
 }
 
-test('nothing is restored if CURRENT is correct, or if no MANIFEST fits', async () => {
+test('nothing is restored if CURRENT is correct, or if there is no usable MANIFEST', async () => {
   const path = mkdtempSync(join(base, 'data-'));
   await filled(path);
   assert.equal(await restoreCurrent(path), false);

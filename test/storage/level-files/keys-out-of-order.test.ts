@@ -55,7 +55,7 @@ async function close({ messages, raft, unlock }: DataDir): Promise<void> {
   await unlock();
 }
 
-/** Returns a copy of the directory and the path of its only table, after `change` was applied to it. */
+/** Copies the directory and applies `change` to its only table. Returns the paths of the copy and of that table. */
 async function damaged(change: (table: Buffer) => Buffer): Promise<{ path: string; table: string }> {
   const path = join(base, 'damaged');
   await rm(path, { recursive: true, force: true });
@@ -131,7 +131,7 @@ function flip(table: Buffer, at: number): Buffer {
   return table;
 }
 
-/** Changes the restarts, which are the end of the first block: 0, some offset, and their count 2. */
+/** Damages the list of restart points at the end of the first block. The list is: 0, an offset, and the count 2. */
 function flipRestarts(table: Buffer): Buffer {
   const count = table.indexOf(Buffer.from([2, 0, 0, 0, 0]), 4000);
   assert.ok(count > 0 && count < 5000);

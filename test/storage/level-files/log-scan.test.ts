@@ -29,7 +29,7 @@ function fragment(bytes: Buffer): Buffer {
   return result;
 }
 
-test('the checksum of a part is that of its bytes', () => {
+test('the checksum of a byte range equals the directly computed checksum', () => {
   const stretches = fc
     .uint8Array({ minLength: 1, maxLength: 300 })
     .chain((bytes) =>
@@ -62,7 +62,7 @@ test('intact data after damage is found at any offset of the block', () => {
 
 test('damage that looks like a long record at every second byte takes no longer than other damage', () => {
   const blocks = 128;
-  const secondsMax = 5; // 12 if each checksum is computed separately
+  const secondsMax = 5; // computing each checksum separately takes about 12 seconds
   const file = Buffer.alloc(blocks * BLOCK_BYTES, Buffer.from('0130', 'hex'));
   const before = process.cpuUsage();
   const { records, bad } = scanLog(file, Infinity);

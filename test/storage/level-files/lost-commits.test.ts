@@ -48,8 +48,8 @@ function logged(number: number, isAfterSync: boolean, syncedThrough: number): Bu
 }
 
 /**
- * `7` is a commit, `7s` a commit that knows that the previous one was synced, `7x` a damaged one, and `|`
- * begins the next log.
+ * Writes the logs that `text` describes. `7` is a commit, `7s` a commit which records that the previous one was synced,
+ * and `7x` a damaged commit. `|` begins the next log.
  */
 async function written(text: string, syncedThrough: number): Promise<readonly string[]> {
   const logs = text.split('|').map((log) => log.trim().split(' '));

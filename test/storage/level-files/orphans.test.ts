@@ -1,5 +1,5 @@
 /**
- * Incomplete tables that a full disk has left are found and deleted, and no other files are.
+ * Incomplete tables that were left by a full disk are found and deleted. All other files stay.
  */
 import assert from 'node:assert/strict';
 import { copyFileSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';

@@ -27,9 +27,9 @@ const REFUSED: readonly { readonly what: string; readonly hex: string }[] = [
   { what: 'a length that no compression reaches', hex: 'ffffff7f 00 61' },
   { what: 'a literal that is cut off', hex: '03 08 6162' },
   { what: 'a copy from before the beginning', hex: '08 0c 61626364 01 05' },
-  { what: 'a copy from where it writes', hex: '08 0c 61626364 01 00' },
-  { what: 'more than it says', hex: '02 08 616263' },
-  { what: 'less than it says', hex: '04 08 616263' },
+  { what: 'a copy with offset 0', hex: '08 0c 61626364 01 00' },
+  { what: 'more bytes than the declared length', hex: '02 08 616263' },
+  { what: 'fewer bytes than the declared length', hex: '04 08 616263' },
 ];
 
 for (const { what, hex } of REFUSED) {

@@ -92,7 +92,7 @@ for (const [name, tail] of TORN) {
   });
 }
 
-test('a MANIFEST whose last synced edit is damaged is reported, because the files that this edit replaced are deleted', async () => {
+test('a damaged last edit of a MANIFEST is reported if the files that it replaced are already deleted', async () => {
   const isDamage = (error: unknown): boolean => error instanceof DamageError && /MANIFEST|table/.test(error.message);
   for (const byte of [0, 0xa5]) {
     const damaged = openChanged((manifest) => {
@@ -103,7 +103,7 @@ test('a MANIFEST whose last synced edit is damaged is reported, because the file
   }
 });
 
-test('a MANIFEST with intact data after the damaged part is damaged', async () => {
+test('damage in a MANIFEST is reported if intact data follows it', async () => {
   const damaged = openChanged((manifest) => Buffer.concat([manifest, Buffer.alloc(50, 0xa5), lastEdit(manifest)]));
   await assert.rejects(damaged, (error) => error instanceof DamageError && /damaged at byte/.test(error.message));
 });

@@ -189,7 +189,7 @@ for (const { name, damage, refused, losses, left } of CASES) {
   });
 }
 
-test('accepting damage reports nothing and changes no count if there is none', async () => {
+test('accepting damage on an undamaged disk reports nothing and changes no count', async () => {
   const told: string[] = [];
   const store = await open(await filled(), 2, true, told);
   assert.deepEqual(told, []);

@@ -1,6 +1,6 @@
 /**
- * Goal: with accepted damage in the metadata, a node continues if it can work without the lost data, and
- * reports every lost row and change. Otherwise it refuses to start, and the error does not suggest accepting
+ * Goal: if the operator accepts damage in the metadata, a node that can work without the lost data starts and reports
+ * every lost row and change. A node that needs the lost data refuses to start, and its error does not suggest accepting
  * the damage.
  *
  * Method: a simulated disk has 20 changes, 12 of them applied to rows. One value is changed or removed.
@@ -134,13 +134,13 @@ for (const { name, damage, losses, entries, users } of CASES) {
 }
 
 for (const { name, damage } of [
-  { name: 'a row that nothing works without', damage: (kv: SimDatabase) => kv.flip(indexOf(kv, 'rmachine'), 8) },
-  { name: 'a row that is not there', damage: (kv: SimDatabase) => kv.lose(indexOf(kv, 'rusers\0anna')) },
+  { name: 'a damaged row that the node needs', damage: (kv: SimDatabase) => kv.flip(indexOf(kv, 'rmachine'), 8) },
+  { name: 'a missing row', damage: (kv: SimDatabase) => kv.lose(indexOf(kv, 'rusers\0anna')) },
   { name: 'the extent, damaged', damage: (kv: SimDatabase) => kv.flip(indexOf(kv, 'g'), 8) },
   { name: 'the extent, gone', damage: (kv: SimDatabase) => kv.lose(indexOf(kv, 'g')) },
   { name: 'the hard state, damaged', damage: (kv: SimDatabase) => kv.flip(indexOf(kv, 'h'), 8) },
 ]) {
-  test(`${name}: refused, without the suggestion to accept it`, async () => {
+  test(`${name}: refused, without the suggestion to accept the damage`, async () => {
     const kv = await filled();
     damage(kv);
     for (const acceptDamage of [false, true]) {

@@ -34,7 +34,7 @@ test('deliveries reported with the last commit are included', async () => {
   assert.deepEqual(handedOut(second.open(3, 2, new Listener())), { 0: 2 });
 });
 
-test('the information about a queue that was not opened in between stays valid', async () => {
+test('the delivery marks of a queue stay valid across a run that does not open the queue', async () => {
   const disk = await diskWithMessages();
   const first = await openStore(disk, 2);
   first.open(1, 1, listener(5));
@@ -56,7 +56,7 @@ test('the information about a queue that was not opened in between stays valid',
 });
 
 for (const { name, incarnation, isCrashed } of [
-  { name: 'a start that left nothing lies between', incarnation: 4, isCrashed: false },
+  { name: 'a later run has left no record of its stop', incarnation: 4, isCrashed: false },
   { name: 'the run ended in a crash', incarnation: 3, isCrashed: true },
 ]) {
   test(`every message may have been delivered if ${name}`, async () => {

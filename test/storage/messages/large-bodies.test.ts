@@ -1,6 +1,6 @@
 /**
- * Goal: a large persistent message is written over several small commits. It exists when the last one is
- * written, is not reported as stored before, and leaves no data if the last one is never written.
+ * Goal: a large persistent message is written in several small commits. The message exists, and is reported as stored,
+ * only after the last commit. If that commit is never written, no data of the message remains.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -114,7 +114,7 @@ test('no commit is larger than a few MiB, and all messages are read back in orde
   await close();
 });
 
-test('messages are reported as stored in order: a large one, and later ones, only when the large one is complete', async () => {
+test('a large message and the messages after it are reported as stored in order, once the large one is complete', async () => {
   const disk = Disk.empty();
   const { log, listener, close } = await openStore(disk.kv);
   await settledDown(log, listener);
@@ -135,7 +135,7 @@ test('messages are reported as stored in order: a large one, and later ones, onl
   await close();
 });
 
-test('a crash between any two of its commits leaves no part of it, and all messages that were stored before', async () => {
+test('a crash while a large message is written leaves no part of it, and keeps the messages stored before it', async () => {
   for (let commits = 1; commits <= COMMITS; commits++) {
     const disk = Disk.empty();
     const before = await openStore(disk.kv);

@@ -23,7 +23,7 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     });
   };
 
-  claim('an appended message is told stored, once per commit, and read back whole', async (store) => {
+  claim('an appended message is reported as stored, once per commit, and is read back unchanged', async (store) => {
     const listener = new Listener();
     const log = store.open(7, 1, listener);
     const items = [queued(0), queued(1, { body: Buffer.alloc(0) }), queued(5, { body: Buffer.alloc(3000, 7) })];
@@ -72,7 +72,7 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     assert.deepEqual(positions(await readWhole(log, listener, 0, 7)), left);
   });
 
-  claim('a read obeys from, until, count and bytes, and says when nothing follows', async (store) => {
+  claim('a read respects its range, count and byte limits, and reports the end of the lane', async (store) => {
     const listener = new Listener();
     const log = store.open(7, 1, listener);
     for (let i = 0; i < 20; i++) log.append(queued(i * 3, { body: Buffer.alloc(100, i) }));
@@ -91,7 +91,7 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     }
   });
 
-  claim('lanes and queues do not see each other', async (store) => {
+  claim('lanes and queues are independent of each other', async (store) => {
     const listeners = [new Listener(), new Listener()];
     const logs = [store.open(1, 1, listeners[0]!), store.open(2, 1, listeners[1]!)];
     for (let i = 0; i < 30; i++) logs[i % 2]!.append(queued(i, { lane: i % 3 }));
@@ -105,18 +105,21 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     }
   });
 
-  claim('transient messages are paged out in any order and come back in order among the others', async (store) => {
-    const listener = new Listener();
-    const log = store.open(7, 1, listener);
-    const transient = [4, 8, 2, 9, 1, 5].map((position) => queued(position, { isPersistent: false }));
-    for (const position of [0, 3, 6, 7]) log.append(queued(position));
-    for (const item of transient) log.page(item);
-    await until(() => listener.paged.length === 6);
-    await settledDown(log, listener);
-    assert.deepEqual(positions(await readWhole(log, listener, 0, 3)), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-    for (const item of transient.slice(0, 3)) log.settle(item);
-    assert.deepEqual(positions(await readWhole(log, listener, 0, 4)), [0, 1, 3, 5, 6, 7, 9]);
-  });
+  claim(
+    'transient messages that are paged out in any order are read back in order with the persistent ones',
+    async (store) => {
+      const listener = new Listener();
+      const log = store.open(7, 1, listener);
+      const transient = [4, 8, 2, 9, 1, 5].map((position) => queued(position, { isPersistent: false }));
+      for (const position of [0, 3, 6, 7]) log.append(queued(position));
+      for (const item of transient) log.page(item);
+      await until(() => listener.paged.length === 6);
+      await settledDown(log, listener);
+      assert.deepEqual(positions(await readWhole(log, listener, 0, 3)), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+      for (const item of transient.slice(0, 3)) log.settle(item);
+      assert.deepEqual(positions(await readWhole(log, listener, 0, 4)), [0, 1, 3, 5, 6, 7, 9]);
+    },
+  );
 
   claim('a settled range is gone at once; its neighbours stay', async (store) => {
     const listener = new Listener();
@@ -133,7 +136,7 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     assert.equal((await readWhole(log, listener, 1)).length, 50);
   });
 
-  claim('a body of several parts comes back byte for byte, and goes when it is settled', async (store) => {
+  claim('a body of several parts is read back unchanged, and is deleted when it is settled', async (store) => {
     const listener = new Listener();
     const log = store.open(7, 1, listener);
     const bodies = [64 * 1024, 64 * 1024 + 1, 256 * 1024, 600_000].map((bytes, i) => patterned(bytes, i));
@@ -150,7 +153,7 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     assert.deepEqual(positions(await readWhole(log, listener)), [0, 1, 3]);
   });
 
-  claim('a barrier is told after what was given before it, and also when nothing waits', async (store) => {
+  claim('a barrier is answered after all earlier writes, and also if no write is pending', async (store) => {
     const listener = new Listener();
     const log = store.open(7, 1, listener);
     log.barrier(listener, 1);
@@ -162,7 +165,7 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     assert.equal(listener.lastStored, 0);
   });
 
-  claim('a store may be closed while it reads and looks for what a crash left: that is no fault', async (store) => {
+  claim('closing a store during a read and during the cleanup after a crash causes no error', async (store) => {
     const listener = new Listener();
     const log = store.open(7, 1, listener);
     log.append(queued(0));
@@ -171,7 +174,7 @@ export function messageStoreContract(name: string, openStore: () => Promise<Stor
     log.read(0, 0, 10, 10, 1000);
   });
 
-  claim('a removed queue is never told anything again', async (store) => {
+  claim('the listener of a removed queue gets no more calls', async (store) => {
     const listener = new Listener();
     const log = store.open(7, 1, listener);
     log.append(queued(0));

@@ -88,7 +88,7 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
 );
 
 interface Known {
-  /** Null: the queue has removed it from memory, so it is only on disk. */
+  /** Null if the queue has evicted the message from memory, so that it is only on disk. */
   item: QueuedMessage | null;
   readonly position: number;
   readonly lane: number;
@@ -250,7 +250,7 @@ class World {
     }
   }
 
-  /** Compares the messages that must exist, may exist and must not exist. */
+  /** Checks which messages must exist, may exist and must not exist after a restart. */
   private async afterRestart(): Promise<void> {
     await this.open();
     const log = this.log!;

@@ -1,5 +1,5 @@
 /**
- * The contract of message stores, on each of them.
+ * Runs the contract tests of message-store-contract.ts on each message store.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,7 @@
 /**
- * A power failure may take back a commit and keep a later one, as long as neither
- * was synced. So the record of a removed queue is deleted only after the deletion
- * of its messages is synced: messages without their queue's record look like damage.
+ * A power failure may lose one unsynced commit and keep a later one. The record of a removed queue is therefore deleted
+ * only after the deletion of its messages is synced. Otherwise, messages could remain without their queue's record,
+ * which looks like damage.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -12,11 +12,11 @@ import { SimDatabase } from '../../support/storage/sim-database.ts';
 import { DATABASE_OPTIONS, Events, Listener, queued, Space, settledDown, turnQueue, until } from '../support.ts';
 
 const QUEUE = 7;
-/** More than one slice of a deletion. */
+/** More messages than one step of a deletion removes. */
 const MESSAGES = 1200;
 
 interface Commit {
-  /** Prefixes of the queue's keys that it deletes. */
+  /** The key prefixes of the queue that this commit deletes. */
   readonly deleted: ReadonlySet<number>;
   readonly isSync: boolean;
 }

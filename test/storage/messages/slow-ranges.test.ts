@@ -1,6 +1,6 @@
 /**
- * A range of messages is settled while the disk takes long to report where the range begins and ends. Reads
- * skip the range, commits do not change it, and afterwards, the deleted records do not look like damage.
+ * Settles a range of messages while the disk is slow to read the records at both ends of the range. Meanwhile, reads
+ * must skip the range, and commits must not change it. Afterwards, the deleted records must not look like damage.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -67,7 +67,7 @@ test('the sequence of a large message is written with its last part', async () =
   assert.equal(await rowCount(disk.crash()), 1);
 });
 
-test('the publishers that were idle longest are forgotten, also across a restart, and the others with their queue', async () => {
+test('the longest-idle publishers are evicted, also after a restart, and removing the queue deletes the rest', async () => {
   const before = new SimDatabase(setImmediate);
   const first = await open(before);
   for (let i = 0; i < SEQUENCES_MAX; i++) first.append(ID + i, 1);

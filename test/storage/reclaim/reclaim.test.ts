@@ -75,7 +75,7 @@ class Bench {
     return bytes;
   }
 
-  /** Checks twice. The second check sees that nothing was written since the first one. */
+  /** Runs the periodic check twice. The second check sees that nothing was written since the first one. */
   async looks(): Promise<void> {
     await this.store.reclaimer.look();
     await this.store.reclaimer.look();

@@ -23,8 +23,8 @@ import { ReplicaWorld, replicaCall } from './replica-world.ts';
 const BODIES = [10, 300_000, 200, 70_000, 3000];
 
 /**
- * Creates 400 messages in two lanes, some transient, some in parts. Half of them are settled, in all possible
- * ways.
+ * Creates 400 messages in two lanes, including transient ones and bodies of several parts. Settles half of them, using
+ * every kind of settle.
  */
 async function use(log: QueueLog, listener: Listener): Promise<QueuedMessage[]> {
   const items: QueuedMessage[] = [];
@@ -78,7 +78,7 @@ function check(found: readonly StoredEntry[], expected: readonly QueuedMessage[]
   }
 }
 
-test('an adopted log has all live messages, in one committed epoch, and can be appended', async () => {
+test('an adopted log has all live messages in one committed epoch, and accepts new ones', async () => {
   let live: QueuedMessage[] = [];
   const disk = await LevelReplicaDisk.adopted(async (log, listener) => {
     live = await use(log, listener);
@@ -103,7 +103,7 @@ test('an adopted log has all live messages, in one committed epoch, and can be a
   assert.deepEqual(after.log.lanes(), []);
 });
 
-test('the lanes of an adopted log are known immediately if there is one, otherwise after the survey', async () => {
+test('the counts of an adopted log are known immediately if it has one lane, otherwise after the survey', async () => {
   for (const laneCount of [1, 2]) {
     const disk = await LevelReplicaDisk.adopted(async (log, listener) => {
       for (let at = 0; at < 300; at++) log.append(queued(at, { lane: at % laneCount }));

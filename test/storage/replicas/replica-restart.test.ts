@@ -142,7 +142,7 @@ for (const [name, open] of DISKS) {
       );
     });
 
-    test(`${where}: a diff sync and its wanted messages survive until it ends, and nothing is reported as stored`, async () => {
+    test(`${where}: an unfinished diff sync keeps its list of missing messages, and reports nothing as stored`, async () => {
       let disk = await open();
       for (let at = 0; at < 4; at++) disk.log.append(publish(at));
       await disk.written();
@@ -195,9 +195,9 @@ test('a crash after any batch leaves the operations up to some position', async 
   }
 });
 
-test('after a power failure during a sync, each message exists or is still wanted, however many portions have arrived', async () => {
-  // Two records exist, each without one of its messages. Most portions are added after the previous one, some
-  // elsewhere.
+test('after a power failure at any point of a sync, each message is either stored or still listed as missing', async () => {
+  // The log has two records, and each lacks one message. Most portions continue the previous portion, but some fill
+  // other gaps.
   const held = [0, 1, 2, 4, 100, 101, 103, 104];
   const portions = [
     [20, 39],
@@ -241,7 +241,7 @@ test('after a power failure during a sync, each message exists or is still wante
   }
 });
 
-test('records of settled messages are deleted, and a large backlog with one range', async () => {
+test('the records of settled messages are deleted, also if one range settles a large backlog', async () => {
   const disk = await LevelReplicaDisk.open();
   for (let at = 0; at < 3000; at++) disk.log.append(publish(at, true, 1, 0, 200));
   await disk.written();
@@ -354,7 +354,7 @@ test('a damaged row of a replica is reported at the start', async () => {
   }
 });
 
-test('messages that a watermark has settled cause no commit of their own until the queue is idle', async () => {
+test('applying a committed settle causes no extra disk write until the queue is idle', async () => {
   for (const isRested of [false, true]) {
     const disk = await LevelReplicaDisk.open();
     for (let at = 0; at < 5; at++) disk.log.append(publish(at));

@@ -1,6 +1,6 @@
 /**
- * Goal: after any calls and crashes, a start finds the effect of all calls up to a certain one, which is not
- * before the last synced one. The number and size of the messages in each lane are exact.
+ * Goal: after any calls and a crash, the log is in the state that it had after one of the calls. That call is the last
+ * synced one or a later one. The number and size of the messages in each lane are exact.
  *
  * Method: random calls on the log in the database, compared with the simulated log.
  */
@@ -10,7 +10,7 @@ import { SimReplicaState } from '../../support/storage/sim-replica-store.ts';
 import { LevelReplicaDisk, MemoryReplicaDisk } from './replica-support.ts';
 import { ReplicaWorld, replicaCall } from './replica-world.ts';
 
-test('after a crash, a replica has the effect of all calls up to a certain one, and its counts are exact', async () => {
+test('after a crash, a replica is in the state that it had after one of the calls, and its counts are exact', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(replicaCall, { minLength: 1, maxLength: 60 }), async (calls) => {
       const world = new ReplicaWorld();

@@ -81,8 +81,8 @@ export interface ReplicaDisk {
   written(): Promise<void>;
   read(first: number, last: number, bytesMax: number, lane?: number | null): Promise<ReplicaAnswer>;
   /**
-   * Returns `lanes` when they are exact: lane, count, size of bodies, persistent count, size of persistent
-   * bodies.
+   * Waits until the lanes are counted exactly. Returns one row for each: lane, count, size of bodies, persistent count,
+   * size of persistent bodies.
    */
   lanes(): Promise<number[][]>;
   /**
@@ -244,7 +244,7 @@ export class MemoryReplicaDisk implements Omit<ReplicaDisk, 'crash'> {
   }
 }
 
-/** Waits until the contents of an adopted log are known. It must not have large bodies. */
+/** Waits until the survey of an adopted log has ended. The log must not contain large bodies. */
 export async function surveyed(log: ReplicaLog): Promise<void> {
   await until(() => !log.hasOwnParts, 'the log is surveyed');
 }

@@ -123,7 +123,7 @@ export class ReplicaWorld {
         this.commit(Math.max(now.watermark, now.last - step.back));
         return;
       case 'requeue':
-        await surveyed(this.disk.log); // a queue requeues only messages, and this position may have none
+        await surveyed(this.disk.log); // this position may have no message, which only the survey can tell
         if (step.at <= now.watermark) this.both(false, (log) => log.countDeliveries(step.at, step.at + 1));
         return;
       case 'truncate': {
@@ -134,7 +134,7 @@ export class ReplicaWorld {
         return;
       }
       case 'sync':
-        await surveyed(this.disk.log); // there is no log to sync with before
+        await surveyed(this.disk.log); // a sync cannot start before the survey has ended
         this.sync(step.by, step.seed);
         return;
       case 'fill':
@@ -166,7 +166,7 @@ export class ReplicaWorld {
     const settles = now.operations.filter((o) => o.kind === OperationKind.settle && o.position <= position);
     const isSynced = settles.some((o) => o.isPersistent);
     const rows = [{ publisherId: position % 3, sequence: position % 5 === 0 ? -1 : position + 1, position }];
-    // in one turn, so that nothing else happens in between
+    // Make all these calls in one turn, so that nothing else happens in between.
     this.model.commit(position, rows);
     this.disk.log.commit(position, rows);
     for (const { numbers } of settles) {

@@ -30,8 +30,7 @@ export class Flooded {
 
   static async start(context: TestContext, script: URL): Promise<Flooded> {
     const child = fork(fileURLToPath(script), {
-      // A small new space: V8 otherwise enlarges it, most of all on a busy machine, which hides the cost of
-      // the flood.
+      // Keep V8's young generation small. Its growth, especially on a busy machine, would hide the cost of the flood.
       execArgv: [`--max-semi-space-size=${YOUNG_MEBIBYTES}`],
       // Freed memory is returned to the system immediately, so that only used memory is measured.
       env: { ...process.env, MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_TRIM_THRESHOLD_: '131072' },
@@ -64,7 +63,10 @@ export class Flooded {
   }
 }
 
-/** Runs in the server's process. Reports the port, and then, for each message, the processor time in milliseconds. */
+/**
+ * Runs in the server's process. Sends the port to the parent, then answers each message from the parent with the
+ * processor time in milliseconds.
+ */
 export function reportTo(parent: NodeJS.Process, port: number): void {
   parent.on('message', () => {
     const { user, system } = parent.cpuUsage();

@@ -10,8 +10,7 @@ import type { PeerIdentity } from '../../../../cluster/peer-network.ts';
 import { SystemClock } from '../../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../../proto/base/turn-queue.ts';
 
-// After connections were reset, Node's own cleanup at the end of a process may never finish. So it is
-// skipped.
+// Skip the cleanup that Node.js does at exit, because it may hang after connections were reset.
 process.on('exit', (code) => process.exit(code));
 
 /** A frame kind that no component uses. */
@@ -50,7 +49,7 @@ export class TestNode {
   /** 'up NAME LINK' and 'down NAME LINK refused|lost'. */
   readonly events: string[] = [];
   readonly logs: string[] = [];
-  /** Refusals that would end its start. */
+  /** The refusals that would abort the start of this node. */
   readonly turnedAway: string[] = [];
   readonly received: Received[] = [];
   readonly identities = new Map<string, PeerIdentity>();

@@ -22,7 +22,7 @@ export function http2Frame(type: number, flags: number, stream: number, payload:
   return Buffer.concat([header, payload]);
 }
 
-/** Names and values have up to 126 bytes each. */
+/** Encodes headers without compression. Each name and value may have up to 126 bytes. */
 export function headerBlock(fields: Readonly<Record<string, string>>): Buffer {
   const text = (value: string): Buffer => Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
   const parts = Object.entries(fields).flatMap(([name, value]) => [Buffer.from([0]), text(name), text(value)]);
@@ -84,7 +84,7 @@ export function resets(count: number, headers: Buffer): Buffer {
 /** Sends `bytes`, and resolves when the other end has closed the connection. */
 export function sendUntilClosed(port: number, bytes: Buffer): Promise<void> {
   const socket = connect(port, '127.0.0.1');
-  socket.on('error', () => {}); // a reset is an answer too
+  socket.on('error', () => {}); // the server may reset the connection
   socket.write(bytes);
   socket.resume();
   return new Promise((resolve) => socket.on('close', () => resolve()));

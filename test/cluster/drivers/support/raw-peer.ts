@@ -26,7 +26,7 @@ import { deriveKey, makeProof } from '../../../../cluster/drivers/peer-auth.ts';
 
 export const codec = new LinkCodec();
 
-/** Has the smallest id, so this peer chooses the link. */
+/** Returns the identity of the peer. By default it has the smallest possible id, so this peer chooses the link. */
 export function cardOf(changes: Partial<PeerCard> = {}): PeerCard {
   return {
     nodeId: '0'.repeat(32),
@@ -87,7 +87,7 @@ export class RawStream {
     return new Promise((resolve) => this.waiting.push(resolve));
   }
 
-  /** Returns the next step that is not a sign of life. */
+  /** Returns the next message that is not a heartbeat. */
   async next(): Promise<LinkMessage | null> {
     for (;;) {
       const bytes = await this.nextBytes();
@@ -182,7 +182,7 @@ export async function rawListener(onControl: (stream: RawStream) => void) {
   return { port, stop: () => server.forceShutdown() };
 }
 
-/** Returns a message of kind `packed` (0) or `part` (2) with a correct sum. */
+/** Returns a message of kind `packed` (0) or `part` (2) with a correct checksum. */
 export function summed(kind: number, format: number, ...parts: readonly (number | Buffer)[]): Buffer {
   const head = Buffer.alloc(MESSAGE_HEADER_BYTES);
   head.writeUInt8(kind, 0);

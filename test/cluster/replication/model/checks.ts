@@ -35,7 +35,7 @@ export function checkState(world: World): void {
   if (leader?.leader?.epoch === head.epoch) checkLeader(world, leader);
 }
 
-/** Returns whether its disk has lost writes, and no leader has found it complete since. */
+/** Returns whether the node's disk has lost writes, and no leader has found its log complete since then. */
 function isIncomplete({ nodes, marked }: Metadata, { id, liedIn }: ModelNode): boolean {
   return (nodes.get(id)?.incarnation ?? 0) <= liedIn || (liedIn >= 0 && marked.includes(id));
 }

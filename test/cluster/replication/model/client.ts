@@ -54,7 +54,7 @@ export interface ClientWorld {
 export class ModelClient {
   private readonly world: ClientWorld;
   view: Metadata;
-  /** The leader where it is subscribed, or will be when its request arrives. */
+  /** The leader to which the client has sent its latest subscription. The request may still be in transit. */
   private at: { readonly nodeId: string; readonly leaderEpoch: number; readonly subscription: number } | null = null;
   private subscriptions = 0;
   private unconfirmed: { readonly sequence: number; readonly isPersistent: boolean; wasSent: boolean }[] = [];
@@ -118,7 +118,7 @@ export class ModelClient {
   }
 
   /**
-   * Subscribes at the leader that it knows.
+   * Subscribes at the current leader, according to this node's metadata.
    * @returns false if there is nothing to do or no link
    */
   connect(): boolean {
@@ -165,13 +165,14 @@ export class ModelClient {
   }
 
   /**
-   * Checks a delivery. A message that the client has, or has settled, may be delivered again only if it was
-   * delivered before it was committed, and a later leader did not have it. The delivery is then marked.
+   * Checks a delivery. A message that the client holds or has settled may be delivered again in only one case: it was
+   * first delivered before its commit, and a later leader did not have it. It must then be marked as redelivered.
    */
   private check(id: number, isRedelivered: boolean): void {
     const { truth } = this.world;
     if (!truth.isPersistent.has(id)) throw new Violation(`message ${id} was never published`);
-    if (truth.isPersistent.get(id) === false && truth.crashes > 0) return; // lost, and sent again
+    // The message was lost in a crash and published again.
+    if (truth.isPersistent.get(id) === false && truth.crashes > 0) return;
     if (truth.promotions > 0 && isRedelivered) return; // settles and identities may be lost with the old leader
     const acked = this.acked.get(id);
     if (acked !== undefined && !truth.wasLost(acked, acked.by))

@@ -37,7 +37,7 @@ export class ModelNode {
   assignment = -1;
   /** An earlier state of the disk, for a disk that loses its last writes. Null: it was empty. */
   private earlier: SimReplicaState | null = null;
-  /** The disk has lost writes since this incarnation began. -1: it never has. */
+  /** The incarnation in which the disk last lost writes, or -1 if it never has. */
   liedIn = -1;
   private diskApplied = 0;
   private session = 0;
@@ -71,7 +71,7 @@ export class ModelNode {
   crash(isPowerLost: boolean): void {
     if (this.log !== null) this.disk = this.log.crash(isPowerLost, this.world.random.chance(0.5));
     const { leader, replica } = this;
-    // because it was the only replica a moment ago
+    // A leader can be ahead of its watermark if it was the only replica a moment ago.
     const isAhead = replica !== null && replica.applied > replica.watermark;
     if (leader !== null && (leader.isAlone || isAhead)) this.world.truth.onLeftAlone(this.disk);
     if (!this.world.rules.has('diffMark')) this.disk.wanted = null;

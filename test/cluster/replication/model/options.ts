@@ -7,15 +7,15 @@ export interface WorldOptions {
   readonly seed: number;
   readonly steps: number;
   readonly minInSync: number;
-  /** ha-promote-on-failure is always. */
+  /** Whether ha-promote-on-failure is `always`. */
   readonly isAlways: boolean;
-  /** A small value: a follower that was away for a moment needs a diff sync. */
+  /** With a small value, a follower needs a diff sync even after a short absence. */
   readonly tailBytesMax: number;
   readonly publishes: number;
   readonly transientShare: number;
   readonly faults: readonly Fault[];
   readonly faultsMax: number;
-  /** At the end, one node never comes back. Any single later fault must lose nothing. */
+  /** Whether one node is lost permanently at the end of the walk. This must lose no message. */
   readonly isOneLost: boolean;
   readonly broken: RuleName | null;
   /** Records every message in the trace, not only faults and commands. */

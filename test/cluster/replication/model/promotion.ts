@@ -51,7 +51,7 @@ function bestMember({ register, rules, options }: World, reports: readonly Repli
   return mostComplete(inSync, floor, reports, epoch, { areDown, areLate: areDown });
 }
 
-/** For `ha-promote-on-failure: always`, if no member is alive. */
+/** Returns the best of all replicas. Used with `ha-promote-on-failure: always` if no in-sync member is alive. */
 function bestOfAll({ register, options }: World, reports: readonly ReplicaReport[]): ReplicaReport | null {
   const { inSync, epoch, nodes } = register.head;
   const isMemberUp = inSync.some((nodeId) => nodes.get(nodeId)?.isUp === true);
@@ -71,7 +71,7 @@ export function noteLosses(world: World, command: Extract<Command, { type: 'prom
   else if (hasLied && options.minInSync === 1 && command.uncompared.length > 0) truth.suspend(onDisk, live);
 }
 
-/** Rule 43: the operator recovers the messages that the leader lacks from the replica, which then deletes them. */
+/** Rule 43: the operator recovers from `node` the messages that the leader lacks. The node then deletes them. */
 export function recoverDisputed(world: World, node: ModelNode): void {
   // A member that was absent does not know which of its last messages were confirmed.
   const isDoubtful = world.hasLied || world.register.head.uncompared.includes(node.id);

@@ -8,7 +8,7 @@ import type { FromClient, ToClient } from './client.ts';
 import type { Truth } from './truth.ts';
 
 export const PUBLISHER = 7;
-/** An entry has the id (u32), then 1 if it was sent before. */
+/** An entry is the message id (u32), followed by one byte that is 1 for a repeated publish. */
 const ENTRY_BYTES = 5;
 
 export interface QueueWorld {
@@ -118,7 +118,7 @@ export class ModelQueue {
   private settle(epoch: number, position: number, id: number): void {
     const { leader } = this;
     if (!this.isOurs(epoch, position) || !this.log.now.messages.has(position)) {
-      // A single leader has deleted it already, but its settle may not be on disk yet.
+      // A leader without followers has already deleted the message, but the settle may not be on disk yet.
       this.answers.push({ epoch, position, at: leader.replica.applied });
       this.onCommitted(leader.watermark);
       return;
@@ -180,7 +180,7 @@ export class ModelQueue {
     return true;
   }
 
-  /** A single leader deletes a message with the commit that contains its settle. */
+  /** Returns whether a settle of the message is applied but not yet committed, as on a leader without followers. */
   isLeaving(id: number): boolean {
     const { applied } = this.leader.replica;
     for (const settle of this.settling.values()) if (settle.id === id && settle.at <= applied) return true;

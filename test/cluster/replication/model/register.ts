@@ -168,8 +168,8 @@ export class Register {
   }
 
   /**
-   * As in cluster/metadata/election: removes a member if two members and the floor remain. Otherwise, the
-   * leader must ask for it.
+   * Removes a member from the in-sync set if at least two members, and at least the floor, remain. Otherwise, only the
+   * leader can request the removal. cluster/metadata/election does the same.
    */
   private leaveSet(draft: Draft, nodeId: string): void {
     if (!draft.inSync.includes(nodeId)) return;

@@ -39,7 +39,7 @@ export const ruleNames = [
   'diffAck', // 27
   'diffMark', // 26
   'diffWanted', // 28
-  'proven', // P is not below what the follower has applied
+  'proven', // the point of a diff sync is not below the position that the follower has applied
   'holes', // 30
   'dropTr', // 31
   'liveLost', // 31
@@ -83,7 +83,7 @@ export class Rules {
     return this.broken === 'cutDiff' && frame.kind === ReplicationKind.join ? { ...frame, watermark: -1 } : frame;
   }
 
-  /** 'asg': otherwise, rule 16 would have the same effect. 'floor': otherwise, the leader would not ask. */
+  /** Disables checks that would hide a broken rule: rule 16 for 'asg', and the leader's own check for 'floor'. */
   onRole(role: QueueRole): QueueRole {
     if (this.broken === 'asg') return { ...role, changedAt: 0 };
     return this.broken === 'floor' ? { ...role, minInSync: 1 } : role;
@@ -174,7 +174,7 @@ export class Rules {
       case 'proven':
         replace(leader, 'admitFollower', ((nodeId: string, join: { watermark: number }) => {
           const admit = Object.getPrototypeOf(leader).admitFollower as (nodeId: string, join: object) => void;
-          // Removes only the knowledge of committed positions, not the decision to sync.
+          // Only hide from the leader which positions are committed. The decision to start a sync is unchanged.
           Object.defineProperty(leader, 'proven', { value: -1, writable: false, configurable: true });
           admit.call(leader, nodeId, { ...join, watermark: Math.min(join.watermark, leader.watermark) });
         }) as never);
@@ -184,8 +184,8 @@ export class Rules {
   }
 
   /**
-   * Sends the answer to a JOIN with another position. Messages that a settle in the log deletes, or that were
-   * lost, are not live there.
+   * Makes the leader answer a JOIN with `position()` instead of its watermark. Depending on the broken rule, the answer
+   * omits messages that have an uncommitted settle or that were lost.
    */
   private plantAnswer(leader: LeaderLog, position: () => number): void {
     const { replica } = leader;

@@ -43,7 +43,7 @@ export class ScriptedWorld extends World {
     return [...this.node(nodeId).log!.now.messages.keys()].sort((a, b) => a - b);
   }
 
-  /** Applies all proposed commands, and informs these nodes. */
+  /** Applies all proposed commands, and delivers the changes to the nodes in `ends`. */
   agree(ends: readonly string[]): void {
     do {
       this.client.view = this.register.head;
@@ -77,7 +77,7 @@ export class ScriptedWorld extends World {
     while (this.deliver(from, to));
   }
 
-  /** Completes all writes of its disk. */
+  /** Completes all pending writes on the node's disk. */
   store(nodeId: string): void {
     const log = this.node(nodeId).log!;
     log.write();

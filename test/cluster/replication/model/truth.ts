@@ -14,7 +14,7 @@ interface Place {
 }
 
 export class Truth {
-  /** By id, which is the sequence number. */
+  /** Whether each message is persistent, by message id. The id is also its sequence number. */
   readonly isPersistent = new Map<number, boolean>();
   readonly confirmed = new Set<number>();
   readonly settled = new Set<number>();
@@ -25,18 +25,18 @@ export class Truth {
   /** epoch -> `node:incarnation`. */
   private readonly leaders = new Map<number, string>();
   /**
-   * Settled before a promotion that may lose the settle. A client that settles them again learns that they
-   * still exist.
+   * Messages whose settle may have been lost in a promotion. A client that settles such a message again finds that it
+   * still exists.
    */
   private readonly doubtful = new Set<number>();
-  /** Settles in logs, by id of the message. */
+  /** The place of each settle in a log, by message id. */
   private readonly said = new Map<number, Place>();
   /** Confirmed messages that a leader lacks because it has not compared its log. Another member has them. */
   readonly suspended = new Set<number>();
   crashes = 0;
   /** Promotions of replicas that were not in sync. */
   promotions = 0;
-  /** Increased by every change of the facts. */
+  /** A counter that increases whenever a recorded fact changes. */
   facts = 0;
 
   onAppended(epoch: number, position: number, id: number): void {
@@ -79,8 +79,8 @@ export class Truth {
   }
 
   /**
-   * A leader without followers has crashed. The data on its disk counts as committed, although it was not
-   * reported.
+   * Called when a leader without followers has crashed. The data on its disk counts as committed, although the commit
+   * was not reported.
    */
   onLeftAlone({ watermark, history }: SimReplicaState): void {
     const epochs = new EpochHistory(history);
@@ -94,11 +94,11 @@ export class Truth {
     this.facts++;
   }
 
-  /** Accepts the loss of a promotion: from now on, the log of the promoted replica counts. */
+  /** Accepts the data loss that a promotion causes. From now on, the log of the promoted replica is the reference. */
   forget(onDisk: ReadonlyMap<number, number>, live: ReadonlyMap<number, number>): void {
     this.facts++;
     this.promotions++;
-    // On disk but not live: its settle exists, but is not on disk yet.
+    // A message that is on disk but not live has a settle that is not on disk yet.
     for (const id of [...this.confirmed]) if (!onDisk.has(id) || !live.has(id)) this.confirmed.delete(id);
     for (const id of [...this.settled]) {
       if (!live.has(id) && !onDisk.has(id)) continue;
@@ -107,16 +107,14 @@ export class Truth {
     }
   }
 
-  /**
-   * Records that a member leads which may lack messages. The members that were not compared with it still have them.
-   */
+  /** Records that the new leader may lack confirmed messages. Members whose logs were not compared still have them. */
   suspend(onDisk: ReadonlyMap<number, number>, live: ReadonlyMap<number, number>): void {
     const before = [...this.confirmed].filter((id) => this.isKept(id));
     this.forget(onDisk, live);
     for (const id of before) if (!this.confirmed.has(id)) this.suspended.add(id);
   }
 
-  /** Records that a member which has these messages leads. */
+  /** Counts suspended messages as confirmed again if the new leader has them. */
   resume(live: ReadonlyMap<number, number>): void {
     for (const id of [...this.suspended]) {
       if (!live.has(id)) continue;

@@ -1,7 +1,7 @@
 /**
  * Three nodes, one queue, one client, the metadata log, the links between them, and all faults. Each event is
  * a step that a walk chooses. The invariants are checked after each step. After a walk, all faults are
- * repaired, and everything must come to rest.
+ * repaired, and the model must become idle.
  *
  * A link delivers messages in order and loses them when it breaks. A new link begins empty (rule 22). A disk
  * commits in two steps. The bytes of a frame are overwritten after it was handled, which reveals code that
@@ -258,7 +258,7 @@ export class World {
   loseWrites(node: ModelNode, isEverywhere: boolean): void {
     for (const other of this.alive()) if (isEverywhere || other === node) this.crash(other, true);
     this.hasLied = true;
-    node.loseWrites(); // no set may shrink to this node now
+    node.loseWrites(); // pending proposals are dropped next, so that the set cannot shrink to this node
     this.proposals = this.proposals.filter(({ type }) => type !== 'alter');
   }
 
@@ -281,7 +281,7 @@ export class World {
         this.execute({ type: 'down', nodeId: node.id, incarnation: node.incarnation });
         return true;
       case 'wipe': {
-        // At most one disk is lost, and not the last one with all messages.
+        // A walk loses at most one disk, and never the last disk that has all messages.
         const isNeeded = head.inSync.includes(node.id) && head.inSync.length < 2;
         if (isNeeded || this.generation > 0 || head.inSync.some((id) => this.nodes.get(id)?.isAlive !== true))
           return false;
@@ -293,7 +293,7 @@ export class World {
         this.propose({ type: 'drop', nodeId: node.id });
         this.propose({ type: 'add', nodeId: node.id });
         return true;
-      case 'lie': // under the same conditions
+      case 'lie': // like 'wipe': at most once, and never the last complete disk
         if (this.hasLied || (head.inSync.includes(node.id) && head.inSync.length < 2)) return false;
         this.trace.push(`${node.id} loses its last writes`);
         this.loseWrites(node, this.random.chance(0.7));
@@ -395,7 +395,7 @@ export class World {
     this.drain();
   }
 
-  /** Ends all faults, and continues until nothing moves. */
+  /** Repairs all faults, and runs until no step is possible. */
   heal(): void {
     if (this.hasFaults && this.options.isOneLost) this.loseOne();
     this.hasFaults = false;
@@ -413,7 +413,7 @@ export class World {
     this.onNodes();
   }
 
-  /** Removes a node that does not come back, when there is a leader that can propose this. */
+  /** Removes the replica of a permanently lost node, once there is a leader that can propose this. */
   private dropLost(): boolean {
     const { head } = this.register;
     const lost = head.replicas.find((replica) => !this.nodes.has(replica.nodeId));
@@ -465,7 +465,7 @@ export class World {
 
   private waits = 0;
 
-  /** Lets time pass when nothing moves, a few times at most. */
+  /** Advances the time when no step is possible. This happens only a few times in a walk. */
   private wait(): boolean {
     if (++this.waits > 3) return false;
     this.nowMs += 2000;
