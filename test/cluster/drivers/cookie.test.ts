@@ -1,5 +1,5 @@
 /**
- * Which cookie a node uses, and which files are refused.
+ * Tests which cookie a node uses, and which files are refused.
  */
 import assert from 'node:assert/strict';
 import { chmod, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';

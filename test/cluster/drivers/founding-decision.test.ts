@@ -1,6 +1,6 @@
 /**
- * Which node founds a cluster: a table of the answers that a node with an empty disk receives, and its
- * decision. The simulator (test/sim) runs the whole protocol.
+ * Tests which node founds a cluster: a table of the answers that a node with an empty disk receives, and its decision.
+ * The simulator (test/sim) runs the whole protocol.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * How long a node may be silent before its link ends.
+ * Tests how long a node may be silent before its link ends.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * When a node reports that voters do not answer.
+ * Tests when a node reports that voters do not answer.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

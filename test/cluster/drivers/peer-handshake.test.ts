@@ -1,6 +1,6 @@
 /**
- * Which nodes are accepted. Each refusal has its own text, which both nodes log, and recorded messages can't
- * be used again.
+ * Tests which nodes are accepted. Each refusal has its own text, which both nodes log, and recorded messages can't be
+ * used again.
  */
 
 import assert from 'node:assert/strict';

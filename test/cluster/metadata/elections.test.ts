@@ -1,5 +1,5 @@
 /**
- * Which node leads a queue next when nodes stop and start.
+ * Tests which node leads a queue next when nodes stop and start.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

@@ -1,6 +1,6 @@
 /**
- * When a feature that needs all members is enabled: at the registration of a single node, and by a command of
- * the controller in a cluster. It is never disabled.
+ * Tests when a feature that needs all members is enabled: at the registration of a single node, and by a command of the
+ * controller in a cluster. It is never disabled.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

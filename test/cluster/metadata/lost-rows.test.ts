@@ -1,5 +1,5 @@
 /**
- * Which rows a node can work without after damage, and which other rows are deleted with them.
+ * Tests which rows a node can work without after damage, and which other rows are deleted with them.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

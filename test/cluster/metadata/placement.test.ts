@@ -1,5 +1,5 @@
 /**
- * Where the replicas of a queue are placed, and in which steps (rule 14).
+ * Tests where the replicas of a queue are placed, and in which steps (rule 14).
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

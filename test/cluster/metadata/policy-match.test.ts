@@ -1,5 +1,5 @@
 /**
- * Which policy applies, and how it is combined with an operator's policy.
+ * Tests which policy applies, and how it is combined with an operator's policy.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

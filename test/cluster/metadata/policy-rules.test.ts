@@ -1,5 +1,5 @@
 /**
- * Which policies are accepted, and the errors for the others, which are those of RabbitMQ 3.10.8.
+ * Tests which policies are accepted, and the errors for the others, which are those of RabbitMQ 3.10.8.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * Which changes the record of a queue's replicas accepts.
+ * Tests which changes the record of a queue's replicas accepts.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

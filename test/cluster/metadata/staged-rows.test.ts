@@ -1,5 +1,5 @@
 /**
- * What a start does with rows that were staged when the node stopped.
+ * Tests what a start does with rows that were staged when the node stopped.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-/** Which operations are delayed before they go to disks and followers, and which are not (decision 0025). */
+/** Tests which operations are delayed before they go to disks and followers, and which are not (decision 0025). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Gathering } from '../../../cluster/replicas/gathering.ts';

@@ -1,5 +1,5 @@
 /**
- * How the leaders' changes of in-sync sets reach the metadata log.
+ * Tests how the leaders' changes of in-sync sets reach the metadata log.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * When the controller spreads leaders, and when it leaves them where they are.
+ * Tests when the controller spreads leaders, and when it leaves them where they are.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * Where new queues are placed, how records follow policies, and how leaders are spread.
+ * Tests where new queues are placed, how records follow policies, and how leaders are spread.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';

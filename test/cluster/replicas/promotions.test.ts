@@ -1,5 +1,5 @@
 /**
- * Which replica with possibly missing messages is promoted, and when.
+ * Tests which replica with possibly missing messages is promoted, and when.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 /**
- * Which commits are delayed so that more writes can join them, and which are not.
+ * Tests which commits are delayed so that more writes can join them, and which are not.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
