@@ -54,7 +54,10 @@ describe('confirms', { concurrency: true }, () => {
       if (fields['multiple'] === false) alone.add(tag);
       for (const each of open) if (each === tag || (fields['multiple'] === true && each < tag)) open.delete(each);
     }
-    for (let tag = 21; tag <= 40; tag += 3) assert.ok(alone.has(tag), `${tag} was acked alone`);
+    // RabbitMQ merges such an ack with the answer of a queue if both are ready at the same moment.
+    if (broker.kind === 'warren') {
+      for (let tag = 21; tag <= 40; tag += 3) assert.ok(alone.has(tag), `${tag} was acked alone`);
+    }
     await channel.expectSilence(queue);
   });
 
