@@ -2,8 +2,8 @@
  * Passes large frames to the bulk channel of one link in small rounds, so that the frames of other queues do not wait
  * behind megabytes.
  *
- * A round begins when the previous one has nearly left. If other senders keep the link full, a round has half of what is
- * queued. Large frames then get about a third of the link, and never starve.
+ * A round begins when the previous one has nearly left. If other senders keep the link full, the size of a round is half
+ * of the queued bytes. Large frames then get about a third of the link, and never starve.
  *
  * Source: docs/cluster-links.md, "Sharing a link".
  */

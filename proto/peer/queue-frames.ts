@@ -13,7 +13,7 @@
  *
  * Requests and answers are two kinds of frames, because on one link a node has clients for some queues and
  * leads others. All state belongs to one link. On the next link, sequence numbers, holders and lists of held
- * messages tell the other node what it may not know. The lane for large messages has two more kinds with the same
+ * messages bring the other node up to date. The lane for large messages has two more kinds with the same
  * formats. Each kind has its own reader, so frames of other kinds may come between the parts of a body.
  *
  * Pure. A malformed frame throws a RangeError.

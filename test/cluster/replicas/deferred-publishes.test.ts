@@ -85,7 +85,7 @@ class OneCopy {
     return message;
   }
 
-  /** Delivers what is ready, and settles these positions. */
+  /** Delivers the ready messages, and settles these positions. */
   settle(positions: readonly number[], outcome: SettleOutcome = SettleOutcome.accept): void {
     this.turn();
     for (const position of positions) this.bench.queue.settle(this.holder, 1, position, outcome);

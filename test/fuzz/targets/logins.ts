@@ -1,4 +1,4 @@
-/** The parsers that decide who is let in: the header Authorization, session cookies, OAuth 2 claims, WebSocket requests. */
+/** Fuzzes the parsers of logins: the header Authorization, session cookies, OAuth 2 claims, WebSocket requests. */
 import assert from 'node:assert/strict';
 import { parseAuthorization } from '../../../node/access/authorization.ts';
 import { isObject, scopesOf } from '../../../node/access/backends/oauth2/claims.ts';

@@ -1,5 +1,5 @@
 /**
- * Records what the clients of a simulated cluster have published, what was confirmed, and what was delivered. There is
+ * Records the publishes, confirms and deliveries of the clients of a simulated cluster. There is
  * one entry (`Copy`) for each publish, including retries, because a retry is a new message for the cluster.
  *
  * Checks at each delivery:

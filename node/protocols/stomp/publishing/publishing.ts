@@ -43,7 +43,7 @@ export class Publishing implements PublisherSink, AlarmListener {
   private readonly client: StompClient;
   private readonly validator: MessageValidator;
   private readonly targets = new LazyMap<string, Target>();
-  /** The head of the previous SEND, and what was derived from it. */
+  /** The head of the previous SEND, with its destination and its encoded properties. */
   private last: { readonly head: FrameHead; readonly target: Target; readonly properties: Buffer } | null = null;
   private isFlowOpen = true;
   private onWake: (() => void) | null = null;
