@@ -79,7 +79,8 @@ test('the STOMP example of the documentation receives its own message', async ()
   const example = /```js\n(.*?)```/s.exec(read('docs/websocket.md'))![1]!;
   const { page } = await openExamples(node.ports.webStomp);
   await page.evaluate(read('node_modules/@stomp/stompjs/bundles/stomp.umd.js'));
-  const printed = page.waitForEvent('console');
+  // Chromium writes hints of its own to the console, with other types.
+  const printed = page.waitForEvent('console', (message) => message.type() === 'log' && message.args().length > 0);
   await page.evaluate(example.replace('localhost:15674', `127.0.0.1:${node.ports.webStomp}`));
   assert.equal((await printed).text(), 'Hello World!');
   await page.close();
