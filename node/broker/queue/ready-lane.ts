@@ -64,6 +64,8 @@ export class ReadyLane {
   private tailBytes = 0;
 
   private readonly gap = new Gap();
+  /** The message after the head is too large to be read ahead: it would be paged out again at once. */
+  private isNextLarge = false;
 
   /** Messages at the front of the tail that leave memory when the log has stored them. */
   private leavingCount = 0;
@@ -211,6 +213,8 @@ export class ReadyLane {
       return;
     }
     if (this.gap.count === 0 || this.headBytes * 2 > headBytesMax || this.head.length * 2 > countMax) return;
+    if (this.isNextLarge && this.head.length > 0) return;
+    this.isNextLarge = false;
     const bytes = Math.max(1, headBytesMax - this.headBytes);
     this.read(log, 'gap', this.gap.first, this.gap.last + 1, countMax, bytes);
   }
@@ -334,6 +338,7 @@ export class ReadyLane {
       this.headBytes -= memoryBytes;
       this.tailBytes += memoryBytes;
       this.tail.unshift(last);
+      this.isNextLarge = this.headBytes * 2 <= headBytesMax;
     }
     return true;
   }

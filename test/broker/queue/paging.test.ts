@@ -45,6 +45,16 @@ for (const isPersistent of [true, false]) {
     assert.deepEqual(numbersOf(bench.drain()), upTo(500));
   });
 
+  test(`a ${kind} message that exceeds the window stays on disk until the messages before it are taken`, () => {
+    const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
+    const bodies = ['first', 'x'.repeat(2 * WINDOW), 'last'];
+    for (const body of bodies) bench.publish(body, { isPersistent });
+    bench.settle();
+    assert.ok(bench.queue.status().memoryBytes < WINDOW);
+    assert.equal(bench.queue.counters.diskReads, 0);
+    assert.deepEqual(bench.drain(), bodies);
+  });
+
   test(`purging a ${kind} backlog removes and counts the messages on disk`, () => {
     const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
     fill(bench, 300, isPersistent);
