@@ -23,6 +23,27 @@ part() {
   failed=$((failed + part_failed))
 }
 
+# side_by_side FUNCTION...: runs the functions, which consist of parts, at the same time. Each line of output begins with
+# the name of its function.
+side_by_side() {
+  local folder name own_passed own_failed
+  folder=$(mktemp -d)
+  for name in "$@"; do
+    (
+      passed=0 failed=0
+      "$name"
+      echo "$passed $failed" >"$folder/$name"
+    ) 2>&1 | sed -u "s/^/$name: /" &
+  done
+  wait
+  for name in "$@"; do
+    read -r own_passed own_failed <"$folder/$name" || { own_passed=0 own_failed=1; }
+    passed=$((passed + own_passed))
+    failed=$((failed + own_failed))
+  done
+  rm -rf "$folder"
+}
+
 # Installs nftables. Without it, `npm run chaos` skips the faults that drop only some packets of a link.
 install_nftables() {
   if command -v nft >/dev/null || [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then return; fi

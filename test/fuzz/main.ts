@@ -1,11 +1,12 @@
 /**
  * Runs fuzz targets from the command line:
  *
- *   node dist/test/fuzz/main.js [--target NAME] [--cases N | --times N] [--seed S] [--first N] [--hex HEX]
+ *   node dist/test/fuzz/main.js [--target NAME] [--cases N | --times N] [--seconds S] [--seed S] [--first N] [--hex HEX]
  *
  * Without `--target`, it runs all parsers. The targets whose names end in `sessions` start a node. `--times`
- * multiplies the number of cases that each target has in `npm test`. `--hex` replays one input. With `node --expose-gc`,
- * it prints the memory in use after each target.
+ * multiplies the number of cases that each target has in `npm test`. `--seconds` limits the whole run: each target gets
+ * an equal share of the remaining time. `--hex` replays one input. With `node --expose-gc`, it prints the memory in use
+ * after each target. The last line has the totals.
  */
 import { parseArgs } from 'node:util';
 import { FuzzFailure, playInput, runTarget } from './core/run.ts';
@@ -16,7 +17,6 @@ import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
 import { sessionsOf } from './targets/sessions.ts';
 import { stompSessionsOf } from './targets/stomp-sessions.ts';
 
-const SLICE_CASES = 100_000;
 const SLOW_MS = 50;
 const SESSION_TARGETS = ['sessions', 'mqtt-sessions', 'stomp-sessions'];
 
@@ -25,6 +25,7 @@ const { values } = parseArgs({
     target: { type: 'string' },
     cases: { type: 'string', default: '100000' },
     times: { type: 'string' },
+    seconds: { type: 'string', default: 'Infinity' },
     seed: { type: 'string', default: '1' },
     first: { type: 'string', default: '0' },
     hex: { type: 'string' },
@@ -38,16 +39,20 @@ if (chosen.length === 0) {
   console.error(`no target ${values.target}, expected one of ${names}`);
   process.exit(2);
 }
-for (const target of chosen) {
+const endsAt = performance.now() + Number(values.seconds) * 1000;
+let failed = 0;
+for (const [index, target] of chosen.entries()) {
   if (values.hex !== undefined) console.log(target.name, await playInput(target, Buffer.from(values.hex, 'hex')));
-  else await fuzz(target);
+  else await fuzz(target, (endsAt - performance.now()) / 1000 / (chosen.length - index));
 }
 if (node !== null) {
   console.log(`bytes in use after each vhost: ${node.usedBytes.join(' ')}`);
   await node.stop();
 }
+console.log(`${chosen.length - failed} passed, ${failed} failed`);
+process.exitCode = failed === 0 ? 0 : 1;
 
-async function fuzz(target: Target): Promise<void> {
+async function fuzz(target: Target, secondsMax: number): Promise<void> {
   const { name } = target;
   const [seed, first] = [Number(values.seed), Number(values.first)];
   const cases =
@@ -56,8 +61,8 @@ async function fuzz(target: Target): Promise<void> {
   let accepted = 0;
   let seconds = 0;
   try {
-    while (done < cases) {
-      const outcome = await runTarget(target, seed, Math.min(SLICE_CASES, cases - done), first + done);
+    while (done < cases && (done === 0 || seconds < secondsMax)) {
+      const outcome = await runTarget(target, seed, Math.min(target.casesInTests, cases - done), first + done);
       done += outcome.cases;
       accepted += outcome.accepted;
       seconds += outcome.seconds;
@@ -71,7 +76,7 @@ async function fuzz(target: Target): Promise<void> {
   } catch (error) {
     if (!(error instanceof FuzzFailure)) throw error;
     console.error(error.message);
-    process.exitCode = 1;
+    failed++;
   }
 }
 
