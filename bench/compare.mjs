@@ -10,40 +10,35 @@ import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
 import { Workshop } from './support/workshop.mjs';
+import { steadyScenarios } from './table/scenarios.mjs';
 
 const usage = `node bench/compare.mjs --against CHECKOUT [options]
 node bench/compare.mjs --against-node EXECUTABLE [options]
-  --only A,C    these scenarios (A,C,P,K,M; with --against-node A,C,P,J10k)
+  --only A,C    scenarios of table.mjs, except H, I, L, N3 and N4; M is C with three replicas
+                (A,C,P,K,M; with --against-node A,C,P,J10k)
   --starts N    of both brokers per scenario (3)
   --warmup S    seconds of load after a start (3)
   --rounds N    runs of each broker per start (6)
-  --seconds S   measured seconds per run (1)`;
+  --seconds S   measured seconds per run (1)
+  --together    loads both brokers at the same time, for a machine whose speed varies; reports only processor time`;
 
-const durable = '--size 1024 --durable --persistent --confirm 200 --ack-every 50 --prefetch 500';
 const perMessage = {
   'messages/s': (figures) => figures.consumed_per_s,
   'CPU us per message': (figures) => figures.broker_cpu_us_per_msg,
 };
-const scenarios = {
-  A: { start: startNode, load: '--size 16', figures: perMessage },
-  C: { start: startNode, load: durable, figures: perMessage },
-  P: { start: startNode, load: '--ping --size 64', figures: { 'p50 us': (figures) => figures.latency_p50_us } },
-  J10k: {
-    start: startNode,
-    load: `${durable} --rate 10000`,
-    figures: {
-      'p50 us': (figures) => figures.latency_p50_us,
-      'p99 us': (figures) => figures.latency_p99_us,
-      'CPU us per message': perMessage['CPU us per message'],
-    },
-  },
-  K: {
-    start: startNode,
-    load: '--churn 8',
-    figures: { 'CPU us per connection': (figures) => (figures.broker_cpu_s * 1e6) / figures.cycles },
-  },
-  M: { start: startCluster, load: `${durable} --queue-prefix mirrored`, figures: perMessage },
+const latency = {
+  'p50 us': (figures) => figures.latency_p50_us,
+  'p99 us': (figures) => figures.latency_p99_us,
+  'CPU us per message': perMessage['CPU us per message'],
 };
+const perConnection = { 'CPU us per connection': (figures) => (figures.broker_cpu_s * 1e6) / figures.cycles };
+const otherFigures = { P: latency, Pd: latency, J1k: latency, J10k: latency, N2: latency, K: perConnection };
+const scenarios = {};
+for (const { key, options } of steadyScenarios) {
+  if (options !== undefined)
+    scenarios[key] = { start: startNode, load: options, figures: otherFigures[key] ?? perMessage };
+}
+scenarios.M = { start: startCluster, load: `${scenarios.C.load} --queue-prefix mirrored`, figures: perMessage };
 
 const { values } = parseArgs({
   options: {
@@ -54,6 +49,7 @@ const { values } = parseArgs({
     warmup: { type: 'string', default: '3' },
     rounds: { type: 'string', default: '6' },
     seconds: { type: 'string', default: '1' },
+    together: { type: 'boolean', default: false },
   },
 });
 const otherNode = values['against-node'];
@@ -97,7 +93,9 @@ async function startCluster() {
 async function compare(key, { start, load, figures }) {
   const results = [[], []];
   for (let i = 0; i < Number(values.starts); i++) await measureRounds(start, load, results);
-  return Object.entries(figures).map(([name, read]) => [key, name, ...summary(results.map((own) => own.map(read)))]);
+  return Object.entries(figures)
+    .filter(([name]) => !values.together || name.startsWith('CPU'))
+    .map(([name, read]) => [key, name, ...summary(results.map((own) => own.map(read)))]);
 }
 
 /** Starts both brokers, and appends the figures of each round to their lists in `results`. */
@@ -114,9 +112,10 @@ async function measureRounds(start, load, results) {
   }
   await Promise.all(brokers.map((broker) => measure(broker, Number(values.warmup))));
   for (let round = 0; round < Number(values.rounds); round++) {
-    for (const index of round % 2 === 0 ? [0, 1] : [1, 0]) {
-      results[index].push(await measure(brokers[index], Number(values.seconds)));
-    }
+    const order = round % 2 === 0 ? [0, 1] : [1, 0];
+    const run = async (index) => results[index].push(await measure(brokers[index], Number(values.seconds)));
+    if (values.together) await Promise.all(order.map(run));
+    else for (const index of order) await run(index);
   }
   for (const broker of brokers) await broker.discard();
 }

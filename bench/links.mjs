@@ -53,6 +53,8 @@ async function main() {
   try {
     const channels = await Promise.all(cluster.ports.map(openChannel));
     await declareQueues(channels);
+    // Without a warm-up, the direction that is measured first is slower.
+    for (const node of [dialer, listener]) await stream(channels[node], `small.${1 - node}`);
     for (const roundTripMs of times) {
       relay.roundTripMs = roundTripMs;
       for await (const [name, value] of measure(channels, large, roundTripMs)) {

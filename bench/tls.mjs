@@ -1,9 +1,8 @@
 // Measures Warren and, if installed, RabbitMQ over TLS: the memory of an idle connection, then scenarios A and B in
 // alternating rounds. `node bench/tls.mjs`, after `npm run build`. Needs the program openssl.
-import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { brokerKinds } from './support/broker-node.mjs';
+import { makeCertificate } from './support/certificate.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
@@ -44,7 +43,7 @@ const load = new LoadGenerator(workshop, options.load ?? null);
 const patientLoad = { run: (node, words) => load.run(node, words, { withinMs: 600_000 }) };
 const seconds = Number(options.seconds);
 try {
-  const certificate = makeCertificate();
+  const certificate = makeCertificate(workshop);
   const nodes = [];
   for (const name of brokers) nodes.push(await start(name, certificate));
   const rows = wanted.includes('idle') ? [await measureIdle(nodes)] : [];
@@ -55,14 +54,6 @@ try {
   console.log(markdownTable(['', ...nodes.map(({ name, version }) => `${name} ${version}`), 'ratio'], rows));
 } finally {
   workshop.close();
-}
-
-function makeCertificate() {
-  const folder = workshop.makeFolder('tls');
-  const [certFile, keyFile] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
-  const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost'.split(' ');
-  execFileSync('openssl', [...request, '-out', certFile, '-keyout', keyFile], { stdio: 'pipe' });
-  return { certFile, keyFile };
 }
 
 async function start(name, { certFile, keyFile }) {

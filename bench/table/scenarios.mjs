@@ -1,6 +1,6 @@
 // Scenarios that consist of one run of the load generator. A scenario has `key`, `title`, and
 // `run({ node, load, seconds })`, which returns figures by name. Its broker is already running and is used
-// for all rounds. Scenarios that start, kill and restart brokers are in lifecycles.mjs.
+// for all rounds. `options` are those of the load generator. Scenarios that start, kill and restart brokers are in lifecycles.mjs.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withPeakMemory } from '../support/memory.mjs';
 
@@ -13,6 +13,7 @@ const safe = `--size 1024 --durable --persistent --confirm 200 ${acked}`;
 const steady = (key, title, options, more = {}) => ({
   key,
   title,
+  options,
   async run({ node, load, seconds }) {
     const times = ['--duration', seconds + (more.extraSeconds ?? 0), '--warmup', Math.min(warmupSeconds, seconds)];
     // A pause of the broker must not count as a loss, so wait longer.
