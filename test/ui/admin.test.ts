@@ -4,6 +4,7 @@ import { json } from 'node:stream/consumers';
 import { after, before, type TestContext, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { bodies, clientOf, publish } from '../clustered/support/local-cluster.ts';
+import { ApiClient } from '../management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi, type Ui } from './support/ui.ts';
 
@@ -38,7 +39,9 @@ async function submit(button: string): Promise<void> {
 }
 
 /** Creates a queue with ten messages on another node than the one that serves the UI. */
-async function filledQueue(t: TestContext, name: string, vhost = '') {
+async function filledQueue(t: TestContext, name: string, vhost = '%2F') {
+  // That node may learn of a new virtual host a moment later.
+  await eventually(200, () => statusOf(`vhosts/${vhost}`, new ApiClient(nodes[1].ports.management)));
   const { channel } = await clientOf(t, nodes[1], vhost);
   await channel.assertQueue(name);
   await publish(channel, name, bodies(10));

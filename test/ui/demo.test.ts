@@ -72,7 +72,7 @@ for (const { what, symptom, fix, consequence, isFixed } of problems) {
     await dialog.getByText(consequence).waitFor();
     await dialog.getByRole('button', { name: fix }).click();
     await eventually(true, isFixed);
-    await page.getByText(symptom).waitFor({ state: 'detached' });
+    await page.getByText(symptom).first().waitFor({ state: 'detached' });
   });
 }
 

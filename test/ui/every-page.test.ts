@@ -10,7 +10,7 @@ import axe from 'axe-core';
 import type { Page } from 'playwright-core';
 import { addSample } from './support/sample.ts';
 import { resize } from './support/screenshots.ts';
-import { loaded, startUi } from './support/ui.ts';
+import { idle, startUi } from './support/ui.ts';
 
 const NAME = `"><i id=markup>a/b?c#d%20&amp;</i>주문처리طلبات${'W'.repeat(150)}`;
 
@@ -27,7 +27,7 @@ for (const [pattern, address] of addresses) {
     await page.getByRole('heading', { name: 'Page not found' }).waitFor();
     await page.goto(ui.url + address);
     await page.getByRole('contentinfo').getByRole('link', { name: '/api/' }).waitFor();
-    await loaded(page);
+    await idle(page);
     await page.emulateMedia({ colorScheme: 'light' });
     await resize(page, 1280);
     assert.deepEqual(await page.getByRole('alert').allTextContents(), []);
@@ -82,7 +82,7 @@ async function dialogProblems(page: Page): Promise<string[]> {
   for (const text of new Set(await buttons.allTextContents())) {
     await buttons.filter({ hasText: text }).first().press('Enter');
     await page.locator('dialog').waitFor();
-    await loaded(page);
+    await idle(page);
     const found = await problemsOf(page, 'dialog');
     if (await page.locator('dialog .danger:focus').isVisible()) found.push('a destructive button has the focus');
     await page.keyboard.press('Escape');

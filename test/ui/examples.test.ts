@@ -7,6 +7,7 @@ import type { Locator, Page } from 'playwright-core';
 import { amqpClient } from '../management/objects/support.ts';
 import { startStompNode } from '../stomp/support/node.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { eventually } from '../support/wait-for.ts';
 import { startBrowser } from './support/ui.ts';
 
 const { node, api } = await startStompNode({ after }, { mqtt: true, config: { 'web_mqtt.ws_path': '/mqtt' } });
@@ -87,6 +88,8 @@ test('the STOMP example of the documentation receives its own message', async ()
 });
 
 test('the web UI shows a STOMP connection with its session and its consumer', async () => {
+  // The clients of the previous tests must be gone, because this test follows the first row.
+  await eventually(false, async () => /Web STOMP/.test((await api.request('GET', '/api/connections')).text));
   const { page: examples, stomp } = await openExamples(node.ports.webStomp);
   await connect(stomp);
   const { page, open } = browser;

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bodies, clientOf, publish } from '../clustered/support/local-cluster.ts';
+import { ApiClient } from '../management/support/api.ts';
+import { eventually } from '../support/wait-for.ts';
 import { startUi } from './support/ui.ts';
 
 const RESPONSE_BYTES_MAX = 200_000;
@@ -21,6 +23,9 @@ test('one of 10,000 queues can be found and opened', async (context) => {
       routing_key: `key${i}`,
     })),
   });
+  // The other node would drop messages for queues that it does not know yet.
+  const other = new ApiClient(nodes[1].ports.management);
+  await eventually(200, async () => (await other.request('GET', '/api/queues/%2F/q9999')).status);
   const { channel } = await clientOf(context, nodes[1]);
   await publish(channel, 'q7777', bodies(30));
   await publish(channel, 'q9876', bodies(12));
@@ -30,7 +35,7 @@ test('one of 10,000 queues can be found and opened', async (context) => {
   const [response] = await Promise.all([page.waitForResponse(/api\/queues\?.*sort=/), open('#/queues')]);
   assert.ok((await response.body()).length < RESPONSE_BYTES_MAX);
   await page.getByText('10,000 queues').waitFor();
-  assert.deepEqual((await names.allTextContents()).slice(0, 3), ['q7777', 'q9876', 'q0']);
+  await eventually(['q7777', 'q9876', 'q0'], async () => (await names.allTextContents()).slice(0, 3));
 
   await page.getByRole('button', { name: 'Name', exact: true }).click();
   await names.getByText('q7777').waitFor({ state: 'detached' });

@@ -64,7 +64,8 @@ test('the login page', async (t) => {
     await click('Continue with portal', 'Open the broker');
     await shown('Log out');
     assert.equal(await whoami(), 'anna');
-    await click('Log out');
+    // The page reloads itself. A refused request can show the login form before that.
+    await Promise.all([page.waitForEvent('load'), click('Log out')]);
     await shown('Username');
   });
 

@@ -13,7 +13,7 @@ test('nodes', async (context) => {
 });
 
 async function logPage(context: TestContext, { page, open, nodes: [, b] }: Ui): Promise<void> {
-  const line = (text: string) => page.getByRole('table', { name: 'Log' }).getByText(text);
+  const line = (text: string) => page.getByRole('table', { name: 'Log' }).getByText(text).first();
   const causeWarning = async (reason: string): Promise<void> => {
     await amqpClient(b.ports.amqp, '/');
     await new ApiClient(b.ports.management).request('DELETE', '/api/connections/username/guest', undefined, {
@@ -164,7 +164,9 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
   });
 
   await context.test('the restarted node has its previous HTTP port', async () => {
-    assert.equal((await new ApiClient(b.ports.management).ok('GET', '/api/overview')).node, b.nodeName);
+    // A node answers other members before it opens its listeners.
+    const overview = () => new ApiClient(b.ports.management).ok('GET', '/api/overview');
+    await eventually(b.nodeName, () => overview().then(({ node }) => node, String));
   });
 
   await context.test(

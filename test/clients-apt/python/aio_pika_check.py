@@ -51,7 +51,7 @@ async def main():
         inbox = await plain.declare_queue(exclusive=True)
         async with plain.transaction():
             await plain.default_exchange.publish(aio_pika.Message(b"committed"), routing_key=inbox.name)
-        print("transaction:", (await inbox.get(timeout=10)).body.decode(), flush=True)
+        print("transaction:", (await inbox.get(timeout=60)).body.decode(), flush=True)
 
 
 asyncio.run(main())

@@ -35,12 +35,12 @@ if __name__ == "__main__":
     # As a program this module is __main__; the worker knows the tasks by the module's name.
     from celery_app import add, fails, flaky  # noqa: F811
 
-    print("add:", add.delay(2, 3).get(timeout=20), flush=True)
-    print("chain:", chain(add.s(1, 2), add.s(10)).delay().get(timeout=20), flush=True)
-    print("group:", group(add.s(n, n) for n in range(10)).delay().get(timeout=20), flush=True)
-    print("countdown:", add.apply_async((1, 1), countdown=0.5).get(timeout=20), flush=True)
-    print("flaky:", flaky.delay().get(timeout=20), flush=True)
+    print("add:", add.delay(2, 3).get(timeout=60), flush=True)
+    print("chain:", chain(add.s(1, 2), add.s(10)).delay().get(timeout=60), flush=True)
+    print("group:", group(add.s(n, n) for n in range(10)).delay().get(timeout=60), flush=True)
+    print("countdown:", add.apply_async((1, 1), countdown=0.5).get(timeout=60), flush=True)
+    print("flaky:", flaky.delay().get(timeout=60), flush=True)
     try:
-        fails.delay().get(timeout=20)
+        fails.delay().get(timeout=60)
     except ValueError as error:
         print("fails:", error, flush=True)

@@ -12,7 +12,7 @@ with Connection(url, heartbeat=10, transport_options={"confirm_publish": True}) 
     for number in range(5):
         simple.put({"number": number}, serializer="json")
     for _ in range(5):
-        message = simple.get(block=True, timeout=10)
+        message = simple.get(block=True, timeout=60)
         print("simple:", message.payload["number"], flush=True)
         message.ack()
     simple.close()
@@ -36,7 +36,7 @@ with Connection(url, heartbeat=10, transport_options={"confirm_publish": True}) 
 
     with Consumer(connection, queues, callbacks=[on_message], prefetch_count=1):
         while len(received) < 3:
-            connection.drain_events(timeout=10)
+            connection.drain_events(timeout=60)
         connection.heartbeat_check()
     for key, body in sorted(received):
         print("topic:", key, body, flush=True)

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker } from '../../support/broker/broker.ts';
 import { CAPABILITIES } from '../../support/raw-client/connect.ts';
+import { eventually } from '../../support/wait-for.ts';
 
 const broker = await startBroker({ isOwn: true });
 after(() => broker.stop());
@@ -18,7 +19,7 @@ describe('alarms', () => {
     const deaf = await broker.channel(t, { capabilities: { ...CAPABILITIES, 'connection.blocked': false } });
     const queue = await consumer.declareQueue();
     formerPublisher.publishTo(queue, 'before');
-    assert.deepEqual((await untilMessages(consumer, queue, 1)).messages, 1);
+    await eventually({ messages: 1, consumers: 0 }, () => consumer.inspect(queue));
 
     await broker.admin.setMemoryAlarm(true);
     publisher.publishTo(queue, 'held');
@@ -53,15 +54,3 @@ describe('alarms', () => {
     await publisher.connection.close();
   });
 });
-
-async function untilMessages(
-  channel: Awaited<ReturnType<typeof broker.channel>>,
-  queue: string,
-  messages: number,
-): Promise<{ messages: number; consumers: number }> {
-  const giveUpAt = performance.now() + 10_000;
-  for (;;) {
-    const counts = await channel.inspect(queue);
-    if (counts.messages >= messages || performance.now() > giveUpAt) return counts;
-  }
-}

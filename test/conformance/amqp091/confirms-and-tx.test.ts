@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker } from '../../support/broker/broker.ts';
 import { type RawChannel, uniqueName } from '../../support/raw-client/channel.ts';
+import { FrameType, frame } from '../../support/raw-client/connection.ts';
+import { encodeContentHeader, encodeMethod } from '../../support/raw-client/method-codec.ts';
 
 const broker = await startBroker();
 after(() => broker.stop());
@@ -69,9 +71,13 @@ describe('confirms', { concurrency: true }, () => {
       const channel = await broker.channel(t);
       const queue = await channel.declareQueue({ durable });
       await channel.call('confirm.select');
-      for (let count = 0; count < 50; count += 1) {
-        channel.publish({ routingKey: queue, properties: { deliveryMode }, body: String(count) });
-      }
+      const message = Buffer.concat([
+        frame(FrameType.method, channel.number, encodeMethod('basic.publish', { routingKey: queue })),
+        frame(FrameType.header, channel.number, encodeContentHeader(60, 1, { deliveryMode })),
+        frame(FrameType.body, channel.number, Buffer.from('a')),
+      ]);
+      // A single write, so that a broker in another process cannot answer each message before the next one arrives.
+      channel.connection.send(Buffer.concat(Array.from({ length: 50 }, () => message)));
       const acks = await readAcks(channel, 50);
       // RabbitMQ combines acks by timers. On a busy machine, it sometimes sends each ack separately.
       assert.ok(acks < 50 || broker.kind === 'rabbit', `50 messages published at once took ${acks} acks`);

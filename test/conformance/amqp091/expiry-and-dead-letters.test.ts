@@ -6,8 +6,10 @@ import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker } from '../../support/broker/broker.ts';
 import { type RawChannel, uniqueName } from '../../support/raw-client/channel.ts';
+import { DEFAULT_WAIT_MS } from '../../support/raw-client/connection.ts';
 import type { Method } from '../../support/raw-client/method-codec.ts';
 import type { TableObject } from '../../support/raw-client/table.ts';
+import { eventually } from '../../support/wait-for.ts';
 
 const broker = await startBroker();
 after(() => broker.stop());
@@ -73,6 +75,8 @@ describe('expiry', { concurrency: true }, () => {
     const queue = await channel.declareQueue();
     channel.publish({ routingKey: queue, properties: { expiration: '60000' }, body: 'long' });
     channel.publish({ routingKey: queue, properties: { expiration: '20' }, body: 'short' });
+    // The time to live begins when the queue takes the message.
+    await eventually({ messages: 2, consumers: 0 }, () => channel.inspect(queue));
     channel.publishTo(watch, 'later than short');
     await nextFrom(channel, letters);
     assert.deepEqual(await channel.inspect(queue), { messages: 2, consumers: 0 });
@@ -83,8 +87,11 @@ describe('expiry', { concurrency: true }, () => {
     const channel = await broker.channel(t);
     const letters = await channel.declareQueue();
     const queue = await channel.declareQueue({ arguments: { ...deadLetterTo(letters), 'x-message-ttl': 100 } });
+    // A waiting consumer gets the message before it can expire, however slow the machine is.
+    const consumerTag = await channel.consume(queue);
     channel.publishTo(queue, 'held');
-    const held = await channel.mustGet(queue);
+    const held = await channel.nextDelivery();
+    await channel.cancel(consumerTag);
     channel.publishTo(queue, 'later');
     assert.equal((await nextFrom(channel, letters)).body, 'later');
     channel.nack(held.deliveryTag, { requeue: true });
@@ -101,7 +108,7 @@ describe('expiry', { concurrency: true }, () => {
       const letters = await channel.declareQueue();
       const queue = await channel.declareQueue({ arguments: { ...deadLetterTo(letters), ...args } });
       channel.publish({ routingKey: queue, properties: { expiration }, body: 'a' });
-      assert.equal((await nextFrom(channel, letters, 5000)).body, 'a');
+      assert.equal((await nextFrom(channel, letters)).body, 'a');
     });
   }
 });
@@ -286,13 +293,23 @@ describe('dead letters', { concurrency: true }, () => {
   test('[135] a message in a cycle without rejections is dropped', async (t) => {
     const channel = await broker.channel(t);
     const letters = await channel.declareQueue();
+    const exchange = await channel.declareExchange('direct');
     const [one, two] = [uniqueName('one'), uniqueName('two')];
-    await channel.declareQueue({ queue: one, arguments: { ...deadLetterTo(two), 'x-message-ttl': 10 } });
-    await channel.declareQueue({ queue: two, arguments: { ...deadLetterTo(one), 'x-message-ttl': 10 } });
+    // Each of the two queues sends its dead letters to the other one, and `letters` gets a copy.
+    for (const [queue, other] of [
+      [one, two],
+      [two, one],
+    ] as const) {
+      const route = { 'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': other };
+      await channel.declareQueue({ queue, arguments: { ...route, 'x-message-ttl': 10 } });
+      for (const target of [queue, letters]) await channel.bind(target, exchange, queue);
+    }
     const watch = await channel.declareQueue({ arguments: { ...deadLetterTo(letters), 'x-message-ttl': 300 } });
     channel.publishTo(one, 'around');
+    const copies = [await nextFrom(channel, letters), await nextFrom(channel, letters)];
+    assert.deepEqual(copies.map((copy) => deathsOf(copy).length).sort(), [1, 2]);
     channel.publishTo(watch, 'time is up');
-    await nextFrom(channel, letters);
+    assert.equal((await nextFrom(channel, letters)).body, 'time is up');
     assert.deepEqual(await channel.inspect(one), { messages: 0, consumers: 0 });
     assert.deepEqual(await channel.inspect(two), { messages: 0, consumers: 0 });
   });
@@ -340,12 +357,12 @@ function deadLetterTo(queue: string): TableObject {
 }
 
 /** Polls a queue with basic.get until it returns a message. */
-async function nextFrom(channel: RawChannel, queue: string, withinMs = 10_000): Promise<Method> {
-  const giveUpAt = performance.now() + withinMs;
+async function nextFrom(channel: RawChannel, queue: string): Promise<Method> {
+  const giveUpAt = performance.now() + DEFAULT_WAIT_MS;
   for (;;) {
     const message = await channel.get(queue);
     if (message !== null) return message;
-    assert.ok(performance.now() < giveUpAt, `nothing came to queue ${queue} within ${withinMs} ms`);
+    assert.ok(performance.now() < giveUpAt, `nothing came to queue ${queue} within ${DEFAULT_WAIT_MS} ms`);
   }
 }
 

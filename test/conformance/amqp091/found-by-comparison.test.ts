@@ -8,6 +8,7 @@ import { startBroker } from '../../support/broker/broker.ts';
 import { uniqueName } from '../../support/raw-client/channel.ts';
 import { FrameType } from '../../support/raw-client/connection.ts';
 import { type TableInput, typed } from '../../support/raw-client/table.ts';
+import { eventually } from '../../support/wait-for.ts';
 
 const broker = await startBroker();
 after(() => broker.stop());
@@ -167,12 +168,14 @@ describe('expiry and limits', { concurrency: true }, () => {
     channel.publish({ routingKey: queue, body: 'first' });
     channel.publish({ routingKey: queue, body: 'second', properties: { expiration: '1' } });
     channel.publish({ routingKey: queue, body: 'third' });
+    // The time to live begins when the queue takes the message.
+    await eventually({ messages: 3, consumers: 0 }, () => channel.inspect(queue));
     const later = await channel.declareQueue();
     const waiting = await channel.declareQueue({
       arguments: { 'x-message-ttl': 50, 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': later },
     });
-    channel.publishTo(waiting, 'time is up');
     await channel.consume(later);
+    channel.publishTo(waiting, 'time is up');
     await channel.nextDelivery(); // 50 ms have passed
     const got = await channel.mustGet(queue);
     assert.deepEqual([got.body, got.number('messageCount')], ['first', 1]);
@@ -205,6 +208,8 @@ describe('expiry and limits', { concurrency: true }, () => {
     await channel.call('confirm.select');
     channel.publishTo(queue, 'a', 'b', 'c');
     await channel.expectAcks(3);
+    // RabbitMQ confirms a message before it sends the dead letter.
+    await eventually({ messages: 3, consumers: 0 }, () => channel.inspect(dead));
     assert.deepEqual(await channel.drain(dead), ['a', 'b', 'c']);
   });
 });

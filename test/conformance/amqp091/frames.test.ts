@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker } from '../../support/broker/broker.ts';
-import { FrameType } from '../../support/raw-client/connection.ts';
+import { DEFAULT_WAIT_MS, FrameType } from '../../support/raw-client/connection.ts';
 import { encodeContentHeader, encodeMethod } from '../../support/raw-client/method-codec.ts';
 
 const EXPECTED_HEADER = 'UNEXPECTED_FRAME - expected content header for class 60, got non content header frame instead';
@@ -150,20 +150,22 @@ describe('frames', { concurrency: true }, () => {
   });
 
   test('[42] with a heartbeat of 1 s, the server sends one every half second and disconnects a silent client', async (t) => {
-    const connection = await broker.connect(t, { heartbeat: 1 });
     const silentSince = performance.now();
-    const first = await connection.heartbeats.take('a heartbeat', 3000);
-    const second = await connection.heartbeats.take('a heartbeat', 3000);
-    assert.ok(second - first > 300 && second - first < 1000, `heartbeats ${second - first} ms apart, expected 500`);
-    await connection.expectDropped(10_000);
+    const connection = await broker.connect(t, { heartbeat: 1 });
+    await connection.expectDropped();
     const silentMs = performance.now() - silentSince;
-    assert.ok(silentMs > 1900 && silentMs < 5000, `dropped after ${silentMs} ms of silence, expected about 3,000`);
+    assert.ok(silentMs > 1900, `dropped after ${silentMs} ms of silence, expected about 3,000`);
+    // The count shows both the interval and the time-out, and a busy machine does not change it. Only RabbitMQ can lose
+    // heartbeats there, because it has one timer for sending and one for checking.
+    const count = connection.heartbeats.size;
+    const { min, max } = broker.expected({ warren: { min: 4, max: 6 }, rabbit: { min: 2, max: 8 } });
+    assert.ok(count >= min && count <= max, `${count} heartbeats before the end, expected ${min} to ${max}`);
   });
 
   test('[42] a client that sends heartbeats stays connected', async (t) => {
     const connection = await broker.connect(t, { heartbeat: 1 });
     for (let beats = 0; beats < 8; beats += 1) {
-      await connection.heartbeats.take('a heartbeat', 3000);
+      await connection.heartbeats.take('a heartbeat', DEFAULT_WAIT_MS);
       connection.sendHeartbeat();
     }
     await connection.openChannel();

@@ -14,7 +14,7 @@ import {
   start,
   tune,
 } from '../../support/raw-client/connect.ts';
-import type { RawConnection } from '../../support/raw-client/connection.ts';
+import { DEFAULT_WAIT_MS, type RawConnection } from '../../support/raw-client/connection.ts';
 import { plain } from '../../support/raw-client/table.ts';
 
 const LOGIN_REFUSED =
@@ -73,7 +73,7 @@ describe('handshake', { concurrency: true }, () => {
     test(`[5] header ${name} is answered with AMQP 0 0 9 1, and the socket is closed`, async (t) => {
       const connection = await broker.dial(t);
       connection.send(header);
-      assert.equal(await connection.protocolHeaders.take('a protocol header', 5000), PROTOCOL_HEADER);
+      assert.equal(await connection.protocolHeaders.take('a protocol header', DEFAULT_WAIT_MS), PROTOCOL_HEADER);
       await connection.expectDropped();
     });
   }
@@ -93,7 +93,7 @@ describe('handshake', { concurrency: true }, () => {
     test(`[7] header ${name} of AMQP 1.0 is answered with a header`, async (t) => {
       const connection = await broker.dial(t);
       connection.send(Buffer.from(header, 'latin1'));
-      const answer = await connection.protocolHeaders.take('a protocol header', 5000);
+      const answer = await connection.protocolHeaders.take('a protocol header', DEFAULT_WAIT_MS);
       // RabbitMQ 3.10 speaks AMQP 1.0 only with a plugin. Without it, RabbitMQ refuses the header as Warren
       // does.
       assert.equal(answer, PROTOCOL_HEADER);
@@ -104,7 +104,7 @@ describe('handshake', { concurrency: true }, () => {
   test('[8] a socket that sends no header is closed after 10 s', async (t) => {
     const openedAt = performance.now();
     const connection = await broker.dial(t);
-    await connection.expectDropped(20_000);
+    await connection.expectDropped(10_000 + DEFAULT_WAIT_MS);
     const waitedMs = performance.now() - openedAt;
     assert.ok(waitedMs > 9000, `closed after ${waitedMs} ms, expected about 10,000`);
   });
@@ -222,16 +222,18 @@ describe('handshake', { concurrency: true }, () => {
 
   test('[20] connection.close is answered with close-ok; then the client closes the socket, or Warren does after 5 s', async (t) => {
     const connection = await broker.connect(t);
+    const askedAt = performance.now();
     connection.sendMethod(0, 'connection.close', { replyCode: 200, replyText: 'bye' });
     await connection.expect(0, 'connection.close-ok');
-    await expectEndAfterClose(connection);
+    await expectEndAfterClose(connection, askedAt);
   });
 
   test('[21] if the client does not answer connection.close, the socket stays open for a while', async (t) => {
     const connection = await broker.connect(t);
+    const askedAt = performance.now();
     connection.sendMethod(0, 'connection.open', { virtualHost: '/' });
     await connection.expect(0, 'connection.close');
-    await expectEndAfterClose(connection);
+    await expectEndAfterClose(connection, askedAt);
   });
 
   test('[22] update-secret is accepted for password logins, too, and the connection continues', async (t) => {
@@ -244,19 +246,18 @@ describe('handshake', { concurrency: true }, () => {
 
 async function expectDroppedAfter3Seconds(connection: RawConnection): Promise<void> {
   const askedAt = performance.now();
-  await connection.expectDropped(10_000);
+  await connection.expectDropped();
   const waitedMs = performance.now() - askedAt;
   assert.ok(waitedMs > 2000, `the socket closed after ${waitedMs} ms, expected about 3,000`);
 }
 
 /** An intended difference: RabbitMQ leaves such a socket open, Warren closes it after 5 s. */
-async function expectEndAfterClose(connection: RawConnection): Promise<void> {
+async function expectEndAfterClose(connection: RawConnection, askedAt: number): Promise<void> {
   if (broker.kind === 'rabbit') {
     await assert.rejects(connection.expectSocketClosed(7000), /still open/);
     return;
   }
-  const askedAt = performance.now();
-  await connection.expectSocketClosed(10_000);
+  await connection.expectSocketClosed();
   const waitedMs = performance.now() - askedAt;
   assert.ok(waitedMs > 4000, `the socket closed after ${waitedMs} ms, expected about 5,000`);
 }

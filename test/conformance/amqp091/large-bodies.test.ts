@@ -113,6 +113,6 @@ describe('large bodies', () => {
     }
     await expectBodies(consumer, numbers);
     const expected = numbers.flatMap((number) => [0, 1, 2, 3, 4].map((step) => `small ${number} ${step * 700_000}`));
-    assert.deepEqual(await consumer.drain(small), expected);
+    assert.deepEqual(await beside.drain(small), expected);
   });
 });

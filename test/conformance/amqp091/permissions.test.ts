@@ -5,10 +5,12 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker, type TestScope } from '../../support/broker/broker.ts';
+import { RabbitControl } from '../../support/broker/rabbit.ts';
 import { type RawChannel, uniqueName } from '../../support/raw-client/channel.ts';
 import { sendPlain, start, tune } from '../../support/raw-client/connect.ts';
 import type { RawConnection } from '../../support/raw-client/connection.ts';
 import type { FieldInputs } from '../../support/raw-client/method-codec.ts';
+import { eventually } from '../../support/wait-for.ts';
 
 const PASSWORD = 'secret';
 
@@ -227,6 +229,7 @@ describe('limits', { concurrency: true }, () => {
     await broker.admin.setPermissions(limited, '/', { configure: '.*', write: '.*', read: '.*' });
     await broker.admin.setUserLimit(limited, 'max-connections', 1);
     const first = await broker.connect(t, { user: limited, password: PASSWORD });
+    await untilCounted('connection', limited);
     const second = await openWith(t, limited, PASSWORD, '/');
     const close = await second.expect(0, 'connection.close');
     assert.deepEqual(
@@ -235,6 +238,7 @@ describe('limits', { concurrency: true }, () => {
     );
     await broker.admin.setUserLimit(limited, 'max-channels', 1);
     await first.openChannel();
+    await untilCounted('channel', limited);
     first.sendMethod(2, 'channel.open');
     const channelClose = await first.expect(0, 'connection.close');
     assert.deepEqual(
@@ -273,6 +277,14 @@ describe('connections closed by an administrative change', { concurrency: true }
 
 function accessRefused(resource: string, name: string): string {
   return `ACCESS_REFUSED - access to ${resource} '${name}' in vhost '/' refused for user '${user}'`;
+}
+
+/** Waits until the first connection or channel of a user counts towards the limits. RabbitMQ counts in the background. */
+async function untilCounted(kind: 'connection' | 'channel', name: string): Promise<void> {
+  const { admin } = broker;
+  if (!(admin instanceof RabbitControl)) return;
+  const count = `rabbit_${kind}_tracking:count_tracked_items_in({user, <<"${name}">>}).`;
+  await eventually('1', async () => (await admin.call('eval', count)).trim());
 }
 
 async function guestAnd(scope: TestScope): Promise<{ guest: RawChannel; channel: RawChannel }> {

@@ -25,5 +25,10 @@ export async function screenshots(
 /** Changes the width of the window, and waits for the frame in which charts follow it. */
 export async function resize(page: Page, width: number): Promise<void> {
   await page.setViewportSize({ ...page.viewportSize()!, width });
+  await nextFrame(page);
+}
+
+/** Waits until the page has been drawn, and the effects of its components have run. */
+export async function nextFrame(page: Page): Promise<void> {
   await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
 }

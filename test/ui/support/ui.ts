@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { LocalCluster, type LocalNode } from '../../clustered/support/local-cluster.ts';
 import { ApiClient } from '../../management/support/api.ts';
+import { nextFrame } from './screenshots.ts';
 
 /** The context of a test, or `{ after }` of node:test. */
 export interface Lifetime {
@@ -37,10 +38,26 @@ export interface Ui extends UiBrowser {
 
 export const GUEST: Credentials = { user: 'guest', password: 'guest' };
 const TIMEOUT_MS = 30_000;
+/** With the default time-outs, a pause on a busy machine would look like a failed node, replica or disk. */
+const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_max'].map(
+  (key) => `--set=cluster.${key}=10000`,
+);
+/** A script for the browser that keeps the unanswered requests of a page in `window.unanswered`. */
+const TRACK_REQUESTS = `{
+  const original = fetch;
+  window.unanswered = new Set();
+  window.fetch = (...values) => {
+    const response = original(...values);
+    const end = () => unanswered.delete(response);
+    unanswered.add(response);
+    response.then(end, end);
+    return response;
+  };
+}`;
 
 export async function startUi(lifetime: Lifetime): Promise<Ui> {
   const cluster = new LocalCluster(lifetime);
-  const [a, b, c] = await cluster.start();
+  const [a, b, c] = await cluster.start(...PATIENT_CLUSTER);
   assert.ok(a !== undefined && b !== undefined && c !== undefined);
   const browser = await startBrowser(lifetime, `http://127.0.0.1:${a.ports.management}/`);
   for (const { ports } of [b, c]) browser.origins.add(`http://127.0.0.1:${ports.management}`);
@@ -66,6 +83,7 @@ export async function startBrowser(lifetime: Lifetime, url: string): Promise<UiB
       },
     });
     context.setDefaultTimeout(TIMEOUT_MS);
+    await context.addInitScript(TRACK_REQUESTS);
     const page = await context.newPage();
     watch(page, origins, problems);
     if (login !== null) await logIn(page, url, login);
@@ -80,9 +98,22 @@ export async function startBrowser(lifetime: Lifetime, url: string): Promise<UiB
   return { url, page, origins, open, newPage };
 }
 
-/** Waits until no part of the page is loading. */
-export async function loaded(page: Page): Promise<void> {
+/** Waits until no part of the page is loading. Some parts do not show that, such as the list of virtual hosts. */
+async function loaded(page: Page): Promise<void> {
   await page.locator('#app:not(:empty):not(:has(.loading))').waitFor();
+  await awaitResponses(page);
+}
+
+/** Like `loaded`, but also waits for the requests that follow from a response. The refresh must be paused. */
+export async function idle(page: Page): Promise<void> {
+  await loaded(page);
+  while ((await awaitResponses(page)) > 0);
+}
+
+/** Waits for the responses to the current requests of a page. Returns their number. */
+async function awaitResponses(page: Page): Promise<number> {
+  await nextFrame(page);
+  return page.evaluate('Promise.allSettled(unanswered).then(({ length }) => length)');
 }
 
 export function launchChromium(): Promise<Browser> {
