@@ -14,8 +14,8 @@ const usage = `node bench/cluster.mjs [options]
   --rounds N      runs of each cluster per scenario (3)
   --seconds S     measured seconds per run (4)
   --only B,M      only these scenarios
-  --brokers A,B   rabbitmq, warren (both, as far as they are there)
-  --real-time     nodes at real-time priority, as root: keeps other load out, and stops a machine that hangs in them`;
+  --brokers A,B   rabbitmq, warren (both, if installed)
+  --real-time     runs the nodes at real-time priority; needs root. A node in an endless loop then blocks the machine`;
 
 const { values: options } = parseArgs({
   options: {
@@ -92,7 +92,7 @@ try {
     await cluster.start();
     await cluster.setPolicy('mirrored', '^mirrored', '{"ha-mode":"all"}');
     if (options['real-time']) for (const pid of cluster.pids) prefer(pid);
-    say(`${name}: ${count} nodes serve`);
+    say(`${name}: ${count} nodes are ready`);
   }
   for (let round = 1; round <= rounds; round++) {
     for (const { scenario, arrangement } of plan) {
@@ -144,7 +144,7 @@ function report() {
 
 function prefer(pid) {
   const { status } = spawnSync('chrt', ['-a', '-r', '-p', realTimePriority, String(pid)], { stdio: 'ignore' });
-  if (status !== 0) refuse(`--real-time: chrt does not raise process ${pid}; it needs root`);
+  if (status !== 0) refuse(`--real-time: chrt could not raise the priority of process ${pid}; it needs root`);
 }
 
 function chosenBrokers() {

@@ -16,11 +16,11 @@ import { killPid, Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/failover.mjs [options]
   --only A,B      killed, balanced, silent, back (all)
-  --rounds N      of killed, balanced and silent (5)
-  --rate N        messages per second meanwhile (2000)
-  --backlog N     messages of 1 KiB that the node of \`back\` has when it goes (0)
-  --missed N      and that are published while it is away (1000000)
-  --brokers A,B   rabbitmq, warren (both, as far as they are there)`;
+  --rounds N      runs of the scenarios killed, balanced and silent (5)
+  --rate N        messages per second during the failure (2000)
+  --backlog N     scenario back: messages of 1 KiB in the queue when the node stops (0)
+  --missed N      scenario back: messages that are published while the node is down (1000000)
+  --brokers A,B   rabbitmq, warren (both, if installed)`;
 
 const { values: options } = parseArgs({
   options: {
@@ -153,13 +153,13 @@ async function comeBack() {
   const before = await publishRate(node);
   killPid(cluster.pids[away], 'SIGKILL');
   await fill(missed);
-  say(`back: ${missed} messages were published without the node; it is started again`);
+  say(`back: ${missed} messages were published without the node; restarting it`);
   await cluster.startAgain();
   const sinceMs = performance.now();
   const receivedBefore = bytesRead(cluster.pids[away]);
   const publishing = load.startEndless(node, publishWords);
   while (!(await isInSync(cluster))) {
-    if (performance.now() - sinceMs > syncedWithinMs) throw new Error('the node that came back is not in sync');
+    if (performance.now() - sinceMs > syncedWithinMs) throw new Error('the restarted node is not in sync');
     await sleep(100);
   }
   const seconds = (performance.now() - sinceMs) / 1000;

@@ -18,8 +18,8 @@ const usage = `node bench/http-publish.mjs [options]
   --rounds N       runs of each scenario (3)
   --warmup S       seconds before each run (5)
   --seconds S      measured seconds per run (10)
-  --connections N  (256)
-  --size BYTES     of the message body (256)`;
+  --connections N  open connections (256)
+  --size BYTES     size of the message body (256)`;
 
 const { values: options } = parseArgs({
   options: {

@@ -22,7 +22,7 @@ import { Workshop } from './support/workshop.mjs';
 const usage = `node bench/links.mjs [options]
   --rtt A,B          round-trip times in ms (2,30)
   --megabytes N      size of each large message (40)
-  --warren CHECKOUT  another built version`;
+  --warren CHECKOUT  a built checkout to measure instead of this one`;
 const [dialer, listener] = [0, 1];
 const streamMs = 1500;
 const streamBody = Buffer.alloc(32 * 1024);

@@ -15,10 +15,10 @@ import { findFreePort } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/management.mjs [options]
-  --queues N      (10000)
-  --repeats N     of each request (10)
-  --dashboards N  (100)
-  --seconds N     of each measurement of processor time (15)`;
+  --queues N      queues on the node (10000)
+  --repeats N     repetitions of each request (10)
+  --dashboards N  simulated dashboards (100)
+  --seconds N     length of each measurement of processor time (15)`;
 
 const { values: options } = parseArgs({
   options: {

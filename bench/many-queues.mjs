@@ -14,9 +14,9 @@ import { Ledger, NumberedClient } from './support/numbered.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/many-queues.mjs [options]
-  --queues N      durable ones, declared through the first node (10000)
-  --messages N    in each of them before (2)
-  --connections N of the visits (20)
+  --queues N      durable queues, declared through the first node (10000)
+  --messages N    messages in each queue at the start (2)
+  --connections N connections that check whether the queues are available (20)
   --only A,B      killed, in-turn, rolling (all)`;
 
 const { values: options } = parseArgs({
@@ -53,16 +53,16 @@ const stride = 379;
 const experiments = {
   async killed() {
     await measure('nothing', 0, visitAll);
-    await measure('the node that leads all is killed', 0, (visitors) => {
+    await measure('the leader of all queues is killed', 0, (visitors) => {
       killPid(cluster.pids[0], 'SIGKILL');
       return visitAll(visitors);
     });
-    await measure('it comes back', 0, (visitors) => visitDuring(visitors, bringBack));
+    await measure('the node restarts', 0, (visitors) => visitDuring(visitors, bringBack));
   },
   async 'in-turn'() {
     for (const [what, fault] of [
       ['nothing', () => {}],
-      ['the node that leads all is killed', () => killPid(cluster.pids[0], 'SIGKILL')],
+      ['the leader of all queues is killed', () => killPid(cluster.pids[0], 'SIGKILL')],
     ]) {
       turns.push([what, ...(await visitInTurn(fault)).map(number)]);
       say(turns.at(-1).join(': '));
@@ -71,8 +71,8 @@ const experiments = {
   },
   async rolling() {
     for (let i = 0; i < nodeCount; i++) {
-      await measure(`node ${i + 1} is stopped in good order`, i, (visitors) => visitDuring(visitors, () => stop(i)));
-      await measure('it comes back', i, (visitors) => visitDuring(visitors, bringBack));
+      await measure(`node ${i + 1} is stopped normally`, i, (visitors) => visitDuring(visitors, () => stop(i)));
+      await measure('the node restarts', i, (visitors) => visitDuring(visitors, bringBack));
     }
   },
 };
@@ -103,15 +103,15 @@ try {
 console.log(
   `${new Date().toISOString().slice(0, 10)}, ${describeMachine()}; ${nodeCount} nodes, ${queueCount} queues.\n`,
 );
-console.log(markdownTable(['what happens', 'a queue serves after, ms: median', 'the last one'], rows));
+console.log(markdownTable(['event', 'median time until a queue is available, ms', 'maximum, ms'], rows));
 if (turns.length > 0) {
-  console.log(`\n${number(inTurnPerSecond)} queues a second, spread over all of them, for ${inTurnSeconds} s:\n`);
-  const after = `nobody waits longer than ${noticedMs} ms any more after, ms`;
-  console.log(markdownTable(['what happens', 'waits, ms: median', 'the longest', after], turns));
+  console.log(`\n${number(inTurnPerSecond)} queues are checked per second, in rotation, for ${inTurnSeconds} s:\n`);
+  const after = `time until all waits are below ${noticedMs} ms, ms`;
+  console.log(markdownTable(['event', 'median wait, ms', 'longest wait, ms', after], turns));
 }
 const { confirmed, lost, flagged, unflagged } = ledger;
 console.log(
-  `\nOf ${number(confirmed)} confirmed messages ${lost} were lost, ${flagged} came twice and said so, ${unflagged} did not.`,
+  `\n${number(confirmed)} confirmed messages: ${lost} lost, ${flagged} duplicates with the redelivered flag, ${unflagged} without it.`,
 );
 if (lost + unflagged > 0) process.exitCode = 1;
 
@@ -167,7 +167,7 @@ async function visitAll(visitors, { isTaking = true } = {}) {
     return Promise.race([isDone, client.failed]);
   });
   const impatience = setTimeout(() => {
-    say(`${queueCount - visits.length} queues do not serve after ${visitMsMax} ms`);
+    say(`${queueCount - visits.length} queues are still unavailable after ${visitMsMax} ms`);
     process.exit(1);
   }, visitMsMax);
   await Promise.all(work);
@@ -213,7 +213,7 @@ async function visitInTurn(fault) {
   }
   const giveUpAtMs = performance.now() + visitMsMax;
   while (underWay > 0) {
-    if (performance.now() > giveUpAtMs) throw new Error(`${underWay} queues do not serve`);
+    if (performance.now() > giveUpAtMs) throw new Error(`${underWay} queues are unavailable`);
     await sleep(tickMs);
   }
   for (const { client } of visitors) client.close();
@@ -246,7 +246,7 @@ async function bringBack() {
   for (;;) {
     const states = (await cluster.control(1, 'list_queues', 'state', '--no-table-headers')).trim().split('\n');
     if (states.every((state) => state === 'running')) return;
-    if (performance.now() > giveUpAtMs) throw new Error('the node that came back is not in sync');
+    if (performance.now() > giveUpAtMs) throw new Error('the restarted node is not in sync');
     await sleep(1000);
   }
 }

@@ -15,7 +15,7 @@ import { Workshop } from './support/workshop.mjs';
 const usage = `node bench/mqtt.mjs [options]
   --only REGEX    scenarios by name: idle, connects, ping qos0, qos1 1-to-100 64B, qos2 100-to-1 1024B, ...
   --on LIST       where to measure (node,cluster)
-  --brokers LIST  (warren,rabbitmq,mosquitto)
+  --brokers LIST  brokers to measure (warren,rabbitmq,mosquitto)
   --set KEY=VALUE a setting for Warren and RabbitMQ, such as mqtt.prefetch=100
   --rounds N      runs of each broker per scenario (3)
   --warmup S      seconds of load before each measurement (1)

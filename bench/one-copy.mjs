@@ -9,7 +9,7 @@ import { LoadGenerator } from './support/load.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/one-copy.mjs [options]
-  --rounds N      runs of each (5)
+  --rounds N      runs of the standalone node and of the cluster (5)
   --seconds S     measured seconds per run (4)`;
 
 const { values: options } = parseArgs({

@@ -13,9 +13,9 @@ import { Ledger, NumberedClient } from './support/numbered.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/policy-change.mjs [options]
-  --messages N    in the queue (1000000)
-  --size N        of each, in bytes (100)
-  --rate N        published per second meanwhile, and consumed (2000)`;
+  --messages N    messages in the queue (1000000)
+  --size N        bytes per message (100)
+  --rate N        messages published and consumed per second during the change (2000)`;
 
 const { values: options } = parseArgs({
   options: {
@@ -82,7 +82,7 @@ const heads = [
 console.log(markdownTable(heads, rows));
 const { confirmed, lost, flagged, unflagged } = ledger;
 console.log(
-  `\nOf ${number(confirmed)} confirmed messages ${lost} were lost, ${flagged} came twice and said so, ${unflagged} did not.`,
+  `\n${number(confirmed)} confirmed messages: ${lost} lost, ${flagged} duplicates with the redelivered flag, ${unflagged} without it.`,
 );
 if (lost + unflagged > 0) process.exitCode = 1;
 

@@ -13,13 +13,13 @@ import { Workshop } from './support/workshop.mjs';
 
 const cliffFactor = 3;
 const usage = `node bench/scale.mjs [options]
-  --only A,B         of ${sweeps.map(({ key }) => key).join(', ')}
-  --up-to N          no step larger than N
+  --only A,B         some of ${sweeps.map(({ key }) => key).join(', ')}
+  --up-to N          skips the steps above N
   --seconds S        measured seconds per step (3)
   --brokers A,B      warren, rabbitmq (warren)
-  --load NAME        amqpbench or perf (amqpbench, where there is a C compiler)
-  --warren FOLDER    another built checkout of Warren than this one
-  --json FILE        everything that was measured`;
+  --load NAME        amqpbench or perf (amqpbench, if a C compiler is installed)
+  --warren FOLDER    a built checkout to measure instead of this one
+  --json FILE        writes all results to this file`;
 
 const { values: options } = parseArgs({
   options: {

@@ -12,7 +12,7 @@ import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/stomp.mjs [options]
   --only REGEX    scenarios by name: auto 64B, client-individual, persistent, topic, WebSocket, ...
-  --brokers LIST  (warren,rabbitmq)
+  --brokers LIST  brokers to measure (warren,rabbitmq)
   --backlog N     messages that the publisher may be ahead of the slowest subscriber (2000)
   --rounds N      runs of each broker per scenario (3)
   --warmup S      seconds of load before each measurement (1)

@@ -11,11 +11,11 @@ import { readMemory } from './support/memory.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/topology.mjs [options]
-  --queues N      durable ones (10000)
-  --bindings N    of each queue, to a topic exchange (10)
-  --connections N of clients (50)
-  --policy JSON   for all of them, such as {"ha-mode":"all"} (none)
-  --brokers A,B   rabbitmq, warren (both, as far as they are there)`;
+  --queues N      durable queues (10000)
+  --bindings N    bindings of each queue to a topic exchange (10)
+  --connections N client connections (50)
+  --policy JSON   a policy for all queues, such as {"ha-mode":"all"} (none)
+  --brokers A,B   rabbitmq, warren (both, if installed)`;
 
 const { values: options } = parseArgs({
   options: {
@@ -95,7 +95,7 @@ async function killOne(cluster) {
   await sleep(settleMs); // meanwhile the other nodes elect leaders for its queues
   const startedAtMs = performance.now();
   await cluster.startAgain();
-  if (cluster.pids.includes(pid)) throw new Error('the node that was killed did not come back');
+  if (cluster.pids.includes(pid)) throw new Error('the killed node did not restart');
   return (performance.now() - startedAtMs) / 1000;
 }
 

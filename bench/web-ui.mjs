@@ -11,9 +11,9 @@ import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/web-ui.mjs [options]
-  --brokers LIST  (warren,rabbitmq)
-  --queues N      (10000)
-  --repeats N     the table shows medians (5)`;
+  --brokers LIST  brokers to measure (warren,rabbitmq)
+  --queues N      queues on the node (10000)
+  --repeats N     repetitions of each measurement; the table shows medians (5)`;
 
 const { values: options } = parseArgs({
   options: {

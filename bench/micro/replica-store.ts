@@ -139,7 +139,7 @@ async function run(name: string, isReplica: boolean): Promise<void> {
   const { user, system } = process.cpuUsage(cpu);
   const perMessage = (us: number): string => (us / messages).toFixed(2);
   const elapsedUs = (performance.now() - start) * 1000;
-  console.log(`${name}: ${perMessage(user + system)} us of CPU per message, ${perMessage(elapsedUs)} us in all`);
+  console.log(`${name}: ${perMessage(user + system)} us of CPU per message, ${perMessage(elapsedUs)} us elapsed`);
   await store.close();
   rmSync(path, { recursive: true });
 }

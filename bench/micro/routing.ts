@@ -87,7 +87,7 @@ function measureRoutes(vhost: Vhost, exchange: Exchange, keys: readonly string[]
     });
     routes += keys.length;
   }
-  if (found === 0) throw new Error('no key met a binding');
+  if (found === 0) throw new Error('no key matched a binding');
   return ns / routes;
 }
 

@@ -107,4 +107,4 @@ async function measure(name: string, commits: number, settles: boolean): Promise
 
 const commits = Number(process.argv[2] ?? 500);
 await measure(`append ${PER_COMMIT} x ${BODY_BYTES} B per commit, synced`, commits, false);
-await measure('the same, and settled 1,000 behind', commits, true);
+await measure('the same, each message settled 1,000 messages later', commits, true);

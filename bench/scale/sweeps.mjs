@@ -26,14 +26,14 @@ export const sweeps = [
   },
   {
     key: 'flood',
-    title: 'The same without confirms: nothing but back-pressure holds the publishers',
+    title: 'The same without confirms: only back-pressure limits the publishers',
     steps: powers(0, 3),
     figures: [rate, cost, ...memory],
     run: (step) => runLoad(step, oneQueueEach(step.size)),
   },
   {
     key: 'queues',
-    title: 'Queues: declared, one more used for ping beside them, then all published to in turn; 256 B, ack every 50',
+    title: 'Queues: declare them, ping through one more queue, then publish to each in turn; 256 B, ack every 50',
     steps: powers(0, 5),
     figures: [
       figure('declares_per_s', 'declares/s', true),
@@ -78,7 +78,7 @@ export const sweeps = [
   },
   {
     key: 'bodies',
-    title: 'Bodies, confirmed and acknowledged; at most 64 MiB under way',
+    title: 'Bodies, confirmed and acknowledged; at most 64 MiB in flight',
     steps: [16, 256, 4096, 65_536, 2 ** 20, 2 ** 24],
     figures: [
       figure('consumed_per_s', 'deliveries/s'),

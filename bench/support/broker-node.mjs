@@ -49,7 +49,7 @@ class BrokerNode {
       return atMs - startedAtMs;
     } catch (error) {
       this.pid = this.#stillRunning(child.pid); // remember it, or the process would outlive this script
-      throw new Error(`${this.name} does not start: ${error.message}\n${this.#output.trim()}`, { cause: error });
+      throw new Error(`${this.name} did not start: ${error.message}\n${this.#output.trim()}`, { cause: error });
     }
   }
 
@@ -172,7 +172,7 @@ export class RabbitNode extends BrokerNode {
   /** Returns the pid of the Erlang machine, which runs as a descendant of the start script. */
   findPid(pid) {
     const found = findDescendant(pid, 'beam.smp');
-    if (found === null) throw new Error(`no process beam.smp below ${pid}, the start script`);
+    if (found === null) throw new Error(`the start script (pid ${pid}) has no child process beam.smp`);
     return found;
   }
 

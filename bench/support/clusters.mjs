@@ -43,7 +43,7 @@ class WarrenCluster {
 
   async #ready() {
     while (!existsSync(this.readyFile)) {
-      if (this.#endedWith !== null) throw new Error(`the cluster ended with ${this.#endedWith} instead of serving`);
+      if (this.#endedWith !== null) throw new Error(`the cluster ended with ${this.#endedWith} before it was ready`);
       await sleep(pollMs);
     }
     const { nodes } = JSON.parse(readFileSync(this.readyFile, 'utf8'));
@@ -157,7 +157,7 @@ class RabbitCluster {
     const child = this.workshop.start(findRabbitServer(), [], { env, stdio: ['ignore', 'ignore', 'inherit'] });
     await waitUntilServing(port, child, startMsMax);
     const pid = findDescendant(child.pid, 'beam.smp');
-    if (pid === null) throw new Error(`no process beam.smp below ${child.pid}, the start script`);
+    if (pid === null) throw new Error(`the start script (pid ${child.pid}) has no child process beam.smp`);
     this.workshop.trackPid(pid);
     this.pids.push(pid);
     this.#children.push({ child, pid });

@@ -57,7 +57,7 @@ export class LoadGenerator {
     const [drained, seconds, cpuSeconds] = this.#isAmqpbench
       ? [figures.drained, figures.drain_s, figures.drain_broker_cpu_s]
       : [figures.consumed, figures.elapsed_s, figures.broker_cpu_s];
-    if (drained !== count) throw new Error(`${drained} messages came out, ${count} were in the queue`);
+    if (drained !== count) throw new Error(`${drained} messages were consumed, expected ${count}`);
     return { perSecond: drained / seconds, cpuSeconds };
   }
 
@@ -84,7 +84,7 @@ export class LoadGenerator {
 /** Returns the figures of a load generator that has ended. */
 export function figuresOf({ status, stdout, stderr, isTimedOut }) {
   const line = stdout.split('\n').findLast((line) => line.startsWith('{'));
-  if (isTimedOut) throw new Error('not done in the time given');
+  if (isTimedOut) throw new Error('the load generator timed out');
   if (line === undefined || (status !== 0 && status !== orderLost)) {
     const said = stderr.trim().split('\n').at(-1) || 'nothing on standard error';
     throw new Error(`the load generator ended with ${status}: ${said}`);

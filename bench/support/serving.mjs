@@ -28,7 +28,7 @@ export async function waitUntilServing(port, child, withinMs) {
   while (performance.now() < giveUpAt) {
     const answer = await ask(port, giveUpAt - performance.now());
     if (answer !== null) return { atMs: answer.atMs, version: versionIn(answer.bytes) };
-    if (endedWith !== null) throw new Error(`the broker on port ${port} ended with ${endedWith} instead of serving`);
+    if (endedWith !== null) throw new Error(`the broker on port ${port} ended with ${endedWith} before it was ready`);
     await new Promise((resolve) => setTimeout(resolve, retryMs));
   }
   throw new Error(`the broker on port ${port} did not answer within ${withinMs} ms`);

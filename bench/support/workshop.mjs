@@ -19,7 +19,7 @@ export class Workshop {
     process.once('exit', () => this.#endNow());
     for (const signal of ['SIGINT', 'SIGTERM']) {
       process.once(signal, () => {
-        process.stderr.write(`${signal}: stopping what was started\n`);
+        process.stderr.write(`${signal}: stopping the started processes\n`);
         process.exit(signal === 'SIGINT' ? 130 : 143);
       });
     }

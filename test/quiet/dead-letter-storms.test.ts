@@ -72,7 +72,7 @@ test(`${REJECTED} messages are rejected at once, and their dead-letter queue acc
     await taken.until('all deliveries', () => taken.messages === REJECTED);
     consumer.nack(taken.lastDeliveryTag, { multiple: true, requeue: false });
     await untilCount(channel, target, ROOM);
-    // The deletion waits for an empty queue, and dead letters in flight still count as its messages.
+    // A purge first completes all pending rejections, so that they are part of the measurement.
     await channel.call('queue.purge', { queue: source });
   });
   rejecting.destroy();

@@ -50,7 +50,9 @@ export async function playInput(target: Target, input: Buffer): Promise<number> 
 function judge(target: Target, input: Buffer, produced: number): number {
   const { factor, constant } = target.growth;
   if (produced > input.length * factor + constant) {
-    throw new Error(`${produced} came of ${input.length} bytes, at most ${factor} times as many and ${constant} may`);
+    throw new Error(
+      `${input.length} bytes produced ${produced}, expected at most ${factor} times as many plus ${constant}`,
+    );
   }
   return produced;
 }
@@ -115,10 +117,10 @@ class Run {
     const small = isEndless ? input : await smaller(target, input, error);
     const lines = [
       `${target.name}: ${target.claim}`,
-      `broken by case ${this.number - 1} of seed ${seed}: ${error instanceof Error ? error.stack : String(error)}`,
+      `case ${this.number - 1} of seed ${seed} failed: ${error instanceof Error ? error.stack : String(error)}`,
       `input (${small.length} bytes): ${hex(small)}`,
       `as text: ${JSON.stringify(small.toString('latin1').slice(0, 400))}`,
-      `again: node dist/test/fuzz/main.js --target ${target.name} --seed ${seed} --first ${this.number - 1} --cases 1`,
+      `to repeat: node dist/test/fuzz/main.js --target ${target.name} --seed ${seed} --first ${this.number - 1} --cases 1`,
     ];
     return new FuzzFailure(lines.join('\n'), { cause: error });
   }

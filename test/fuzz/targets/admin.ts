@@ -50,7 +50,7 @@ function check(input: Buffer): number {
     for (const cell of messagesOf(fields, name)) assert.ok(cellToMessage(cellFromMessage(cell)) !== undefined);
   }
   const again = method.requestDeserialize(method.requestSerialize(fields));
-  assert.deepEqual(again, fields, 'encoded again it says the same');
+  assert.deepEqual(again, fields, 'a round trip changed the value');
   return produced;
 }
 

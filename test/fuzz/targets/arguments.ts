@@ -75,10 +75,10 @@ function check(input: Buffer): number {
   for (const limit of [settings.maxLength, settings.maxBytes, settings.messageTtlMs, settings.maxPriority]) {
     assert.ok(
       limit === null || (Number.isFinite(limit) && limit >= 0),
-      'a limit that was checked is a number from 0 on',
+      'an accepted limit must be a number of at least 0',
     );
   }
-  assert.ok(settings.maxPriority <= 255, 'a priority fits its octet');
+  assert.ok(settings.maxPriority <= 255, 'the maximum priority must fit into one byte');
   return table.length;
 }
 
@@ -87,7 +87,7 @@ function checkHeaders(table: FieldTable): void {
   const pattern = headersPattern(table);
   const isAllThere = isMatch(pattern, new Map(table));
   if (pattern.isAll && new Set(table.map(([name]) => name)).size === table.length) {
-    assert.ok(isAllThere, 'a message with all that a binding asks for matches');
+    assert.ok(isAllThere, 'a message that has all headers of the binding must match');
   }
 }
 

@@ -31,7 +31,7 @@ function resolve({ entries, problems, warnings }: ReadFile): number {
     },
   );
   if (resolved === null) return REFUSED;
-  assert.deepEqual(problems, [], 'a file with mistakes is refused');
+  assert.deepEqual(problems, [], 'an accepted file must have no errors');
   return entries.reduce((sum, { key, text }) => sum + key.length + text.length, 0);
 }
 
@@ -81,7 +81,10 @@ function confOf(random: Random): Buffer {
 function checkConf(input: Buffer): number {
   const text = input.toString();
   const { entries, problems } = parseRabbitmqConf(text, 'rabbitmq.conf');
-  assert.ok(entries.length + problems.length <= text.split('\n').length, 'a line is one thing');
+  assert.ok(
+    entries.length + problems.length <= text.split('\n').length,
+    'a line must give at most one setting or error',
+  );
   const [first = '', ...others] = text.split('\n');
   const set = entryOfSet(first);
   if (set !== null) resolve({ entries: [set], problems: [], warnings: [] });
@@ -178,7 +181,7 @@ const LINES: readonly string[] = [
 function checkLine(input: Buffer): number {
   const line = input.toString().split(/[ \n]+/);
   const parsed = parseWarrenLine(line);
-  if (parsed.type === 'mistake') assert.ok(parsed.text.length > 0, 'a mistake is named');
+  if (parsed.type === 'mistake') assert.ok(parsed.text.length > 0, 'an error must have a text');
   if (parsed.type === 'run') resolve({ entries: parsed.entries, problems: [], warnings: [] });
   const command = refusedOr(
     () => parseLine(line),

@@ -71,14 +71,14 @@ const MATERIAL: Material = { ...RAW, corpus: CORPUS.map((text) => Buffer.from(te
 function check(input: Buffer): number {
   const { items, mistakes } = runAtOnce(readDefinitions(input.toString(), NODE));
   for (const { command, place } of items) {
-    assert.equal(whatIsWrong(command), null, `${place} is a command that the metadata knows`);
+    assert.equal(whatIsWrong(command), null, `${place} is not a valid metadata command`);
   }
   const state = stateWith(items.map(({ command }) => command));
   const exported = exportOf(state);
   const again = runAtOnce(readDefinitions(exported, NODE));
   const isNested = items.some(({ command }) => toJson(command).includes('[[[[[[[[['));
-  if (!isNested) assert.deepEqual(again.mistakes, [], 'what was imported is exported without a mistake');
-  for (const mistake of mistakes) assert.ok(mistake.length <= 1000, `a mistake is told in a line: ${mistake.length}`);
+  if (!isNested) assert.deepEqual(again.mistakes, [], 'the export of imported definitions has errors');
+  for (const mistake of mistakes) assert.ok(mistake.length <= 1000, `an error text has ${mistake.length} characters`);
   return mistakes.length > 0 ? REFUSED : exported.length;
 }
 

@@ -28,7 +28,7 @@ function read(record: Buffer): Entry[] {
   const entries: Entry[] = [];
   while (reader.next()) {
     const item = reader.decode(addresses);
-    assert.ok(item.message !== null, 'a decoded entry has its message');
+    assert.ok(item.message !== null, 'a decoded entry has no message');
     entries.push({ item, message: item.message, gap: reader.previousGap, isInParts: reader.isInParts });
   }
   return entries;
@@ -41,7 +41,7 @@ function written(entries: readonly Entry[]): Buffer {
   let at = RECORD_HEADER_BYTES;
   for (const [place, { item, message, gap }] of entries.entries()) {
     const end = writeEntry(record, at, item, message, gap);
-    assert.equal(end - at, sizes[place], 'an entry takes the room that was computed for it');
+    assert.equal(end - at, sizes[place], 'the size of an entry differs from its computed size');
     at = end;
   }
   return record;
@@ -58,7 +58,7 @@ function check(record: Buffer): number {
     !isInParts && !Number.isNaN(message.expirationMs) && message.bodyBytes <= 65_536;
   if (!entries.every(isWritable)) return entries.length;
   const again = written(entries);
-  assert.deepEqual(written(read(again)), again, 'written again it is the same');
+  assert.deepEqual(written(read(again)), again, 'a round trip changed the bytes');
   return again.length;
 }
 

@@ -67,12 +67,12 @@ class Recorder implements FrameSink {
     bodyStart: number,
     bodyEnd: number,
   ): void {
-    assert.equal(bytes.readUInt16BE(headerStart), 60, 'a publish unit has the header of class basic');
-    assert.equal(bytes.readUInt32BE(headerStart + 8), bodyEnd - bodyStart, 'a publish unit has its whole body');
+    assert.equal(bytes.readUInt16BE(headerStart), 60, 'the header of a publish must have the class basic');
+    assert.equal(bytes.readUInt32BE(headerStart + 8), bodyEnd - bodyStart, 'the body of a publish must be complete');
     this.note(`method ${channel} 60 40 ${bytes.toString('latin1', argsStart, argsEnd)}`);
     this.note(`header ${channel} ${bytes.toString('latin1', headerStart, headerEnd)}`);
     if (bodyEnd > bodyStart) this.note(`body ${channel} ${bytes.toString('latin1', bodyStart, bodyEnd)}`);
-    else assert.deepEqual([bodyStart, bodyEnd], [headerEnd, headerEnd], 'an empty body is where the header ends');
+    else assert.deepEqual([bodyStart, bodyEnd], [headerEnd, headerEnd], 'an empty body must follow the header');
   }
 
   note(event: string): void {
@@ -128,7 +128,7 @@ function eventsOf(chunks: readonly Buffer[], frameMax: number, stops: Random | n
   const size = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
   for (const chunk of chunks) {
     attempt(recorder, () => parser.push(chunk));
-    assert.ok(parser.bufferedBytes <= size, 'no more is kept than came');
+    assert.ok(parser.bufferedBytes <= size, 'the parser buffers more bytes than it has received');
   }
   // Repeat until the parser is done, because each error and each pause needs another call.
   for (let before = -1; before !== recorder.calls; ) {
@@ -143,7 +143,7 @@ function attempt(recorder: Recorder, parse: () => void): void {
     parse();
   } catch (error) {
     if (!(error instanceof AmqpError)) throw error;
-    assert.ok(error.replyText.length <= 255, 'the text of an error fits its field');
+    assert.ok(error.replyText.length <= 255, 'an error text is longer than 255 characters');
     const detail = /frame_too_large|invalid_frame_end_marker|unknown_frame/.exec(error.message);
     recorder.calls++;
     recorder.events.push(`error ${error.replyCode}${detail === null ? '' : ` ${detail[0]}`}`);

@@ -48,7 +48,7 @@ export class FuzzedNode {
       testing: { onOperable: (given) => (operable = given) },
       onFatal: (error) => problems.push(`fatal: ${error.message}`),
     });
-    assert.ok(operable !== null, 'a node that serves is operable');
+    assert.ok(operable !== null, 'the started node has no admin operations');
     const fuzzed = new FuzzedNode(node, operable, dataDir, problems);
     await fuzzed.addVhost();
     return fuzzed;
@@ -68,7 +68,7 @@ export class FuzzedNode {
 
   /** Checks the node after a session. @throws if it has logged an error or fails to serve another client */
   async afterSession(): Promise<void> {
-    assert.deepEqual(this.problems, [], 'the log has no errors');
+    assert.deepEqual(this.problems, [], 'the node has logged errors');
     this.sessions++;
     if (this.sessions % SESSIONS_PER_VISIT === 0) {
       await Promise.all([this.visit(), this.visitWithMqtt(), this.visitWithStomp()]);
@@ -82,7 +82,7 @@ export class FuzzedNode {
   async stop(): Promise<void> {
     await this.node.stop();
     rmSync(this.dataDir, { recursive: true, force: true });
-    assert.deepEqual(this.problems, [], 'the log has no errors');
+    assert.deepEqual(this.problems, [], 'the node has logged errors');
   }
 
   private async addVhost(): Promise<void> {

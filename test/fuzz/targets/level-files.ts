@@ -50,17 +50,20 @@ function check(file: Buffer): number {
     () => readManifest(records),
     (error) => error instanceof RangeError,
   );
-  if (manifest !== null) assert.ok(manifest.tables.size <= file.length, 'a table takes bytes to name');
+  if (manifest !== null) assert.ok(manifest.tables.size <= file.length, 'the manifest has more tables than bytes');
   isLogOfOnly(fragment(1, file.subarray(0, FRAGMENT_BYTES_MAX)), DISK_ID_KEY);
   const scan = scanLog(file, file.length % 3 === 0 ? 16 : Infinity);
   let kept = 0;
   for (const { bytes, at } of scan.records) {
     kept += bytes.length;
-    assert.ok(at >= 0 && at <= file.length, 'a record lies in the file');
+    assert.ok(at >= 0 && at <= file.length, 'a record is outside the file');
   }
   let before = 0;
   for (const { start, end } of scan.bad) {
-    assert.ok(start >= before && end >= start && end <= file.length, 'damage lies in the file, in order');
+    assert.ok(
+      start >= before && end >= start && end <= file.length,
+      'damaged ranges must be sorted and inside the file',
+    );
     before = end;
   }
   const isClean = scan.records.length > 0 && scan.bad.length === 0;

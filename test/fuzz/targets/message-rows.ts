@@ -121,7 +121,7 @@ async function check(input: Buffer): Promise<number> {
   const pairs = unpack(input);
   const strict = await start(pairs, false);
   const lenient = await start(pairs, true);
-  assert.ok(lenient !== null || strict === null, 'what can be served without permission can be served with it');
+  assert.ok(lenient !== null || strict === null, 'the store works only if damage is not accepted');
   return strict === null ? REFUSED : strict;
 }
 
@@ -149,10 +149,10 @@ async function start(pairs: readonly KeyValue[], acceptDamage: boolean): Promise
 
 function saidDamage(events: Events, acceptDamage: boolean): null {
   const [error] = events.fatal;
-  assert.ok(!acceptDamage, `damage that was accepted does not come up later: ${error?.message}`);
+  assert.ok(!acceptDamage, `the store reported a fault although damage was accepted: ${error?.message}`);
   assert.ok(
     error !== undefined && /gone|damaged|entry|record/.test(error.message),
-    `a fault names it: ${error?.stack}`,
+    `expected a fault that names the damage, got: ${error?.stack}`,
   );
   return null;
 }
@@ -165,13 +165,13 @@ async function readToEnd(log: QueueLog, listener: Listener, events: Events): Pro
     log.read(0, from, 2 ** 48 - 1, READ_MAX, 1024 * 1024);
     for (let turns = 0; listener.answers.length === before; turns++) {
       if (events.fatal.length > 0) return null;
-      assert.ok(turns < TURNS_MAX, 'a read is answered');
+      assert.ok(turns < TURNS_MAX, 'a read got no answer');
       await nextTurn();
     }
     const { items, isEnd } = listener.answers.at(-1)!;
     all.push(...items);
     if (isEnd) return all;
-    assert.ok(items.length > 0, 'an answer without messages is the last');
+    assert.ok(items.length > 0, 'only the last answer may be empty');
     from = items.at(-1)!.position + 1;
   }
 }
@@ -180,13 +180,17 @@ function requireRight(queue: (typeof QUEUES)[number], items: readonly QueuedMess
   for (const { position, message } of items) {
     assert.ok(message !== null && position < queue.messages, `queue ${queue.id} served position ${position}`);
     const expected = body(queue.id, position, queue.bodyBytes(position));
-    assert.ok(message.body().equals(expected), `queue ${queue.id} served another content at position ${position}`);
+    assert.ok(message.body().equals(expected), `queue ${queue.id} served a wrong body at position ${position}`);
   }
   const positions = items.map(({ position }) => position);
   assert.equal(new Set(positions).size, positions.length, `queue ${queue.id} served a message twice`);
   if (acceptDamage) return;
   const expected = Array.from({ length: queue.messages }, (_, i) => i).filter((i) => !queue.isConsumed(i));
-  assert.deepEqual(positions, expected, `queue ${queue.id} served what was confirmed and not consumed`);
+  assert.deepEqual(
+    positions,
+    expected,
+    `queue ${queue.id} must serve exactly the confirmed messages that were not consumed`,
+  );
 }
 
 export const messageRows: Target = {

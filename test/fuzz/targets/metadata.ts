@@ -109,8 +109,8 @@ function check(input: Buffer): number {
   const snapshot = encodeSnapshot(state);
   const rows = decodeSnapshot(snapshot);
   const again = stateFromRows(rows);
-  assert.equal(sorted(encodeSnapshot(again)), sorted(snapshot), 'a state is what its snapshot says');
-  assert.equal(again.lastQueueId, state.lastQueueId, 'no id of a queue is given twice');
+  assert.equal(sorted(encodeSnapshot(again)), sorted(snapshot), 'a restored snapshot differs from the state');
+  assert.equal(again.lastQueueId, state.lastQueueId, 'a restored snapshot has a different last queue id');
   checkPolicies(state);
   if (applied > 0) checkBroker(input);
   return applied === 0 ? REFUSED : snapshot.length;
@@ -139,7 +139,7 @@ function checkBroker(input: Buffer): void {
     },
   });
   starting.endTurns();
-  assert.deepEqual(contentOf(starting), contentOf(following), 'both have the same exchanges, queues and bindings');
+  assert.deepEqual(contentOf(starting), contentOf(following), 'a new broker and a running one have different objects');
 }
 
 function contentOf({ broker }: World): readonly string[] {
@@ -162,7 +162,7 @@ function checkPolicies(state: MetadataState): void {
   for (const queue of state.rows('queues')) {
     const { definition } = matcher.effectivePolicy({ kind: 'queue', type: queue.type, name: queue.name });
     const settings = effectiveSettings(queue, definition);
-    assert.ok(settings.maxLength === null || Number.isFinite(settings.maxLength), 'a limit is a number');
+    assert.ok(settings.maxLength === null || Number.isFinite(settings.maxLength), 'a length limit must be finite');
   }
 }
 
@@ -192,11 +192,11 @@ const SNAPSHOT_MATERIAL: Material = {
 function checkSnapshot(input: Buffer): number {
   const state = refusedOr(() => stateFromRows(decodeSnapshot(input.toString())), isPlainError);
   if (state === null) return REFUSED;
-  assert.ok(Number.isSafeInteger(state.lastQueueId), 'the next queue gets a number');
+  assert.ok(Number.isSafeInteger(state.lastQueueId), 'the last queue id must be a safe integer');
   const text = encodeSnapshot(state);
   const other = stateOf([FOUND]);
   installRows(other, decodeSnapshot(text));
-  assert.equal(sorted(encodeSnapshot(other)), sorted(text), 'a snapshot that is installed says the same');
+  assert.equal(sorted(encodeSnapshot(other)), sorted(text), 'a round trip changed the snapshot');
   return text.length;
 }
 

@@ -27,8 +27,8 @@ function check(payload: Buffer): number {
   const encoded = refusedOr(() => encodeMethod(method), isTooLargeToWrite);
   if (encoded === null) return REFUSED;
   const again = decoded(encoded);
-  assert.ok(again !== null, 'what was encoded can be decoded');
-  assert.deepEqual(encodeMethod(again), encoded, 'encoded again it is the same');
+  assert.ok(again !== null, 'an encoded method cannot be decoded');
+  assert.deepEqual(encodeMethod(again), encoded, 'a round trip changed the bytes');
   assert.equal(again.name, method.name);
   return encoded.length;
 }

@@ -78,7 +78,11 @@ async function play(port: number, input: Buffer): Promise<number> {
   const isAccepted = (first.reasonCode ?? first.returnCode) === 0;
   for (const [index, { cmd }] of later.entries()) {
     assert.ok(isAccepted && cmd !== 'connack', `unexpected ${cmd} after CONNACK`);
-    if (cmd === 'disconnect') assert.ok(version === 5 && index === later.length - 1, 'DISCONNECT is last, and MQTT 5');
+    if (cmd === 'disconnect')
+      assert.ok(
+        version === 5 && index === later.length - 1,
+        'only the last packet to an MQTT 5 client may be DISCONNECT',
+      );
   }
   return isAccepted && isValid ? ends.length : REFUSED;
 }

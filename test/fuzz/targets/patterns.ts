@@ -31,18 +31,21 @@ function check(input: Buffer): number {
   const text = input.toString();
   const pattern = compilePattern(text);
   if (pattern.type === 'error') {
-    assert.ok(pattern.at >= 0 && pattern.at <= Math.min(Buffer.byteLength(text), PATTERN_BYTES_MAX), 'a place in it');
+    assert.ok(
+      pattern.at >= 0 && pattern.at <= Math.min(Buffer.byteLength(text), PATTERN_BYTES_MAX),
+      'the position of the error is outside the pattern',
+    );
     return REFUSED;
   }
   const subject = SUBJECTS[Math.abs(seedOf(input)) % SUBJECTS.length]!;
   const outcome = pattern.test(subject, STEPS_MAX);
-  assert.equal(pattern.test(subject, STEPS_MAX), outcome, 'the same steps lead to the same answer');
+  assert.equal(pattern.test(subject, STEPS_MAX), outcome, 'a repeated test gave a different result');
   if (outcome === 'too-complex')
     assert.ok(['too-complex', 'match', 'no-match'].includes(pattern.test(subject, STEPS_MAX * 4)));
-  else assert.equal(pattern.test(subject, STEPS_MAX_DEFAULT), outcome, 'more steps do not change an answer');
+  else assert.equal(pattern.test(subject, STEPS_MAX_DEFAULT), outcome, 'a higher step limit changed the result');
   const isMatch = regExpAnswer(text, subject);
   if (isMatch !== null && outcome !== 'too-complex')
-    assert.equal(outcome === 'match', isMatch, `RegExp on '${subject}'`);
+    assert.equal(outcome === 'match', isMatch, `the result for '${subject}' differs from that of RegExp`);
   return text.length;
 }
 

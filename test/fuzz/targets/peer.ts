@@ -45,7 +45,7 @@ const messages: readonly LinkMessage[] = [
 function checkLinkMessage(input: Buffer): number {
   const message = refusedOr(() => codec.decode(input), isRefusal);
   if (message === null) return REFUSED;
-  assert.deepEqual(codec.decode(codec.encode(message)), message, 'encoded again it says the same');
+  assert.deepEqual(codec.decode(codec.encode(message)), message, 'a round trip changed the value');
   return JSON.stringify(message).length;
 }
 
@@ -84,7 +84,7 @@ function checkRelay(input: Buffer): number {
   if (input[0] === FrameKind.relayPeers) {
     const list = refusedOr(() => decodeRelayPeers(input), isRefusal);
     if (list === null) return REFUSED;
-    assert.deepEqual(decodeRelayPeers(encodeRelayPeers(list)), list, 'encoded again it says the same');
+    assert.deepEqual(decodeRelayPeers(encodeRelayPeers(list)), list, 'a round trip changed the value');
     return input.length;
   }
   const message = refusedOr(() => decodeRelayed(input), isRefusal);

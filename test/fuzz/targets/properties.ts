@@ -28,12 +28,12 @@ const scan = new PropertyScan();
 function check(bytes: Buffer): number {
   const properties = refusedOr(() => decodeProperties(bytes, 0, bytes.length), isFrameError);
   const isScanned = isTaken(() => scanProperties(bytes, 0, bytes.length, scan), isFrameError);
-  assert.equal(isScanned, properties !== null, 'the scan takes what the decoder takes');
+  assert.equal(isScanned, properties !== null, 'the scan and the decoder must accept the same input');
   const admitted = refusedOr(
     () => validator.admit(ADDRESS, bytes, 0, bytes.length, bytes.length, bytes.length, NO_PARTS, 0, false),
     isFrameError,
   );
-  assert.equal(admitted !== null, properties !== null, 'the validator takes what the decoder takes');
+  assert.equal(admitted !== null, properties !== null, 'the validator and the decoder must accept the same input');
   if (properties === null || admitted === null) return REFUSED;
   checkScan(bytes, properties);
   checkRewriting(bytes, properties);
@@ -77,19 +77,23 @@ function expirationOf(text: string | null): readonly [expirationMs: number, prob
 
 function checkRewriting(bytes: Buffer, properties: Properties): void {
   const same = rewriteProperties(bytes, 0, bytes.length, {});
-  assert.deepEqual(same.subarray(2), bytes.subarray(2), 'what is not named stays byte for byte');
+  assert.deepEqual(same.subarray(2), bytes.subarray(2), 'a rewrite without changes modified the bytes');
   assert.equal(same.readUInt16BE(0), bytes.readUInt16BE(0) & FLAGS_OF_PROPERTIES);
   const changed = rewriteProperties(bytes, 0, bytes.length, { expiration: null, replyTo: 'there', priority: 3 });
   const expected = { ...properties, expiration: null, replyTo: 'there', priority: 3 };
-  assert.deepEqual(decodeProperties(changed, 0, changed.length), expected, 'only what is named changes');
+  assert.deepEqual(
+    decodeProperties(changed, 0, changed.length),
+    expected,
+    'a rewrite must change only the given properties',
+  );
   const withoutBcc = (properties.headers ?? []).filter(([name]) => name !== 'BCC');
   const removed = rewriteProperties(bytes, 0, bytes.length, { headers: withoutBcc });
   const left = decodeProperties(removed, 0, removed.length).headers ?? [];
-  assert.ok(!left.some(([name]) => name === 'BCC'), 'a header that is removed is gone');
+  assert.ok(!left.some(([name]) => name === 'BCC'), 'a removed header is still present');
   // Invalid UTF-8 grows up to threefold when it is written again, so only texts of up to 85 bytes always fit.
   if (Object.values(properties).some((value) => typeof value === 'string' && Buffer.byteLength(value) > 255)) return;
   const encoded = encodeProperties(properties);
-  assert.deepEqual(decodeProperties(encoded, 0, encoded.length), properties, 'encoded again it says the same');
+  assert.deepEqual(decodeProperties(encoded, 0, encoded.length), properties, 'a round trip changed the value');
 }
 
 export const properties: Target = {

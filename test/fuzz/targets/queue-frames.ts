@@ -10,7 +10,10 @@ import { isTaken, REFUSED, type Target } from '../core/target.ts';
 
 function sampleFrames(): Buffer[] {
   const frames: Buffer[] = [];
-  const sink: FrameSink = { onFrame: (frame) => frames.push(frame), onBody: () => assert.fail('a large sample') };
+  const sink: FrameSink = {
+    onFrame: (frame) => frames.push(frame),
+    onBody: () => assert.fail('a sample must fit into one frame'),
+  };
   const writer = new QueueRequestWriter(FrameKind.queueRequest, sink, () => true);
   for (const queueIds of [[1], [1, 2, 3]]) {
     for (const sequence of [1, 2]) {

@@ -63,7 +63,7 @@ const frames: readonly ReplicationFrame[] = [
 function check(input: Buffer): number {
   const frame = refusedOr(() => decodeFrame(input), isRefusal);
   if (frame === null) return REFUSED;
-  assert.deepEqual(decodeFrame(encodeFrame(frame)), frame, 'encoded again it says the same');
+  assert.deepEqual(decodeFrame(encodeFrame(frame)), frame, 'a round trip changed the value');
   if (frame.kind !== ReplicationKind.batch) return input.length;
   const { bytes, batchEpoch, first, count } = frame;
   const read = refusedOr(() => readOperations(bytes, 0, bytes.length, batchEpoch, first, count), isRefusal);
@@ -71,7 +71,11 @@ function check(input: Buffer): number {
   const writer = new ByteWriter();
   for (const operation of read) writeOperation(writer, operation);
   const again = writer.finish();
-  assert.deepEqual(readOperations(again, 0, again.length, batchEpoch, first, count), read, 'and so do its operations');
+  assert.deepEqual(
+    readOperations(again, 0, again.length, batchEpoch, first, count),
+    read,
+    'a round trip changed the operations',
+  );
   return again.length;
 }
 
@@ -99,7 +103,7 @@ function checkReport(input: Buffer): number {
 function checkAgain<T>(input: Buffer, read: (frame: Buffer) => T, write: (value: T) => Buffer): number {
   const value = refusedOr(() => read(input), isRefusal);
   if (value === null) return REFUSED;
-  assert.deepEqual(read(write(value)), value, 'encoded again it says the same');
+  assert.deepEqual(read(write(value)), value, 'a round trip changed the value');
   return input.length;
 }
 

@@ -141,7 +141,7 @@ class Answers implements FrameSink {
   onMethod(channel: number, classId: number, methodId: number, bytes: Buffer, start: number, end: number): void {
     this.count++;
     const method = decodeMethod(classId, methodId, bytes, start, end);
-    assert.ok(method !== null, `the node sent the method ${classId},${methodId}, which is none`);
+    assert.ok(method !== null, `the node sent the unknown method ${classId},${methodId}`);
     if (method.name === 'connection.close') {
       this.connectionClose = method.replyCode;
       requireMistake('connection', channel, method.replyCode, method.replyText);
@@ -170,7 +170,7 @@ class Answers implements FrameSink {
 
 function requireMistake(scope: string, channel: number, replyCode: number, replyText: string): void {
   const text = `${scope}.close on channel ${channel} with ${replyCode} ${replyText}`;
-  assert.ok(CLIENTS_MISTAKES.includes(replyCode), `${text}, expected a mistake of the client`);
+  assert.ok(CLIENTS_MISTAKES.includes(replyCode), `${text}, expected the code of a client error`);
 }
 
 /**
@@ -187,7 +187,7 @@ function play(port: number, first: Buffer, rest: Buffer | null): Promise<Answers
     let problem: unknown = null;
     let left = rest;
     const deadline = setTimeout(() => {
-      problem = new Error(`neither answered nor closed within ${DEADLINE_MS} ms, ${answers.count} frames came`);
+      problem = new Error(`no answer and no close within ${DEADLINE_MS} ms, after ${answers.count} frames`);
       socket.destroy();
     }, DEADLINE_MS);
     socket.on('connect', () => (rest === null ? socket.end(first) : socket.write(first)));

@@ -61,7 +61,7 @@ function checkState(value: Buffer): number {
   });
   if (!isExact) return state.lanes.length; // positions have 48 bits: larger ones are never written
   const again = stateValue(state);
-  assert.deepEqual(stateValue(readQueueState(again)), again, 'written again it is the same');
+  assert.deepEqual(stateValue(readQueueState(again)), again, 'a round trip changed the bytes');
   return again.length;
 }
 
@@ -117,14 +117,14 @@ function checkPage(value: Buffer): number {
   if (!isTaken(() => readPage(value, set, PAGE), isRangeError)) return REFUSED;
   let before = set.low;
   for (let i = 0; i < set.rangeCount; i++) {
-    assert.ok(set.first(i) > before + 1, 'ranges stand apart and in order');
-    assert.ok(set.last(i) >= set.first(i), 'a range has a position');
+    assert.ok(set.first(i) > before + 1, 'ranges must be sorted and must not touch');
+    assert.ok(set.last(i) >= set.first(i), 'a range is empty');
     if (set.last(i) >= EXACT_MAX) return set.rangeCount;
     before = set.last(i);
   }
   const again = new SettledSet(9);
   readPage(pageValue(set), again, PAGE);
-  assert.deepEqual(pageValue(again), pageValue(set), 'written again it is the same');
+  assert.deepEqual(pageValue(again), pageValue(set), 'a round trip changed the bytes');
   return set.rangeCount;
 }
 
@@ -137,10 +137,10 @@ function checkCommits(bytes: Buffer): void {
   }
   records.sort((a, b) => a.number - b.number);
   const runs = missingCommits(records);
-  assert.ok(runs.length <= records.length + 1, 'between two commits there is one gap');
+  assert.ok(runs.length <= records.length + 1, 'there must be at most one gap between two commits');
   for (const [first, last] of runs) {
-    assert.ok(first <= last, 'a gap has a commit in it');
-    assert.ok(!records.some(({ number }) => number >= first && number <= last), 'what is there is not missing');
+    assert.ok(first <= last, 'a gap is empty');
+    assert.ok(!records.some(({ number }) => number >= first && number <= last), 'a gap contains a commit that exists');
   }
 }
 
@@ -226,7 +226,7 @@ async function checkRaft(bytes: Buffer): Promise<number> {
     );
     assert.ok(
       loaded.entries.every((entry) => typeof entry?.data === 'string'),
-      'no entry is missing',
+      'an entry is missing',
     );
     return loaded.entries.length + loaded.rows.size;
   } catch (error) {
@@ -274,12 +274,12 @@ function checkNumbers(bytes: Buffer): number {
   const isWhole = refusedOr(() => {
     for (; !reader.isEnd; count++) {
       const number = reader.number();
-      assert.ok(Number.isSafeInteger(number), `a number that was read is exact: ${number}`);
+      assert.ok(Number.isSafeInteger(number), `${number} was read, expected a safe integer`);
       writer.number(number);
     }
     return true;
   }, isRangeError);
-  assert.ok(writer.length <= bytes.length, 'numbers are written in as few bytes as they need');
+  assert.ok(writer.length <= bytes.length, 'the encoding of a number is not the shortest');
   return isWhole === null ? REFUSED : count;
 }
 

@@ -37,18 +37,18 @@ function isWalked(bytes: Buffer): boolean {
 function check(bytes: Buffer): number {
   credentialsOf(bytes);
   const table = decoded(bytes);
-  assert.equal(isWalked(bytes), table !== null, 'the walk takes what the decoder takes');
+  assert.equal(isWalked(bytes), table !== null, 'the walk and the decoder must accept the same input');
   if (table === null) return REFUSED;
   const encoded = encodeTable(table);
   const again = decodeTable(encoded, 0, encoded.length);
-  assert.deepEqual(encodeTable(again), encoded, 'encoded again it is the same');
+  assert.deepEqual(encodeTable(again), encoded, 'a round trip changed the bytes');
   const json = toJson(table);
-  assert.equal(toJson(fromJson(json)), json, 'kept as JSON it is the same');
-  assert.equal(canonicalArguments(again), canonicalArguments(table), 'two that are equal are equal');
+  assert.equal(toJson(fromJson(json)), json, 'a round trip through JSON changed the table');
+  assert.equal(canonicalArguments(again), canonicalArguments(table), 'equal tables must have the same canonical form');
   let produced = encoded.length + json.length + JSON.stringify(plainTable(table)).length;
   for (const [, value] of table) {
     produced += formatField(value).length + valueText(value).length;
-    if (value.t !== 'f') assert.ok(isEquivalent(value, value), 'a value is equal to itself');
+    if (value.t !== 'f') assert.ok(isEquivalent(value, value), 'a value must be equivalent to itself');
   }
   return produced;
 }
