@@ -5,11 +5,13 @@
  * If the import fails, a new node refuses to start. A node with data raises a warning and continues with its existing
  * data.
  */
+
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MetadataClient } from '../cluster/metadata-client.ts';
 import type { QueuePlacement } from '../cluster/replicas/queue-placement.ts';
+import { errorText } from '../proto/base/error-text.ts';
 import { newPasswordHash } from './access/password-hash.ts';
 import { VhostDefaults } from './admin/defaults/vhost-defaults.ts';
 import { MetadataDefinitionOperations } from './admin/definitions/definition-operations.ts';
@@ -91,7 +93,7 @@ export class BootDefinitions {
 
   /** @param error a refusal of the definitions, or a fault of the disk, the server or the cluster */
   private fail({ name }: DefinitionsSource, error: unknown): void {
-    const text = `definitions from ${name}: ${error instanceof Error ? error.message : String(error)}`;
+    const text = `definitions from ${name}: ${errorText(error)}`;
     if (this.isNewNode) throw new StartError(text, error);
     this.options.log.error(text);
     this.warnings.raise(

@@ -17,10 +17,12 @@ import { StartRefused } from '../cluster/drivers/start-refused.ts';
 import type { NodeDefinition } from '../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../cluster/metadata/keys.ts';
 import type { RunningTime } from '../cluster/time/running-time.ts';
+import { errorText } from '../proto/base/error-text.ts';
 import type { TurnQueue } from '../proto/base/turn-queue.ts';
 import type { ClusterPeers } from './admin/peers/cluster-operations.ts';
 import { PeerQuestions } from './admin/peers/peer-questions.ts';
 import type { Warnings } from './alarms/warnings.ts';
+import { referencedTimers } from './base/referenced-timers.ts';
 import { type ClusterSettings, mergeAddresses, peerAddressesOf } from './cluster-settings.ts';
 import { searchNodes } from './discovery/dns-search.ts';
 import { readLinkFiles } from './link-files.ts';
@@ -29,7 +31,6 @@ import { addressesOf, memberText } from './membership-note.ts';
 import type { NodeOptions } from './node-options.ts';
 import { StartError } from './node-options.ts';
 import { NodeReplication } from './node-replication.ts';
-import { referencedTimers } from './referenced-timers.ts';
 import type { NodeStores } from './stores.ts';
 import type { WatchedTls } from './tls/node-tls.ts';
 
@@ -164,7 +165,7 @@ export class ClusterNode {
       await this.links.start();
     } catch (error) {
       // A fault, most likely a port that is in use.
-      const text = error instanceof Error ? error.message : String(error);
+      const text = errorText(error);
       throw new StartError(`no port for other nodes: ${text}; set another one with cluster.port`, error);
     }
     adminEndpoint?.onLinksListening(this.links.port);

@@ -15,6 +15,8 @@ import { memoryLimits } from './alarms/memory-monitor.ts';
 import { type DescriptorStatus, RoomWatch, systemDescriptors } from './alarms/room-watch.ts';
 import { totalMemoryBytes } from './alarms/total-memory.ts';
 import type { Warnings } from './alarms/warnings.ts';
+import { ListenFault } from './base/listen-fault.ts';
+import { warrenVersion } from './base/version.ts';
 import type { Broker } from './broker/broker.ts';
 import { SHUTDOWN_TEXT } from './broker/front-end.ts';
 import type { NodeConfig } from './config/config.ts';
@@ -32,7 +34,7 @@ import { protocolAcceptor } from './protocols/first-bytes.ts';
 import type { FrontEndContext } from './protocols/front-end-context.ts';
 import { HANDSHAKES_MAX, Handshakes } from './protocols/handshakes.ts';
 import { InputTurn } from './protocols/input/input-turn.ts';
-import { Listener, ListenFault } from './protocols/listener.ts';
+import { Listener } from './protocols/listener.ts';
 import { ProtocolPorts } from './protocols/ports/protocol-ports.ts';
 import { pluginProtocols } from './protocols/ports/registry.ts';
 import type { NodeServices } from './protocols/ports/service.ts';
@@ -42,7 +44,6 @@ import { UnfinishedContents, unfinishedBytesMax } from './protocols/unfinished-c
 import type { NodeTls } from './tls/node-tls.ts';
 import type { ServerTls } from './tls/server-tls.ts';
 import type { TrustStore } from './tls/trust-store.ts';
-import { warrenVersion } from './version.ts';
 
 /** How long clients have to answer connection.close. After that, their sockets close when the process ends. */
 const CLOSE_MS_MAX = 3000;

@@ -1,6 +1,8 @@
 /** Reads the files that links between nodes need: the cookie and, with TLS, the certificates. */
+
 import { loadCookie, loadSecondaryCookie } from '../cluster/drivers/cookie.ts';
 import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../cluster/drivers/peer/tls.ts';
+import { errorText } from '../proto/base/error-text.ts';
 import type { NodeConfig } from './config/config.ts';
 import { StartError } from './node-options.ts';
 import type { GrpcTls } from './tls/grpc-tls.ts';
@@ -28,7 +30,7 @@ export async function readLinkFiles(config: NodeConfig): Promise<LinkFiles> {
     return { cookie: text, secondaryCookie, tls };
   } catch (error) {
     // A fault: a file is missing or invalid.
-    throw new StartError(error instanceof Error ? error.message : String(error), error);
+    throw new StartError(errorText(error), error);
   }
 }
 

@@ -6,9 +6,10 @@
  * are hidden. A silent log does not load pino, so that an embedded broker
  * starts faster.
  */
+
+import { type TextStream, writeText } from './base/standard-output.ts';
 import { hideCredentials, Secret } from './config/secret.ts';
 import type { LogLevel } from './config/settings/log.ts';
-import { type TextStream, writeText } from './standard-output.ts';
 
 export type LogFields = Readonly<Record<string, unknown>>;
 

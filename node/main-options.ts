@@ -2,7 +2,9 @@
  * Parses the command line of `warren`. In: the arguments. Out: configuration entries and the few options that are not
  * settings, or an error text. The flags of settings come from their declarations.
  */
+
 import { parseArgs } from 'node:util';
+import { textOrNull } from '../proto/base/json.ts';
 import { entryOfSet, settingNames, settings } from './config/config.ts';
 import { type Entry, Layer } from './config/setting.ts';
 
@@ -76,10 +78,6 @@ function entriesOfFlags(values: Readonly<Record<string, unknown>>): readonly Ent
 
 function texts(value: unknown): readonly string[] {
   return Array.isArray(value) ? value.filter((item) => typeof item === 'string') : [];
-}
-
-function textOrNull(value: unknown): string | null {
-  return typeof value === 'string' ? value : null;
 }
 
 export function usageText(): string {

@@ -5,12 +5,12 @@
 import type { Clock } from '../proto/base/clock.ts';
 import type { KeyValueDatabase } from '../storage/database/key-value.ts';
 import type { AdminEndpoint } from './admin/admin-endpoint.ts';
-import type { RecentLog } from './admin/inspection/recent-log.ts';
 import type { BrokerOperations } from './admin/operations.ts';
 import type { AlarmSetter } from './alarms/alarm-setter.ts';
 import type { QueueFactory } from './broker/queue/registry.ts';
 import type { ResolvedConfig } from './config/config.ts';
 import type { Log } from './log.ts';
+import type { RecentLog } from './logging/recent-log.ts';
 import type { Plugins } from './plugins/plugins.ts';
 
 /** Additional options for Warren's own tests. */

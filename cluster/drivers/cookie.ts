@@ -8,9 +8,11 @@
  *
  * Source: RabbitMQ's CLI and clustering guides (cookie, mode, 255 characters).
  */
+
 import { randomBytes } from 'node:crypto';
 import { open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { errorText } from '../../proto/base/error-text.ts';
 
 export const COOKIE_FILE_NAME = '.erlang.cookie';
 const COOKIE_CHARS_MAX = 255;
@@ -61,7 +63,7 @@ export async function readCookieFile(file: string): Promise<string> {
     mode = (await stat(file)).mode & 0o777;
     text = await readFile(file, 'utf8');
   } catch (error) {
-    throw new Error(`cookie file ${file} can't be read: ${messageOf(error)}`, { cause: error });
+    throw new Error(`cookie file ${file} can't be read: ${errorText(error)}`, { cause: error });
   }
   if ((mode & 0o077) !== 0) {
     const found = `has mode 0${mode.toString(8)}, others than its owner may use it`;
@@ -77,7 +79,7 @@ async function createCookieFile(file: string): Promise<void> {
     handle = await open(file, 'wx', 0o600);
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'EEXIST') return;
-    throw new Error(`cookie file ${file} can't be created: ${messageOf(error)}`, { cause: error });
+    throw new Error(`cookie file ${file} can't be created: ${errorText(error)}`, { cause: error });
   }
   try {
     await handle.writeFile(randomBytes(COOKIE_RANDOM_BYTES).toString('base64url'));
@@ -95,8 +97,4 @@ function checkedText(text: string, source: string): string {
     throw new Error(`${source} has ${cookie.length} characters: expected 1 to ${COOKIE_CHARS_MAX}`);
   }
   return cookie;
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

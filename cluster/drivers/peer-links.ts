@@ -38,10 +38,10 @@ import { Adoption } from './peer/adoption.ts';
 import { type OwnNode, PeerConnections } from './peer/connections.ts';
 import { DrainCallbacks } from './peer/drain-callbacks.ts';
 import { LinkHealth } from './peer/link-health.ts';
+import type { LinkEnd, LinkHost, PeerLink } from './peer/peer-link.ts';
 import type { PeerLog } from './peer/refusal-log.ts';
 import { isQuiet } from './peer/refusals.ts';
 import type { PeerTls } from './peer/tls.ts';
-import type { LinkEnd, LinkHost, PeerLink } from './peer-link.ts';
 
 export interface PeerLinksOptions {
   readonly node: OwnNode;

@@ -13,9 +13,9 @@ import type { Removal } from './apply-removal.ts';
 import { vhostText } from './apply-vhost.ts';
 import type { CommandReply, Placement } from './commands.ts';
 import { groupKey, type QueueDefinition, rowKey } from './definitions.ts';
-import { isUp } from './election.ts';
 import { isInternalQueue } from './internal-queue.ts';
 import type { MetadataState } from './state.ts';
+import { isUp } from './state.ts';
 
 export function declareQueue(
   state: MetadataState,

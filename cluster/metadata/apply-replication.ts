@@ -18,18 +18,10 @@ import type {
   SetReplicas,
 } from './commands.ts';
 import { type QueueReplication, type ReplicaDefinition, rowKey } from './definitions.ts';
-import {
-  electLeader,
-  install,
-  isDisc,
-  isReplicated,
-  isUp,
-  NO_LEADER,
-  put,
-  type ReplicatedDefinition,
-} from './election.ts';
+import { electLeader, install, isDisc, isReplicated, NO_LEADER, put, type ReplicatedDefinition } from './election.ts';
 import { hasFeature, type Tables } from './features.ts';
 import type { MetadataState } from './state.ts';
+import { isUp } from './state.ts';
 
 /** Identifies a queue in a command. */
 interface QueueRef {

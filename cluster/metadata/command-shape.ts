@@ -2,6 +2,7 @@
  * Checks that a value from the log is a command: every field exists and has the right type. `apply` relies on
  * this. A command of a later version gets a reply instead of stopping the node.
  */
+import { isObject } from '../../proto/base/json.ts';
 
 /**
  * Type of a field. `int` is a safe integer, `table` an AMQP field table, `any` any JSON value. `?` means that
@@ -388,10 +389,6 @@ function isFieldValue(value: unknown, depth: number): boolean {
     default:
       return false;
   }
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function describe(value: unknown): string {

@@ -15,22 +15,19 @@
  * Source: replication rules 10, 18, 19, 37, 38, 41. RabbitMQ promotes the oldest synchronised mirror and does
  * not compare logs.
  */
+
 import { removeQueue } from './apply-queue.ts';
 import { type Removal, removeAtOnce } from './apply-removal.ts';
 import type { QueueDefinition, QueueReplication } from './definitions.ts';
 import { hasFeature } from './features.ts';
 import type { MetadataState } from './state.ts';
+import { isUp } from './state.ts';
 
 /** A queue with a record of its replicas. */
 export type ReplicatedDefinition = QueueDefinition & { readonly replication: QueueReplication };
 
 export function isReplicated(queue: QueueDefinition): queue is ReplicatedDefinition {
   return queue.replication !== null;
-}
-
-export function isUp(state: MetadataState, nodeId: string): boolean {
-  const node = state.get('nodes', nodeId);
-  return node !== null && node.isUp !== false;
 }
 
 export function isDisc(state: MetadataState, nodeId: string): boolean {

@@ -7,6 +7,7 @@
  * Source: tests with RabbitMQ 3.10.8 (messages), 3.13 (keys of operator policies, `apply-to` of single queue
  * types). `ha-min-in-sync` exists only in Warren.
  */
+import { isObject } from '../../proto/base/json.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 
 type Definition = Readonly<Record<string, unknown>>;
@@ -181,8 +182,4 @@ function termOf(value: unknown): string {
 
 function isInteger(value: unknown): value is number {
   return Number.isSafeInteger(value);
-}
-
-function isObject(value: unknown): value is Definition {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

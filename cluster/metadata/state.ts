@@ -174,3 +174,9 @@ function asChange<T extends TableName>(
   // Safe: all parameters have the same T, but the compiler cannot apply that to the union.
   return { table, key, before, after } as unknown as Change;
 }
+
+/** Returns whether a node is a member and is not marked as down. */
+export function isUp(state: MetadataState, nodeId: string): boolean {
+  const node = state.get('nodes', nodeId);
+  return node !== null && node.isUp !== false;
+}

@@ -5,7 +5,8 @@ import { type Fields, flagOf, textOf, textsOf } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
 import type { ImportOptions } from './definitions/definition-operations.ts';
 import type { DefinitionChange } from './definitions/preview.ts';
-import { type AdminOperations, AdminRefusal, type Table } from './operations.ts';
+import { action } from './method-kinds.ts';
+import { AdminRefusal, type Table } from './operations.ts';
 import type { GlobalParameter, ParameterKey } from './parameters/stored-parameters.ts';
 import { summaryLines } from './previews/previewable-methods.ts';
 import type { VhostChanges } from './vhost-operations.ts';
@@ -71,10 +72,6 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
     },
   },
 };
-
-function action(run: (operations: AdminOperations, request: Fields) => Promise<unknown>): AdminMethod {
-  return { kind: 'unary', isChange: true, handle: (operations, request) => run(operations, request).then(() => ({})) };
-}
 
 function keyOf(request: Fields): ParameterKey {
   return { component: textOf(request, 'component'), vhost: textOf(request, 'vhost'), name: textOf(request, 'name') };

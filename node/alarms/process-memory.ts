@@ -9,7 +9,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
-import { type GarbageCollector, garbageCollector } from '../host/garbage-collector.ts';
+import { type GarbageCollector, garbageCollector } from '../base/garbage-collector.ts';
 import { HeapLimit } from './heap-limit.ts';
 
 export interface MemoryReading {

@@ -4,8 +4,10 @@
  *
  * The file `last-scrub` has the time from which the interval counts, so that restarts do not postpone the scrub.
  */
+
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { errorText } from '../../proto/base/error-text.ts';
 import { readText, writeFileSynced } from '../../storage/database/synced-file.ts';
 import type { Finding, ScrubbedDatabase } from '../../storage/directory/scrub.ts';
 import type { Log } from '../log.ts';
@@ -150,7 +152,7 @@ export class Scrubber {
     } catch (error) {
       if (this.stopping.signal.aborted) return;
       // A fault, for example a database that is being reopened after a full disk.
-      this.failure = error instanceof Error ? error.message : String(error);
+      this.failure = errorText(error);
       this.retryAtMs = wallMs() + RETRY_MS;
       log.warn(`scrub failed: ${this.failure}`);
       return;

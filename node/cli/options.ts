@@ -2,9 +2,10 @@
  * The command line of warrenctl, with rabbitmqctl's options, which may be before or after the command's name.
  * In: words. Out: command, arguments, options, and the list of given options, or a UsageMistake.
  */
-import { withLongFlags } from './catalogue/short-flags.ts';
+import { textOrNull } from '../../proto/base/json.ts';
 import { Command, CommanderError, Option } from './commander.ts';
 import { type FormatterName, formatterNames } from './formatters.ts';
+import { withLongFlags } from './short-flags.ts';
 
 export interface CliOptions {
   readonly node: string | null;
@@ -209,10 +210,6 @@ function optionsOf(given: Readonly<Record<string, unknown>>): CliOptions {
     isVersion: given['version'] === true,
     own,
   };
-}
-
-function textOrNull(value: unknown): string | null {
-  return typeof value === 'string' ? value : null;
 }
 
 function timeoutOf(value: unknown): number {

@@ -4,15 +4,14 @@
  */
 
 import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.ts';
+import { rabbitmqVersion, warrenVersion } from '../base/version.ts';
 import { nearest } from '../config/did-you-mean.ts';
 import { withoutSecrets } from '../process-title.ts';
-import { rabbitmqVersion, warrenVersion } from '../version.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
-import { autocompleteCommand } from './catalogue/autocomplete.ts';
-import { whyUnavailable } from './catalogue/unavailable.ts';
 import type { CliCommand, CliWorld, CommandContext } from './command.ts';
 import { accessCommands } from './commands/access.ts';
 import { administrationCommands } from './commands/administration.ts';
+import { autocompleteCommand } from './commands/autocomplete.ts';
 import { changeCommands } from './commands/change.ts';
 import { clusterCommands } from './commands/cluster.ts';
 import { explainCommands } from './commands/explain.ts';
@@ -48,6 +47,7 @@ import { traceCommands } from './plugins/commands-traces.ts';
 import { type ConnectedNode, connect, connectUnlessOffline } from './reach/connect.ts';
 import { guessedName } from './reach/find-node.ts';
 import { waitCommands } from './reach/wait-commands.ts';
+import { whyUnavailable } from './unavailable.ts';
 
 export const cliCommands: readonly CliCommand[] = [
   ...nodeCommands,

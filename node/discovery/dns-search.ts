@@ -4,8 +4,10 @@
  *
  * Source: rabbit_peer_discovery_dns.
  */
+
 import { lookup, reverse } from 'node:dns/promises';
 import { type PeerAddress, parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
+import { errorText } from '../../proto/base/error-text.ts';
 
 const EVERY_MS = 1000;
 
@@ -51,7 +53,7 @@ export async function searchNodes(
       if (!signal.aborted) onFound(nodes);
     } catch (error) {
       // The resolver does not know the name, or does not answer.
-      onFault(`no nodes under ${host} yet: ${error instanceof Error ? error.message : String(error)}`);
+      onFault(`no nodes under ${host} yet: ${errorText(error)}`);
     }
     await new Promise((resolve) => setTimeout(resolve, EVERY_MS));
   }

@@ -7,8 +7,10 @@
  *
  * Source: Kubernetes, "Accessing the Kubernetes API from a Pod"; apps/v1 StatefulSet; v1 Endpoints.
  */
+
 import { get } from 'node:https';
 import { dirname } from 'node:path';
+import { errorText } from '../../proto/base/error-text.ts';
 
 /**
  * Maximum size of a response. A StatefulSet has only a few KiB, so a response above this limit cannot be a real one.
@@ -117,7 +119,7 @@ export class KubernetesApi {
       return answerIn(await ask({ host, port, path, ...account }, this.patienceMs), subject);
     } catch (error) {
       // A fault: no connection, a wrong certificate, or no answer.
-      return unknown(`the Kubernetes API ${error instanceof Error ? error.message : String(error)}`);
+      return unknown(`the Kubernetes API ${errorText(error)}`);
     }
   }
 }

@@ -2,18 +2,20 @@
  * Removes this node from its cluster while its broker is stopped. The node reconnects as a member without a broker and
  * proposes its own removal, because the other members may need its vote for a majority.
  */
+
 import { randomBytes } from 'node:crypto';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { RunningTime } from '../../cluster/time/running-time.ts';
+import { errorText } from '../../proto/base/error-text.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { AdminRefusal } from '../admin/operations.ts';
 import { Warnings } from '../alarms/warnings.ts';
+import { warrenVersion } from '../base/version.ts';
 import { ClusterNode } from '../cluster-node.ts';
 import { clusterSettingsOf } from '../cluster-settings.ts';
 import { foundingOf } from '../founding.ts';
 import type { NodeOptions } from '../node-options.ts';
 import type { NodeStores } from '../stores.ts';
-import { warrenVersion } from '../version.ts';
 
 const PATIENCE_MS = 10_000;
 const RESETTING_ONLY_DISC_NODE =
@@ -78,7 +80,7 @@ export async function leaveCluster(
     throw new AdminRefusal('unavailable', `${why}. ${HINT}`);
   } catch (error) {
     if (error instanceof AdminRefusal) throw error;
-    const text = error instanceof Error ? error.message : String(error);
+    const text = errorText(error);
     if (/is no member of cluster|was removed from this cluster/.test(text)) return others();
     if (text !== TOO_LONG) throw new AdminRefusal('unavailable', `${text}. ${HINT}`);
     const isAnyThere = others().some((row) => cluster.network.linkOf(row.nodeId) !== 0);

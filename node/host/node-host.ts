@@ -8,6 +8,7 @@
  *
  * Source: rabbitmqctl stop_app, start_app, reset, join_cluster and related commands.
  */
+import { errorText } from '../../proto/base/error-text.ts';
 import { type AdminContact, AdminEndpoint } from '../admin/admin-endpoint.ts';
 import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
 import { AdminRefusal, type AppState, type ProcessOperations } from '../admin/operations.ts';
@@ -118,7 +119,7 @@ export class NodeHost implements ProcessOperations {
     } catch (error) {
       await this.standBy();
       // A fault that the operator can fix: a port in use, a wrong cookie, or a cluster that refuses this node.
-      const text = error instanceof Error ? error.message : String(error);
+      const text = errorText(error);
       throw new AdminRefusal('unavailable', giveUp.signal.aborted ? 'the start was given up: stop_app' : text);
     }
   }

@@ -10,9 +10,11 @@
  * Source: rabbit_mnesia (3.10): reset, join_cluster, change_cluster_node_type, force_load_next_boot. The error texts
  * are those of rabbitmqctl.
  */
+
 import { randomBytes } from 'node:crypto';
 import { forceBoot } from '../../cluster/drivers/forced-boot.ts';
 import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
+import { errorText } from '../../proto/base/error-text.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { resetDataDir } from '../../storage/directory/reset-data-dir.ts';
 import { AdminRefusal } from '../admin/operations.ts';
@@ -138,7 +140,7 @@ export class OfflineCommands {
       stores = await openStores(this.options, turn);
     } catch (error) {
       // A fault: the directory is damaged, or another process uses it.
-      throw new AdminRefusal('unavailable', error instanceof Error ? error.message : String(error));
+      throw new AdminRefusal('unavailable', errorText(error));
     }
     try {
       return await use(stores, nameOf(this.options, stores).name, turn);

@@ -10,7 +10,7 @@
  * In: the size of all buffers and of unwritten messages. Out: whether to collect, and when to check again.
  */
 import { getHeapStatistics } from 'node:v8';
-import { garbageCollector } from './garbage-collector.ts';
+import { garbageCollector } from '../base/garbage-collector.ts';
 
 /** A collection is triggered when the buffers have grown by this much since the last one. */
 const BYTES_MAX = 6 * 1024 * 1024;

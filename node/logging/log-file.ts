@@ -7,10 +7,10 @@
 import { closeSync, constants, fstatSync, lstatSync, mkdirSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Clock } from '../../proto/base/clock.ts';
+import type { TextStream } from '../base/standard-output.ts';
+import { nextRotationMs } from '../config/rotation-schedule.ts';
 import type { RotationSettings } from '../config/settings/log.ts';
-import type { TextStream } from '../standard-output.ts';
 import { archive, compressNewest, LOG_FILE_MODE } from './archives.ts';
-import { nextRotationMs } from './rotation-schedule.ts';
 
 /** Interval of the check whether another program has moved or truncated the file. */
 const CHECK_MS = 1000;

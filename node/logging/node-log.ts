@@ -3,12 +3,12 @@
  * order of precedence: the level from `set_log_level`, the level of the line's category, the level of the output.
  */
 import type { Clock } from '../../proto/base/clock.ts';
-import { RecentLog } from '../admin/inspection/recent-log.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { LogLevel } from '../config/settings/log.ts';
 import type { Log, LogFields } from '../log.ts';
 import { categoryOf, type LogCategory } from './category.ts';
 import type { LogFile } from './log-file.ts';
+import { RecentLog } from './recent-log.ts';
 
 const RANKS: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3, silent: 4 };
 

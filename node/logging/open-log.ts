@@ -1,8 +1,8 @@
 /** Creates the log of a node from its settings. The code for files and layouts is loaded only if they are configured. */
 import type { Clock } from '../../proto/base/clock.ts';
+import { writeText } from '../base/standard-output.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { createLog } from '../log.ts';
-import { writeText } from '../standard-output.ts';
 import { LOG_CATEGORIES } from './category.ts';
 import { isConsoleName } from './file-names.ts';
 import { type LogOutput, NodeLog } from './node-log.ts';

@@ -1,5 +1,7 @@
 /** Translates an error into an HTTP status and RabbitMQ's `{"error": ..., "reason": ...}`. */
+
 import { MetadataUnavailable } from '../../cluster/metadata-client.ts';
+import { errorText } from '../../proto/base/error-text.ts';
 import { AdminRefusal, type AdminRefusalKind } from '../admin/operations.ts';
 import { MissingCredentials } from './login.ts';
 import { type Answer, ApiError, json, notFound } from './route.ts';
@@ -40,7 +42,7 @@ export function answerOfError(error: unknown): Answer {
   if (error instanceof MetadataUnavailable) return json({ error: 'unavailable', reason: error.message }, 503);
   const status = statusOfHttpError(error);
   if (status !== null) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     return json({ error: 'bad_request', reason }, status);
   }
   return json({ error: 'internal_error', reason: 'an error of the node; its log says more' }, 500);

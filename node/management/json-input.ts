@@ -1,21 +1,6 @@
-/**
- * Parses the JSON body of a request. Its depth and its number of values are checked first, because a parsed value can
- * need 30 times the memory of its text.
- *
- * Names such as `__proto__` are ordinary members of the result. To copy them, use a Map or `Object.fromEntries`.
- */
-import { isUtf8 } from 'node:buffer';
+/** Parses JSON in a request to the HTTP API, with the limits of `proto/base/json.ts`. */
+import { isObject, JsonError, type JsonObject, type JsonValue, parseLimitedJson } from '../../proto/base/json.ts';
 import { badRequest } from './route.ts';
-
-export type JsonValue = null | boolean | number | string | readonly JsonValue[] | JsonObject;
-export interface JsonObject {
-  readonly [name: string]: JsonValue;
-}
-
-/** Deeper values are refused. Arguments and definitions need about ten levels. */
-export const JSON_DEPTH_MAX = 64;
-/** Maximum number of values in a body. Definitions have their own parser and limits. */
-export const JSON_VALUES_MAX = 50_000;
 
 /** @throws ApiError 400 with RabbitMQ's texts */
 export function parseBody(raw: Buffer): JsonObject {
@@ -31,53 +16,9 @@ export function parseBody(raw: Buffer): JsonObject {
 
 /** @throws ApiError 400 */
 export function parseJson(raw: Buffer): JsonValue {
-  if (!isUtf8(raw)) throw badRequest('not_json: expected UTF-8');
-  checkStructure(raw);
-  let value: JsonValue;
   try {
-    value = JSON.parse(raw.toString('utf8').replace(/^\ufeff/, ''));
+    return parseLimitedJson(raw);
   } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-    // Some messages quote a part of the body, which may be a password.
-    throw badRequest(`not_json: ${error.message.includes('"') ? 'Unexpected token' : error.message}`);
+    throw error instanceof JsonError ? badRequest(error.message) : error;
   }
-  checkStorable(value);
-  return value;
-}
-
-export function isObject(value: JsonValue | undefined): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-/** Counts a value for each comma and each opening bracket outside of strings. */
-function checkStructure(raw: Buffer): void {
-  let depth = 0;
-  let values = 0;
-  let isInString = false;
-  for (let i = 0; i < raw.length; i++) {
-    const code = raw[i];
-    if (isInString) {
-      if (code === 0x5c) i++;
-      else if (code === 0x22) isInString = false;
-    } else if (code === 0x22) isInString = true;
-    else if (code === 0x2c) values++;
-    else if (code === 0x5b || code === 0x7b) {
-      values++;
-      depth++;
-      if (depth > JSON_DEPTH_MAX) throw badRequest(`not_json: nested deeper than ${JSON_DEPTH_MAX} levels`);
-    } else if (code === 0x5d || code === 0x7d) depth--;
-  }
-  if (values > JSON_VALUES_MAX) throw badRequest(`the body has ${values} values, expected at most ${JSON_VALUES_MAX}`);
-}
-
-/** Refuses values that would change when they are stored or sent to another node. */
-function checkStorable(value: JsonValue): void {
-  if (typeof value === 'number' && !Number.isFinite(value)) {
-    throw badRequest('not_json: a number is too large, expected a 64-bit floating-point number');
-  }
-  if (typeof value === 'string' && /\p{Surrogate}/u.test(value)) {
-    throw badRequest('not_json: a string contains half of a surrogate pair, expected Unicode');
-  }
-  if (isObject(value)) Object.keys(value).forEach(checkStorable);
-  if (typeof value === 'object' && value !== null) Object.values(value).forEach(checkStorable);
 }

@@ -2,8 +2,9 @@
  * Writes a list as JSON in pieces, so that a list of 10,000 rows does not block the event loop and is never in memory
  * as a whole. The reader of the pieces decides when the next one is made.
  */
-import { Slices } from '../admin/objects/slices.ts';
-import type { JsonValue } from './json-input.ts';
+
+import type { JsonValue } from '../../proto/base/json.ts';
+import { Slices } from '../base/slices.ts';
 
 const PIECE_CHARACTERS = 32 * 1024;
 

@@ -5,9 +5,11 @@
  * A list has cheap rows, and a function that makes objects from them. Complete objects are made only for the page. To
  * sort by or sum values that the rows lack, only those keys are read for all rows.
  */
+
+import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
-import { compareTexts, Slices } from '../admin/objects/slices.ts';
-import { isObject, type JsonObject, type JsonValue } from './json-input.ts';
+import { compareTexts } from '../admin/objects/order.ts';
+import { Slices } from '../base/slices.ts';
 import { jsonPieces } from './json-output.ts';
 import { type Answer, ApiError, badRequest, json, rows } from './route.ts';
 import { sampleCountOf } from './statistics-json.ts';

@@ -4,10 +4,11 @@
  * A route is thin: it reads the request, calls the operations, and formats the result as RabbitMQ does. Tables of
  * routes are constants, so the OpenAPI document can be written without a node.
  */
+
+import type { JsonObject, JsonValue } from '../../proto/base/json.ts';
 import { noRights, type Rights } from '../access/access.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { RequestTransport } from '../protocols/http-consume/operations.ts';
-import type { JsonObject, JsonValue } from './json-input.ts';
 
 /** Tags of users. An administrator may do everything; `monitoring` and `policymaker` include `management`. */
 export type UserTag = 'administrator' | 'monitoring' | 'policymaker' | 'management';

@@ -2,8 +2,9 @@
  * Writes statistics as RabbitMQ does: `publish: 5, publish_details: {rate: 0.4}`, and reads the parameters that ask for
  * histories (`lengths_age`, `lengths_incr`).
  */
+
+import type { JsonObject, JsonValue } from '../../proto/base/json.ts';
 import type { CounterStatistics, Counters, History, SampleRange } from '../admin/statistics-operations.ts';
-import type { JsonObject, JsonValue } from './json-input.ts';
 import { ApiError } from './route.ts';
 import { SAMPLES_MAX } from './statistics/history-times.ts';
 

@@ -7,7 +7,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
-import { writeText } from '../standard-output.ts';
+import { writeText } from '../base/standard-output.ts';
 import { runBacklog } from './backlog-run.ts';
 import { ConnectionFailure } from './client/failure.ts';
 import { runChurn, runIdle } from './connection-runs.ts';

@@ -5,6 +5,7 @@
  * If the file is read-only, a change is written to `enabled_plugins.override` in the data directory, as
  * `{ListOfTheFile, ChangedList}.` The override applies while the file still has that list, so the later change wins.
  */
+
 import {
   closeSync,
   fchmodSync,
@@ -17,6 +18,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { errorText } from '../../proto/base/error-text.ts';
 import { AdminRefusal } from '../admin/operations.ts';
 import { type ErlangTerm, parseErlangTerm } from '../config/classic/erlang-terms.ts';
 import { DEFAULT_PLUGINS } from './catalogue.ts';
@@ -161,6 +163,6 @@ function faultOf(operation: () => void): string | null {
     operation();
     return null;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return errorText(error);
   }
 }

@@ -5,11 +5,11 @@
  * The *configured* plugins are the names that the operator gave. The *enabled* plugins also include their dependencies,
  * and exclude the plugins that Warren does not support.
  */
+import { errorText } from '../../proto/base/error-text.ts';
 import { AdminRefusal } from '../admin/operations.ts';
 import { effectivePlugins, isKnownPlugin, withDependencies } from './catalogue.ts';
 
-export const PLUGIN_ACTIONS = ['enable', 'disable', 'set'] as const;
-export type PluginAction = (typeof PLUGIN_ACTIONS)[number];
+export type PluginAction = 'enable' | 'disable' | 'set';
 
 /** Keeps the configured plugins. Both methods throw an AdminRefusal that names the file and the problem. */
 export interface PluginStore {
@@ -90,7 +90,7 @@ export class Plugins implements PluginOperations {
     } catch (error) {
       // A fault of a port or of the disk.
       await this.apply(before);
-      throw new AdminRefusal('unavailable', error instanceof Error ? error.message : String(error));
+      throw new AdminRefusal('unavailable', errorText(error));
     }
   }
 

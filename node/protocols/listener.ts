@@ -2,8 +2,10 @@
  * One TCP port on which clients connect, for any protocol. It checks the limits of connections, runs the steps of
  * `accept/acceptor.ts`, and passes the connection on.
  */
+
 import { createServer, type Server, type Socket } from 'node:net';
 import { descriptorOf } from '../../cluster/drivers/peer/descriptors.ts';
+import { ListenFault } from '../base/listen-fault.ts';
 import { type AcceptContext, type Acceptor, type AcceptSteps, withSteps } from './accept/acceptor.ts';
 import { endsOf } from './client-socket.ts';
 
@@ -24,18 +26,6 @@ export interface TcpOptions {
 }
 
 export type ListenerOptions = TcpOptions & AcceptSteps;
-
-/** The port could not be opened. */
-export class ListenFault extends Error {
-  /** The system's error code: EADDRINUSE, EACCES, EADDRNOTAVAIL, ... */
-  readonly code: string;
-
-  constructor(text: string, code: string) {
-    super(text);
-    this.name = 'ListenFault';
-    this.code = code;
-  }
-}
 
 export class Listener {
   readonly host: string | null;

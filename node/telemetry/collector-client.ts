@@ -1,8 +1,8 @@
 /** Posts spans to a collector by OTLP over HTTP or HTTPS. It follows no redirect. */
 import { HttpClient } from '../access/backends/http-client.ts';
+import { warrenVersion } from '../base/version.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { Secret } from '../config/secret.ts';
-import { warrenVersion } from '../version.ts';
 import { encodeSpans } from './otlp.ts';
 import type { ExporterParts } from './span-exporter.ts';
 

@@ -4,6 +4,7 @@
  *
  * Source of the rules for retries: OTLP/HTTP, "Retryable Response Codes".
  */
+import { errorText } from '../../proto/base/error-text.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { TimerHandle, Timers } from '../protocols/timers.ts';
 import type { Span } from './otlp.ts';
@@ -120,7 +121,7 @@ export class SpanExporter implements SpanCounts {
       };
     } catch (error) {
       // A fault of the network or of the collector.
-      return { reason: error instanceof Error ? error.message : String(error), isTemporary: true };
+      return { reason: errorText(error), isTemporary: true };
     }
   }
 }

@@ -4,13 +4,15 @@
  * At the start, the files only have to be acceptable to grpc-js. Changed files are checked more strictly, because they
  * replace a certificate that works.
  */
+
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import type { ListenerTls } from '../../cluster/drivers/peer/tls.ts';
+import { errorText } from '../../proto/base/error-text.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { WatchedTls } from './node-tls.ts';
 import { type CertificateStatus, statusOf } from './server-tls.ts';
-import { type CertificateFile, certificatesIn, reasonOf, TlsFault } from './tls-files.ts';
+import { type CertificateFile, certificatesIn, TlsFault } from './tls-files.ts';
 import { WatchedFiles } from './watched-files.ts';
 
 export interface GrpcTlsOptions<Pems> {
@@ -78,7 +80,7 @@ export class GrpcTls<Pems extends ListenerTls> implements WatchedTls {
       createSecureContext(pems); // check first: a failure inside grpc-js would block all new connections
       return pems;
     } catch (error) {
-      throw new TlsFault(`the certificate of ${prefix}.* was not renewed: ${reasonOf(error)}`, error);
+      throw new TlsFault(`the certificate of ${prefix}.* was not renewed: ${errorText(error)}`, error);
     }
   }
 

@@ -5,6 +5,7 @@
  * Every mistake is found here, before a server uses the files: a key of another certificate, a wrong
  * passphrase, an unknown cipher. The error names the file and the reason.
  */
+
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
 import {
@@ -14,6 +15,7 @@ import {
   type SecureContextOptions,
   type SecureVersion,
 } from 'node:tls';
+import { errorText } from '../../proto/base/error-text.ts';
 import type { Secret } from '../config/secret.ts';
 import { TLS_VERSIONS, type TlsIdentity, type TlsSettings, type TlsVersion } from '../config/settings/tls.ts';
 import { opensslCiphers } from './cipher-names.ts';
@@ -110,7 +112,7 @@ async function loadIdentity(
   try {
     return { options, context: createSecureContext(options), file };
   } catch (error) {
-    throw new TlsFault(`the settings ${prefix}.* can't be used: ${reasonOf(error)}`, error); // OpenSSL refuses them
+    throw new TlsFault(`the settings ${prefix}.* can't be used: ${errorText(error)}`, error); // OpenSSL refuses them
   }
 }
 
@@ -153,7 +155,7 @@ async function readPem(file: string): Promise<Buffer> {
     if (!bytes.includes('-----BEGIN ')) throw new Error('it contains nothing in PEM format');
     return bytes;
   } catch (error) {
-    throw new TlsFault(`TLS file ${file} can't be used: ${reasonOf(error)}`, error);
+    throw new TlsFault(`TLS file ${file} can't be used: ${errorText(error)}`, error);
   }
 }
 
@@ -184,7 +186,7 @@ function checkKey(
     isOfCertificate = certificate.checkPrivateKey(privateKey);
   } catch (error) {
     const isEncrypted = key.includes('ENCRYPTED');
-    const hint = isEncrypted ? `it is encrypted, and ${prefix}.password is missing or wrong` : reasonOf(error);
+    const hint = isEncrypted ? `it is encrypted, and ${prefix}.password is missing or wrong` : errorText(error);
     throw new TlsFault(`TLS file ${keyFile} can't be used: ${hint}`, error);
   }
   if (!isOfCertificate) throw new TlsFault(`the key in ${keyFile} does not belong to the certificate in ${certFile}`);
@@ -198,8 +200,4 @@ export async function stampOfFile(file: string): Promise<string> {
   } catch {
     return 'none'; // the attempt to read the file reports the reason
   }
-}
-
-export function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

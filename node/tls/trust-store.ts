@@ -4,10 +4,12 @@
  * A certificate is identified by its SHA-256 fingerprint, because anyone can create a certificate with the same issuer
  * and serial number. The certificates are not authorities: their owners cannot sign other certificates.
  */
+
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { errorText } from '../../proto/base/error-text.ts';
 import type { Warnings } from '../alarms/warnings.ts';
-import { certificatesIn, reasonOf, stampOfFile, TlsFault } from './tls-files.ts';
+import { certificatesIn, stampOfFile, TlsFault } from './tls-files.ts';
 
 const FILE_BYTES_MAX = 1024 * 1024;
 const WARNING = 'tls-trust-store';
@@ -37,7 +39,7 @@ export class TrustStore {
     const files = new Map<string, TrustedFile>();
     const faults: string[] = [];
     const noteFault = (error: unknown): null => {
-      faults.push(reasonOf(error));
+      faults.push(errorText(error));
       return null;
     };
     for (const name of (await readdir(this.directory).catch(noteFault)) ?? []) {

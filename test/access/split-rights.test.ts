@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { noRights, type Rights } from '../../node/access/access.ts';
 import type { Backend } from '../../node/access/backends/backend.ts';
-import { askInOrder } from '../../node/access/node-access.ts';
+import { askInOrder } from '../../node/access/backends/chain.ts';
 
 function backendWith(rights: Rights): Backend {
   const accept: Backend['authenticate'] = async ({ user }) => ({ type: 'accepted', user, tags: [], rights });

@@ -9,9 +9,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { warrenVersion } from '../../node/base/version.ts';
 import { resolveConfig } from '../../node/config/config.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
-import { warrenVersion } from '../../node/version.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { Machine } from './support/machine.ts';
 

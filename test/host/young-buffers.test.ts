@@ -40,7 +40,7 @@ test('the check runs every 5 ms while buffers change, and less often when idle',
 });
 
 test('a young collection frees new buffers, and a full collection frees old ones', () => {
-  const module = new URL('../../node/host/garbage-collector.js', import.meta.url).href;
+  const module = new URL('../../node/base/garbage-collector.js', import.meta.url).href;
   const script = `
     import { setTimeout } from 'node:timers/promises';
     import { garbageCollector } from ${JSON.stringify(module)};

@@ -13,9 +13,9 @@ import {
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
+import { nextRotationMs, rotationSchedule } from '../../node/config/rotation-schedule.ts';
 import type { RotationSettings } from '../../node/config/settings/log.ts';
 import { LogFile } from '../../node/logging/log-file.ts';
-import { nextRotationMs, rotationSchedule } from '../../node/logging/rotation-schedule.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const DAY_MS = 86_400_000;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { BACKLOG_BYTES_MAX } from '../../node/protocols/mqtt/connection/requests.ts';
-import { RECEIVE_MAXIMUM } from '../../node/protocols/mqtt/connection/terms.ts';
+import { RECEIVE_MAXIMUM } from '../../node/protocols/mqtt/context.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import type { Qos } from '../../proto/mqtt/packets.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { warrenVersion } from '../../node/version.ts';
+import { warrenVersion } from '../../node/base/version.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 test('the version is that of the package', () => {

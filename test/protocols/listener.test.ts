@@ -5,8 +5,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
+import { ListenFault } from '../../node/base/listen-fault.ts';
 import { protocolAcceptor } from '../../node/protocols/first-bytes.ts';
-import { Listener, ListenFault } from '../../node/protocols/listener.ts';
+import { Listener } from '../../node/protocols/listener.ts';
 import { protocols } from '../../node/protocols/registry.ts';
 import { TestClient } from './support/client.ts';
 

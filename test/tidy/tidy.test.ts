@@ -1,59 +1,23 @@
 /**
  * Checks the coding rules: allowed imports between folders, no I/O in pure folders, file length and header comments.
  */
+
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { basename, join, posix } from 'node:path';
+import { basename, posix } from 'node:path';
 import { test } from 'node:test';
-import { repositoryRoot } from '../support/repository-root.ts';
+import { rooms, type SourceFile, sourcesBelow, storageExceptions } from './sources.ts';
 
-interface SourceFile {
-  /** Relative to the repository, for example `storage/database/database.ts`. */
-  readonly path: string;
-  readonly text: string;
-  /** The source text without comments and the contents of strings. */
-  readonly code: string;
-  readonly imports: readonly string[];
-}
-
-const rooms = ['proto', 'storage', 'cluster', 'node'] as const;
 const folders = [...rooms, 'test', 'bench'];
 const linesMax = 500;
 const headerLettersMin = 20;
 
-const files = folders.flatMap((folder) => filesBelow(folder)).map(read);
+const files = sourcesBelow(folders);
 const production = files.filter((file) => rooms.some((room) => file.path.startsWith(`${room}/`)));
 const pure = production.filter((file) =>
   ['proto/', 'cluster/metadata/', 'cluster/replication/', 'node/broker/'].some((folder) =>
     file.path.startsWith(folder),
   ),
 );
-
-function filesBelow(folder: string): readonly string[] {
-  const full = join(repositoryRoot, folder);
-  if (!statSync(full, { throwIfNoEntry: false })?.isDirectory()) return [];
-  return readdirSync(full, { recursive: true })
-    .map((name) => posix.join(folder, String(name).replaceAll('\\', '/')))
-    .filter((path) => /\.tsx?$/.test(path) && !path.endsWith('.generated.ts'));
-}
-
-function read(path: string): SourceFile {
-  const text = readFileSync(join(repositoryRoot, path), 'utf8');
-  const imports = [
-    ...text.matchAll(
-      /(?:^|\n)\s*(?:import|export)\b[^'"`;]*?from\s*'([^']+)'|import\(\s*'([^']+)'|\nimport\s*'([^']+)'/g,
-    ),
-  ];
-  return { path, text, code: codeOf(text), imports: imports.map((match) => match[1] ?? match[2] ?? match[3]!) };
-}
-
-/** Blanks out comments and string contents. This is approximate, but sufficient to search for forbidden words. */
-function codeOf(text: string): string {
-  return text
-    .replace(/\/\*[\s\S]*?\*\//g, '')
-    .replace(/'(?:[^'\\\n]|\\.)*'/g, "''")
-    .replace(/\/\/[^\n]*/g, '');
-}
 
 function roomOf(path: string): number {
   return rooms.findIndex((room) => path.startsWith(`${room}/`));
@@ -92,11 +56,6 @@ test('proto <- storage <- cluster <- node: nothing is imported from a later fold
 
 test('a folder of storage/ imports only from itself and the folders after it', () => {
   const order = ['directory', 'loss', 'replicas', 'raft', 'messages', 'reclaim', 'level-files', 'database'];
-  /** Accepted exceptions to the import order. */
-  const exceptions = new Set([
-    'storage/messages/level-message-store.ts -> storage/loss/accept-loss.ts',
-    'storage/database/level-database.ts -> storage/level-files/orphans.ts',
-  ]);
   const folderOf = (path: string) => order.indexOf(path.split('/')[1]!);
   check(
     production.filter(({ path }) => path.startsWith('storage/')),
@@ -104,7 +63,7 @@ test('a folder of storage/ imports only from itself and the folders after it', (
       if (folderOf(file.path) === -1) return `is in none of the folders ${order.join(', ')}`;
       for (const target of file.imports.filter((name) => name.startsWith('.'))) {
         const path = posix.join(posix.dirname(file.path), target);
-        if (!path.startsWith('storage/') || exceptions.has(`${file.path} -> ${path}`)) continue;
+        if (!path.startsWith('storage/') || storageExceptions.has(`${file.path} -> ${path}`)) continue;
         if (folderOf(path) < folderOf(file.path)) return `imports ${path}, an earlier folder`;
       }
       return null;

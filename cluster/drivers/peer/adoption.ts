@@ -10,8 +10,9 @@
  * The question can overtake the `adopt` message of the current link, which uses another connection. The answer is
  * therefore also yes if that link is still a candidate. A replaced link ends before the new one is up (rule 22).
  */
-import type { PeerLink } from '../peer-link.ts';
+
 import type { LinkMessage } from './link-codec.ts';
+import type { PeerLink } from './peer-link.ts';
 
 export interface AdoptionHost {
   readonly ownNodeId: string;

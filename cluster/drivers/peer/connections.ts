@@ -13,7 +13,6 @@ import type { DiskStart } from '../../metadata/disk-starts.ts';
 import { FEATURE_LEVEL, FIRST_FEATURE_LEVEL } from '../../metadata/features.ts';
 import type { PeerIdentity } from '../../peer-network.ts';
 import { deriveKey } from '../peer-auth.ts';
-import { type LinkEnd, type LinkHost, PeerLink } from '../peer-link.ts';
 import type { PeerLinksOptions, PeerTimings } from '../peer-links.ts';
 import type { PeerServer } from '../peer-server.ts';
 import { addressText, type PeerAddress } from './address.ts';
@@ -22,6 +21,7 @@ import { PeerDialer } from './dialer.ts';
 import { type HandshakeContext, ListenerHandshake, type PassedHandshake, PROCESS_ID_BYTES } from './handshake.ts';
 import type { LinkCodec, PeerCard } from './link-codec.ts';
 import { Pairing } from './pairing.ts';
+import { type LinkEnd, type LinkHost, PeerLink } from './peer-link.ts';
 import { RefusalLog } from './refusal-log.ts';
 import {
   isQuiet,

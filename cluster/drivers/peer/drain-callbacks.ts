@@ -3,7 +3,7 @@
  * turn, and never from inside the call that registered it.
  */
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
-import type { PeerLink } from '../peer-link.ts';
+import type { PeerLink } from './peer-link.ts';
 
 interface Waiter {
   readonly isDue: () => boolean;

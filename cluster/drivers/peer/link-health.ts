@@ -12,7 +12,7 @@
  * (`delivery.ts`).
  */
 import type { Clock } from '../../../proto/base/clock.ts';
-import type { PeerLink } from '../peer-link.ts';
+import type { PeerLink } from './peer-link.ts';
 
 const CHECKS_PER_INTERVAL = 3;
 /** How long a node counts as busy after a silence. */

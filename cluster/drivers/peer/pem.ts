@@ -1,7 +1,9 @@
 /**
  * Reads a certificate or key of the operator. An error names the file.
  */
+
 import { readFile } from 'node:fs/promises';
+import { errorText } from '../../../proto/base/error-text.ts';
 
 /**
  * Returns the contents of a PEM file.
@@ -13,7 +15,7 @@ export async function readPem(file: string): Promise<Buffer> {
     if (!bytes.includes('-----BEGIN ')) throw new Error('there is nothing in PEM format in it');
     return bytes;
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     throw new Error(`TLS file ${file} can't be used: ${reason}`, { cause: error });
   }
 }

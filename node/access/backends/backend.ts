@@ -2,9 +2,11 @@
  * What a backend of `auth_backends` does: it authenticates users, authorises users that another backend has
  * authenticated, or both. `internal.ts` is the shortest example, and `registry.ts` lists all backends.
  */
+
 import type { KeyObject } from 'node:crypto';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import type { AuthResult } from '../access.ts';
 import type { AnswerCache } from '../answer-cache.ts';
@@ -45,5 +47,5 @@ export interface BackendContext {
 export function messageOf(error: unknown): string {
   // A failed connection to a host with several addresses has no message of its own.
   if (error instanceof AggregateError) return error.errors.map(messageOf).join(', ');
-  return error instanceof Error ? error.message : String(error);
+  return errorText(error);
 }

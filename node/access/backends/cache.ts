@@ -8,8 +8,8 @@ import { createHash, randomBytes } from 'node:crypto';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { AuthResult } from '../access.ts';
 import { dropOldest } from '../drop-oldest.ts';
-import { askInOrder, createBackends } from '../node-access.ts';
 import type { Backend, BackendContext, Login } from './backend.ts';
+import { askInOrder, createBackends } from './chain.ts';
 
 /** Maximum number of remembered logins. The oldest are dropped first. */
 const LOGINS_MAX = 10_000;

@@ -7,6 +7,7 @@
  *
  *     {"vhost":"v","queues":[{...},{...},{...}]}   ->   {"vhost":"v","queues":[0]}  and  {...},{...}  and  {...}
  */
+import { isObject } from '../../../proto/base/json.ts';
 import type { Steps } from './steps.ts';
 import { Lines, type Mark } from './text-position.ts';
 
@@ -66,10 +67,6 @@ export function* parseDocument(source: string): Steps<DefinitionsDocument> {
       if (Array.isArray(member)) yield* itemPositions(text, listStarts[member[0]]!);
     },
   };
-}
-
-export function isObject(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Replaces the matches that are not strings with spaces, so that all lines and columns stay the same. */

@@ -1,7 +1,8 @@
 /** Reads typed fields from the items of a definitions file. A wrong type is reported, and a placeholder is returned. */
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
-import { isObject, type Json } from './document.ts';
+import { isObject } from '../../../proto/base/json.ts';
+import type { Json } from './document.ts';
 
 const SHOWN_CHARS_MAX = 300;
 

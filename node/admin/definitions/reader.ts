@@ -9,10 +9,11 @@ import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
+import { isObject } from '../../../proto/base/json.ts';
 import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../../access/password-hash.ts';
 import { CLUSTER_NAME, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { HASH_PARAMETER } from './content-hash.ts';
-import { type DefinitionsDocument, isObject, type Json, parseDocument, UnreadableDocument } from './document.ts';
+import { type DefinitionsDocument, type Json, parseDocument, UnreadableDocument } from './document.ts';
 import { FieldReader, found, namedValues, parameterValue, placeText, shortened } from './fields.ts';
 import { runAtOnce, type Steps } from './steps.ts';
 

@@ -3,7 +3,7 @@
  * they may be paused. Code that never has to run synchronously uses `Slices` directly.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Slices } from '../objects/slices.ts';
+import { Slices } from '../../base/slices.ts';
 
 export type Steps<Result> = Generator<void, Result, void>;
 

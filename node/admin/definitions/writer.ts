@@ -14,7 +14,7 @@ import {
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
-import { rabbitmqVersion } from '../../version.ts';
+import { rabbitmqVersion } from '../../base/version.ts';
 import { namedVhostLimits } from '../limits.ts';
 import {
   type GlobalParameter,

@@ -2,10 +2,10 @@
 
 import { severity } from '../../config/settings/log.ts';
 import { printable } from '../../log.ts';
+import { LINES_MAX, type LogLine } from '../../logging/recent-log.ts';
 import { numberOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
 import { AdminRefusal } from '../operations.ts';
-import { LINES_MAX, type LogLine } from './recent-log.ts';
 
 export const logMethods: Readonly<Record<string, AdminMethod>> = {
   TailLog: {

@@ -1,8 +1,8 @@
 /** Finds the queues for which this node should not stop yet. Used by the health checks of HTTP API and warrenctl. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { Slices } from '../../base/slices.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import { Slices } from '../objects/slices.ts';
 
 interface Rule {
   readonly columns: readonly string[];

@@ -1,5 +1,5 @@
 /** The methods of the admin service for maintenance and diagnostics. */
-import { garbageCollector } from '../../host/garbage-collector.ts';
+import { garbageCollector } from '../../base/garbage-collector.ts';
 import { flagOf, numberOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
 import { action, change, question } from '../method-kinds.ts';

@@ -10,12 +10,12 @@ import { diskLimit } from '../../alarms/disk-monitor.ts';
 import { memoryLimits } from '../../alarms/memory-monitor.ts';
 import type { ScrubStatus } from '../../alarms/scrubber.ts';
 import { totalMemoryBytes } from '../../alarms/total-memory.ts';
+import { ListenFault } from '../../base/listen-fault.ts';
+import { Slices } from '../../base/slices.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
 import { byteSize, type ValueType } from '../../config/values.ts';
-import { ListenFault } from '../../protocols/listener.ts';
+import type { NodeParts } from '../../node-operations.ts';
 import { propose } from '../metadata-proposer.ts';
-import type { NodeParts } from '../node-operations.ts';
-import { Slices } from '../objects/slices.ts';
 import { AdminRefusal } from '../operations.ts';
 
 export class Maintenance {

@@ -3,12 +3,13 @@
  * request that fails loses no message.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { Slices } from '../../base/slices.ts';
+import { within } from '../../base/within.ts';
 import { notFound } from '../../broker/declare/names.ts';
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import type { Session } from '../../broker/session.ts';
-import { Slices } from '../objects/slices.ts';
 import type { TakenMessage, TakenMessages } from './message-operations.ts';
-import { ANSWER_MS, type MemoryBudget, RETRY_MS, unavailable, within } from './waiting.ts';
+import { ANSWER_MS, type MemoryBudget, RETRY_MS, unavailable } from './waiting.ts';
 
 /** Limits of one request. The message that reaches a limit is the last one. */
 export const GET_COUNT_MAX = 10_000;

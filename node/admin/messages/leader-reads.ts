@@ -5,16 +5,17 @@
  * Every question can be repeated safely. The answer null means that the caller should look up the leader and retry.
  */
 import type { Message } from '../../../proto/entry/message.ts';
+import { Slices } from '../../base/slices.ts';
+import { within } from '../../base/within.ts';
 import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/browser.ts';
 import { LocalQueue } from '../../broker/queue/local-queue.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
 import { QueueClient } from '../../broker/remote/queue-client.ts';
 import type { Topology } from '../../broker/topology.ts';
-import { Slices } from '../objects/slices.ts';
 import { bodyRange } from './content.ts';
 import type { PeekedMessage, Selection } from './message-operations.ts';
 import { hasFilter, idOf, inDeliveryOrder, matchesFilter, placeOf } from './selection.ts';
-import { ANSWER_MS, RETRY_MS, within } from './waiting.ts';
+import { ANSWER_MS, RETRY_MS } from './waiting.ts';
 
 export const SLICE_COUNT_MAX = 512;
 /** Largest part of a body in one answer. */

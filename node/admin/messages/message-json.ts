@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import type { PlainValue } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { Slices } from '../objects/slices.ts';
+import type { Slices } from '../../base/slices.ts';
 import { bodyRange, type PayloadEncoding, propertiesJson } from './content.ts';
 import type { TakenMessage } from './message-operations.ts';
 

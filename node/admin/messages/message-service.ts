@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { noRights, whenDecided } from '../../access/access.ts';
+import { within } from '../../base/within.ts';
 import type { Broker } from '../../broker/broker.ts';
 import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
@@ -33,7 +34,7 @@ import { type AskLeader, SourceQueue } from './source-queue.ts';
 import { Transfer } from './transfer.ts';
 import { TransferTarget } from './transfer-target.ts';
 import { checkNoRival, Transfers } from './transfers.ts';
-import { MemoryBudget, unavailable, within } from './waiting.ts';
+import { MemoryBudget, unavailable } from './waiting.ts';
 
 /** Maximum total size of this node's unconfirmed publishes. Unfinished gets have a separate limit of the same size. */
 export const IN_FLIGHT_BYTES_MAX = 64 * 1024 * 1024;

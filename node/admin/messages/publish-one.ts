@@ -2,12 +2,13 @@
 import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { hasParts } from '../../../proto/entry/entry-codec.ts';
 import { whenDecided } from '../../access/access.ts';
+import { within } from '../../base/within.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { PublishResult, type Session } from '../../broker/session.ts';
 import { ConfirmedPublisher } from './confirmed-publisher.ts';
 import type { PublishRequest } from './message-operations.ts';
-import { ANSWER_MS, type MemoryBudget, unavailable, within } from './waiting.ts';
+import { ANSWER_MS, type MemoryBudget, unavailable } from './waiting.ts';
 
 /** @returns whether the message was routed. @throws Refusal */
 export async function publishOne(session: Session, request: PublishRequest, budget: MemoryBudget): Promise<boolean> {

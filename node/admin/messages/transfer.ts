@@ -9,15 +9,16 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { whenDecided } from '../../access/access.ts';
+import { Slices } from '../../base/slices.ts';
+import { within } from '../../base/within.ts';
 import type { AlarmBoard } from '../../broker/front-end.ts';
 import type { Place } from '../../broker/queue/browser.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import { Slices } from '../objects/slices.ts';
 import { CHUNK_BYTES, type ScanAnswer, SLICE_COUNT_MAX } from './leader-reads.ts';
 import type { PeekedMessage, TransferRequest, TransferStatus } from './message-operations.ts';
 import { HEAD, type SourceQueue } from './source-queue.ts';
 import type { Copy, TransferTarget } from './transfer-target.ts';
-import { ANSWER_MS, RETRY_MS, unavailable, within } from './waiting.ts';
+import { ANSWER_MS, RETRY_MS, unavailable } from './waiting.ts';
 
 /** With a rate limit, the messages of one second are spread over this many batches. */
 const BATCHES_PER_SECOND = 10;

@@ -5,19 +5,6 @@ import { Refusal } from '../../broker/refusal.ts';
 export const ANSWER_MS = 30_000;
 export const RETRY_MS = 100;
 
-/** Returns the result of `promise`, or null if it takes longer than `timeoutMs`. */
-export async function within<T>(timeoutMs: number, promise: Promise<T>): Promise<T | null> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<null>((resolve) => {
-    timer = setTimeout(resolve, timeoutMs, null).unref();
-  });
-  try {
-    return await Promise.race([promise, timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
-
 export function unavailable(reason: string): Refusal {
   return new Refusal('unavailable', reason);
 }

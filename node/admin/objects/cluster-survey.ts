@@ -5,12 +5,12 @@
  * It asks only questions that the first release knows. Columns that a member does not know are null.
  */
 import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { Slices } from '../../base/slices.ts';
 import { selectConnections } from '../connection-operations.ts';
 import type { Cell } from '../operations.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
 import { Listing } from '../peers/cluster-tables.ts';
 import type { ObjectParts } from './object-operations.ts';
-import { Slices } from './slices.ts';
 
 /** Cells by column name. */
 export type Fields = Record<string, Cell>;

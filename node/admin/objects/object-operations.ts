@@ -5,12 +5,13 @@
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
+import { Slices } from '../../base/slices.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { PeerQuestions } from '../peers/peer-questions.ts';
 import type { QueueFinder } from '../queue-operations.ts';
 import type { LocalTables, PolicyNames } from '../table-operations.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
-import { byVhostAndName, Slices } from './slices.ts';
+import { byVhostAndName } from './order.ts';
 import { type ActingUser, UserDeclarations } from './user-declarations.ts';
 
 export interface ObjectOperations {

@@ -4,8 +4,7 @@
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type Rights, whenDecided } from '../../access/access.ts';
-import { resourceText } from '../../broker/declare/names.ts';
-import { preconditionFailed } from '../../broker/refusal.ts';
+import { preconditionFailed, resourceText } from '../../broker/refusal.ts';
 import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../../broker/session.ts';
 import { AdminRefusal } from '../operations.ts';
 import { isRunning } from '../peers/cluster-operations.ts';

@@ -4,7 +4,7 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import { Slices } from '../objects/slices.ts';
+import { Slices } from '../../base/slices.ts';
 import { AdminRefusal, type ClusterOperations } from '../operations.ts';
 
 export interface NodeHoldings {

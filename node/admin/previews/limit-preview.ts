@@ -3,7 +3,7 @@
  * Each node enforces the limits for connections and channels separately, so these are counted per node.
  */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import { count } from '../../management/explain/words.ts';
+import { count } from '../../base/words.ts';
 import { type NamedLimits, namedUserLimits, namedVhostLimits } from '../limits.ts';
 import { type Comparison, differences, effect, NO_CHANGE, type Outcome } from './outcome.ts';
 import type { Effect } from './preview.ts';

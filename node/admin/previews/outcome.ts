@@ -1,8 +1,9 @@
 /** Types and helpers that all previews share. Sorts the affected objects and limits their number. */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import { count } from '../../management/explain/words.ts';
+import type { Slices } from '../../base/slices.ts';
+import { count } from '../../base/words.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
-import { compareTexts, type Slices } from '../objects/slices.ts';
+import { compareTexts } from '../objects/order.ts';
 import type { Effect, Preview, PreviewedObject, SettingChange } from './preview.ts';
 
 const OBJECTS_MAX = 100;

@@ -3,8 +3,8 @@
  * permissions change. It asks `InternalPermissions`, which also decides for clients.
  */
 import { InternalPermissions } from '../../access/internal-permissions.ts';
+import { count } from '../../base/words.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
-import { count } from '../../management/explain/words.ts';
 import { type Comparison, countedByKind, differences, effect, type Outcome, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';
 

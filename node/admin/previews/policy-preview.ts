@@ -6,9 +6,9 @@
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { count } from '../../base/words.ts';
 import { alternateExchangeOf } from '../../broker/policies.ts';
-import { ExaminedPolicy } from '../../management/explain/policy/policy-verdict.ts';
-import { count } from '../../management/explain/words.ts';
+import { ExaminedPolicy } from '../objects/policy-verdict.ts';
 import {
   type Comparison,
   countedByKind,

@@ -3,8 +3,8 @@
  * The settings come from `effectiveSettings`, which the queue itself uses, so declared arguments are respected.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { count, duration } from '../../base/words.ts';
 import { effectiveSettings, type QueueSettings } from '../../broker/queue/arguments.ts';
-import { count, duration } from '../../management/explain/words.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';

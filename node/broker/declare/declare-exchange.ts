@@ -9,10 +9,10 @@ import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../.
 import { invariant } from '../../../proto/base/invariant.ts';
 import { exchangeTypes, missingFeature } from '../exchange/registry.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
-import { preconditionFailed, Refusal } from '../refusal.ts';
+import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
 import type { DeclareExchange, Identity } from '../session.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
-import { checkNotDefaultExchange, checkNotReserved, notFound, resourceText, withoutLineEnds } from './names.ts';
+import { checkNotDefaultExchange, checkNotReserved, notFound, withoutLineEnds } from './names.ts';
 import { checkPermission } from './permissions.ts';
 
 const ALTERNATE = 'alternate-exchange';

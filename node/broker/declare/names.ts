@@ -1,17 +1,10 @@
 /**
  * Checks of queue and exchange names, and common refusals with RabbitMQ's texts.
  */
-import { Refusal } from '../refusal.ts';
-
-export type ResourceKind = 'exchange' | 'queue';
+import { Refusal, type ResourceKind, resourceText } from '../refusal.ts';
 
 /** The name of the default exchange in permission checks (behaviour 142). */
 export const DEFAULT_EXCHANGE_ALIAS = 'amq.default';
-
-/** Returns a text such as `queue 'Q' in vhost 'V'`. */
-export function resourceText(kind: ResourceKind, name: string, vhost: string): string {
-  return `${kind} '${name}' in vhost '${vhost}'`;
-}
 
 export function notFound(kind: ResourceKind, name: string, vhost: string): Refusal {
   return new Refusal('not-found', `no ${resourceText(kind, name, vhost)}`);

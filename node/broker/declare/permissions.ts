@@ -4,9 +4,9 @@
  */
 import type { PermissionKind } from '../../access/access.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { Refusal } from '../refusal.ts';
+import { Refusal, type ResourceKind } from '../refusal.ts';
 import type { Identity } from '../session.ts';
-import { DEFAULT_EXCHANGE_ALIAS, type ResourceKind } from './names.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from './names.ts';
 
 /** Returns the refusal if the user lacks the permission, otherwise null. */
 export function permissionRefusal(

@@ -1,7 +1,9 @@
 /**
  * `warrenctl explain`: says in sentences what is wrong with an object, why, and what to do.
  */
+
 import { type Fields, messagesOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { capital } from '../../base/words.ts';
 import { type CommandContext, command } from '../command.ts';
 import { tableCell } from '../formatters.ts';
 import { type CliOptions, UsageMistake, VALUE_SEPARATOR } from '../options.ts';
@@ -124,10 +126,6 @@ function objectPrefix({ object }: Fields): string {
   if (typeof object !== 'object' || object === null) return '';
   const { kind, vhost, name }: Fields = { ...object };
   return `${capital(String(kind))} '${name}'${vhost === '' ? '' : ` in vhost '${vhost}'`}: `;
-}
-
-function capital(text: string): string {
-  return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
 
 /**

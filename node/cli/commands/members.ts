@@ -4,10 +4,10 @@
  * Source: output of rabbitmq-queues 3.10.8 for a cluster of three.
  */
 import { type Fields, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
-import { choiceOption } from '../catalogue/command-parts.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { createTableSink } from '../formatters.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
+import { choiceOption } from './command-parts.ts';
 
 const group = 'Quorum queues';
 const patternOptions = ['vhostPattern', 'queuePattern', 'errorsOnly'];

@@ -1,8 +1,8 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { sizeFormat } from '../catalogue/command-parts.ts';
 import type { CliCommand, CommandContext } from '../command.ts';
 import { bold } from '../formatters.ts';
+import { sizeFormat } from './command-parts.ts';
 
 const plain = {
   argsMin: 0,

@@ -1,11 +1,13 @@
 /** warrenctl commands for bug reports: `environment`, `log_tail` and `report`. They print no secrets. */
+
 import { textsOf } from '../../admin/admin-codec.ts';
 import { hideCredentials } from '../../config/secret.ts';
 import { NodeRefusal } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { createTableSink } from '../formatters.ts';
 import { UsageMistake } from '../options.ts';
-import { printList, printWhole } from './list.ts';
+import { vhostNames } from './command-parts.ts';
+import { printWhole } from './list.ts';
 
 const group = 'Monitoring, observability and health checks';
 
@@ -98,11 +100,4 @@ async function printSection(
     if (!(error instanceof NodeRefusal)) throw error;
     print(`Error: ${error.message}\n`);
   }
-}
-
-async function vhostNames({ link, world }: CommandContext): Promise<readonly string[]> {
-  const names: string[] = [];
-  const table = { begin: () => {}, row: ([name]: readonly unknown[]) => void names.push(String(name)), end: () => {} };
-  await printList({ link, world, table }, 'ListVhosts', { columns: ['name'] });
-  return names;
 }

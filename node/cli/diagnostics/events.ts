@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { countOption, MONITORING } from '../catalogue/command-parts.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { countOption, MONITORING } from '../commands/command-parts.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 
 const group = MONITORING;

@@ -1,8 +1,8 @@
 /** Commands of rabbitmq-diagnostics about the node's process and machine. */
 import { textsOf } from '../../admin/admin-codec.ts';
 import { type HostFacts, hostFacts, resolveHost } from '../../admin/maintenance/host-facts.ts';
-import { choiceOption, MONITORING, printResult } from '../catalogue/command-parts.ts';
 import { type CliCommand, type CommandContext, command, type OfflineContext } from '../command.ts';
+import { choiceOption, MONITORING, printResult } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import type { CliOptions } from '../options.ts';
 

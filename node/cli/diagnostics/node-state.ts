@@ -1,8 +1,8 @@
 /** Commands of rabbitmq-diagnostics that report the state of a node. */
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { failCheck, MONITORING, printResult, printRows, readRows, sizeFormat } from '../catalogue/command-parts.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { resourceAlarmLines } from '../commands/cluster.ts';
+import { failCheck, MONITORING, printResult, printRows, readRows, sizeFormat } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import { listenerLine } from '../commands/node.ts';
 

@@ -1,7 +1,7 @@
 /** Commands that search the policies, and the one that removes mirroring from them. */
 import { type Fields, textsOf } from '../../admin/admin-codec.ts';
-import { choiceOption, failCheck, printRows, type Row, readRows, vhostNames } from '../catalogue/command-parts.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { choiceOption, failCheck, printRows, type Row, readRows, vhostNames } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import type { CliOptions } from '../options.ts';
 

@@ -1,7 +1,7 @@
 /** Commands of rabbitmq-queues and rabbitmq-diagnostics that examine queues. */
 import { textOf, textsOf } from '../../admin/admin-codec.ts';
-import { printRows, type Row, readRows } from '../catalogue/command-parts.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { printRows, type Row, readRows } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { UsageMistake } from '../options.ts';
 

@@ -1,9 +1,9 @@
 /** Commands that check a login, keep clients out, or close many connections. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { flagOf, textOf } from '../../admin/admin-codec.ts';
-import { countOption, printResult, type Row, readRows } from '../catalogue/command-parts.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { passwordOf } from '../commands/change.ts';
+import { countOption, printResult, type Row, readRows } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import type { CliOptions } from '../options.ts';
 

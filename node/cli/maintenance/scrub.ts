@@ -1,8 +1,8 @@
 /** Commands that check the stored data of a running node. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, flagOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { failCheck, printResult } from '../catalogue/command-parts.ts';
 import { type CliCommand, command } from '../command.ts';
+import { failCheck, printResult } from '../commands/command-parts.ts';
 
 const group = 'Nodes';
 const POLL_MS = 200;

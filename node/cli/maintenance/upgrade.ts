@@ -2,8 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, messagesOf } from '../../admin/admin-codec.ts';
 import { LinkFault } from '../admin-link.ts';
-import { failCheck } from '../catalogue/command-parts.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
+import { failCheck } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 

@@ -1,7 +1,7 @@
 /** Commands for virtual hosts. A virtual host has no process of its own, so it runs whenever the broker does. */
 import { NodeRefusal } from '../admin-link.ts';
-import { MONITORING, vhostNames } from '../catalogue/command-parts.ts';
 import { type CliCommand, command } from '../command.ts';
+import { MONITORING, vhostNames } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
 
 const group = 'Virtual hosts';

@@ -3,11 +3,12 @@
  * file if the node is down or `--offline` is given. Output and exit codes are those of rabbitmq-plugins 3.13.
  */
 import { AdminRefusal } from '../../admin/operations.ts';
+import { PLUGIN_ACTIONS } from '../../admin/plugin-methods.ts';
 import { availablePlugins, isKnownPlugin, pluginWarnings } from '../../plugins/catalogue.ts';
-import { PLUGIN_ACTIONS, type PluginAction } from '../../plugins/plugins.ts';
+import type { PluginAction } from '../../plugins/plugins.ts';
 import { PluginsFile } from '../../plugins/plugins-file.ts';
-import { printResult } from '../catalogue/command-parts.ts';
 import { type CliCommand, command, type OfflineContext } from '../command.ts';
+import { printResult } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { checkEnabled, listPlugins } from './list-plugins.ts';

@@ -1,5 +1,5 @@
 /** Declares the settings of the log: console, files, rotation, formatters and categories. The keys are RabbitMQ's. */
-import { rotationSchedule } from '../../logging/rotation-schedule.ts';
+import { rotationSchedule } from '../rotation-schedule.ts';
 import { type Setting, scalar } from '../setting.ts';
 import { boolean, byteSize, filledText, integer, oneOf, text, type ValueType } from '../values.ts';
 

@@ -5,7 +5,9 @@
  *
  * The code that writes files is loaded on first use.
  */
+
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { errorText } from '../../../proto/base/error-text.ts';
 import { AdminRefusal, type AdminRefusalKind } from '../../admin/operations.ts';
 import type { PeerQuestions, Report } from '../../admin/peers/peer-questions.ts';
 import type { LocalTraces, TraceParts } from './local-traces.ts';
@@ -41,7 +43,7 @@ export class ClusterTraces implements TraceOperations {
     } catch (error) {
       // A refusal, or a malformed question. The asking node reports it.
       const refusal = error instanceof AdminRefusal ? error.kind : 'unavailable';
-      return JSON.stringify({ refusal, reason: error instanceof Error ? error.message : String(error) });
+      return JSON.stringify({ refusal, reason: errorText(error) });
     }
   }
 

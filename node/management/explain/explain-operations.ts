@@ -28,10 +28,10 @@ import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
-import type { NodeAlarmState } from './cluster/explain-alarms.ts';
 import { ClusterExplainer } from './cluster/explain-cluster.ts';
 import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
 import { explainConnection } from './connection/explain-connection.ts';
+import type { NodeAlarmState } from './explain-alarms.ts';
 import {
   type ClusterExplanation,
   type ExplainOperations,

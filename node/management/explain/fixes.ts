@@ -5,10 +5,10 @@
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { policyJson } from '../../admin/records.ts';
+import { count } from '../../base/words.ts';
 import { propertiesKey } from '../objects/properties-key.ts';
 import type { Fix, FixRequest } from './finding-types.ts';
 import type { ConsumerState, LimitPolicy } from './queue/queue-state.ts';
-import { count } from './words.ts';
 
 export function closeConnection({ connection, user }: ConsumerState, consumers: readonly ConsumerState[]): Fix {
   const held = consumers.reduce((sum, one) => sum + (one.connection === connection ? one.unsettled : 0), 0);

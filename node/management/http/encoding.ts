@@ -2,7 +2,7 @@
 import { pipeline, Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { constants, createGzip, gzip } from 'node:zlib';
-import { Slices } from '../../admin/objects/slices.ts';
+import { Slices } from '../../base/slices.ts';
 import { jsonPieces } from '../json-output.ts';
 import type { Answer, AnswerBody } from '../route.ts';
 import { type CompleteAnswer, SHARED_BYTES_MAX, TooLargeToShare } from '../shared-answers.ts';

@@ -4,11 +4,12 @@
  * Source: responses of RabbitMQ 3.13.7.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { JsonObject } from '../../../proto/base/json.ts';
 import { channelColumns, connectionColumns, consumerColumns } from '../../admin/columns.ts';
 import { connectionOf } from '../../admin/connection-operations.ts';
 import type { Fields } from '../../admin/objects/cluster-survey.ts';
-import { byVhostAndName, Slices } from '../../admin/objects/slices.ts';
-import type { JsonObject } from '../json-input.ts';
+import { byVhostAndName } from '../../admin/objects/order.ts';
+import { Slices } from '../../base/slices.ts';
 import { valueAt, type Wanted } from '../list-query.ts';
 import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
 

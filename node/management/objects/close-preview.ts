@@ -1,8 +1,8 @@
 /** Counts the messages and queues that closing a connection would affect. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { JsonObject } from '../../../proto/base/json.ts';
 import type { Fields } from '../../admin/objects/cluster-survey.ts';
-import { Slices } from '../../admin/objects/slices.ts';
-import type { JsonObject } from '../json-input.ts';
+import { Slices } from '../../base/slices.ts';
 import type { Client } from './client-objects.ts';
 import type { ObjectReader } from './object-reader.ts';
 

@@ -1,8 +1,9 @@
 /** The state of one request that reads live objects: its options, its survey of the cluster, and its statistics. */
+
+import type { JsonObject } from '../../../proto/base/json.ts';
 import type { ClusterSurvey } from '../../admin/objects/cluster-survey.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
 import type { History, ObjectKind, StatisticsOperations } from '../../admin/statistics-operations.ts';
-import type { JsonObject } from '../json-input.ts';
 import { flagOf, isWanted, type Wanted } from '../list-query.ts';
 import { ApiError, notFound } from '../route.ts';
 import { counterFields, historyOf } from '../statistics-json.ts';

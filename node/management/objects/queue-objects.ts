@@ -5,8 +5,8 @@
  */
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
+import type { JsonObject, JsonValue } from '../../../proto/base/json.ts';
 import type { Fields } from '../../admin/objects/cluster-survey.ts';
-import type { JsonObject, JsonValue } from '../json-input.ts';
 import { isWanted, type Wanted } from '../list-query.ts';
 import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
 

@@ -7,12 +7,12 @@
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { TABLE_VALUES_MAX } from '../../../proto/amqp091/field-table-codec.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
+import { isObject, type JsonObject, type JsonValue } from '../../../proto/base/json.ts';
 import { whenDecided } from '../../access/access.ts';
 import type { UserDeclarations } from '../../admin/objects/user-declarations.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
 import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../broker/declare/names.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import { isObject, type JsonObject, type JsonValue } from '../json-input.ts';
 import { ApiError, type ApiRequest, badRequest, notAuthorised } from '../route.ts';
 
 const NAME_BYTES_MAX = 255;

@@ -2,8 +2,9 @@
  * Generates an OpenAPI 3.0 document from a table of routes. It describes paths, parameters, request bodies and user
  * tags. Routes do not declare the fields of their responses, so the document has a schema only for errors.
  */
-import { rabbitmqVersion, warrenVersion } from '../../version.ts';
-import type { JsonObject } from '../json-input.ts';
+
+import type { JsonObject } from '../../../proto/base/json.ts';
+import { rabbitmqVersion, warrenVersion } from '../../base/version.ts';
 import type { BodyField, Route } from '../route.ts';
 
 export const TITLE = 'Warren management API';

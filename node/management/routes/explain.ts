@@ -3,13 +3,15 @@
  * offer as a fix. A user who may see an object may ask for its explanation. Only administrators may ask about the
  * permissions of another user.
  */
+
+import { isObject, type JsonObject } from '../../../proto/base/json.ts';
 import { whenDecided } from '../../access/access.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
 import { removeWithoutLoss } from '../../admin/peers/node-removal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
 import type { Explanation, Viewer } from '../explain/finding.ts';
 import type { RouteWalk } from '../explain/route/route-walk.ts';
-import { isObject, type JsonObject, parseJson } from '../json-input.ts';
+import { parseJson } from '../json-input.ts';
 import { ObjectReader } from '../objects/object-reader.ts';
 import { exchangeName, listedVhosts } from '../objects/requests.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, notAuthorised, type Route } from '../route.ts';

@@ -3,11 +3,11 @@
  * unless they say otherwise.
  */
 
+import type { JsonObject } from '../../../proto/base/json.ts';
 import { listenerProtocolOf } from '../../admin/listener-names.ts';
 import { type CriticalRule, criticalQueues } from '../../admin/maintenance/critical-queues.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
-import { resourceText } from '../../broker/declare/names.ts';
-import type { JsonObject } from '../json-input.ts';
+import { resourceText } from '../../broker/refusal.ts';
 import { withSilentNodes } from '../list-query.ts';
 import { listedVhosts } from '../objects/requests.ts';
 import { type Answer, badRequest, json, notFound, type Route } from '../route.ts';

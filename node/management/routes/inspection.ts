@@ -1,6 +1,7 @@
 /** Routes for the recent log and the settings of a member, and for the events and the replication of the cluster. */
-import { LINE_LEVELS, LINES_MAX } from '../../admin/inspection/recent-log.ts';
+
 import type { BrokerOperations } from '../../admin/operations.ts';
+import { LINE_LEVELS, LINES_MAX } from '../../logging/recent-log.ts';
 import { withSilentNodes } from '../list-query.ts';
 import { type Answer, type ApiRequest, badRequest, json, type Route, rows } from '../route.ts';
 import { queueOf } from './objects/queues.ts';

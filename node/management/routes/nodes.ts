@@ -1,6 +1,7 @@
 /** Routes for the members of the cluster: their resources, their memory, and the reset of their statistics. */
+
+import type { JsonObject, JsonValue } from '../../../proto/base/json.ts';
 import type { NodeStatistics } from '../../admin/statistics-operations.ts';
-import type { JsonObject, JsonValue } from '../json-input.ts';
 import { flagOf, objectAnswer, objectList, withoutPaging, withSilentNodes } from '../list-query.ts';
 import { asJson } from '../objects/object-reader.ts';
 import { json, NO_CONTENT, notFound, type Route } from '../route.ts';

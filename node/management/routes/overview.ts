@@ -1,12 +1,13 @@
 /** `GET /api/overview`: versions, totals, listeners and exchange types of the cluster. */
+
+import type { JsonObject } from '../../../proto/base/json.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
-import { rabbitmqVersion, warrenVersion } from '../../version.ts';
-import type { JsonObject } from '../json-input.ts';
+import { rabbitmqVersion, warrenVersion } from '../../base/version.ts';
 import { objectAnswer } from '../list-query.ts';
-import { contextObjects, exchangeTypeObjects, listenerObjects } from '../objects/node-objects.ts';
 import { shownStatistics } from '../objects/object-reader.ts';
 import { listedVhosts } from '../objects/requests.ts';
 import { type Answer, type ApiRequest, json, type Route } from '../route.ts';
+import { contextObjects, exchangeTypeObjects, listenerObjects } from '../statistics/node-objects.ts';
 import { counterFields, historyOf, historyParameters } from '../statistics-json.ts';
 
 export const overviewRoutes: readonly Route[] = [

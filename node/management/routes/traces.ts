@@ -2,8 +2,9 @@
  * `/api/traces` and `/api/trace-files`, as with RabbitMQ's tracing plugin. Trace files contain messages of any vhost, so
  * all routes are for administrators.
  */
+
+import type { JsonObject } from '../../../proto/base/json.ts';
 import type { NodeTraces, TraceFile, TraceStatus } from '../../events/traces/trace.ts';
-import type { JsonObject } from '../json-input.ts';
 import { objectList } from '../list-query.ts';
 import { type Answer, type ApiRequest, CREATED, json, NO_CONTENT, notFound, type Route } from '../route.ts';
 

@@ -1,7 +1,8 @@
 /** Routes that report problems before they affect clients: the warnings of nodes, and expiring certificates. */
+
+import type { JsonObject } from '../../../proto/base/json.ts';
 import type { ListenerStatus } from '../../admin/operations.ts';
 import { expiryText, MS_BY_UNIT } from '../../tls/certificate-expiry.ts';
-import type { JsonObject } from '../json-input.ts';
 import { withSilentNodes } from '../list-query.ts';
 import { badRequest, json, type Route } from '../route.ts';
 

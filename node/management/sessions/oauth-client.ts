@@ -4,13 +4,15 @@
  *
  * Source: RFC 6749 (4.1 and 6), RFC 7636 (PKCE), OpenID Connect Discovery and RP-Initiated Logout.
  */
+
 import { hash, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../proto/base/clock.ts';
+import { isObject, type JsonObject, type JsonValue, textOrNull } from '../../../proto/base/json.ts';
 import { messageOf } from '../../access/backends/backend.ts';
 import { HttpClient } from '../../access/backends/http-client.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import type { Log } from '../../log.ts';
-import { isObject, type JsonObject, type JsonValue, parseJson } from '../json-input.ts';
+import { parseJson } from '../json-input.ts';
 import { ApiError, badRequest } from '../route.ts';
 import { type OauthResource, oauthResources } from './oauth-resources.ts';
 import type { SessionSecrets } from './session-key.ts';
@@ -175,10 +177,6 @@ function secureUrl(value: JsonValue | undefined, name: string): URL {
 function withQuery(url: URL, fields: Fields): string {
   for (const [name, value] of Object.entries(fields)) if (value !== '') url.searchParams.set(name, value);
   return url.href;
-}
-
-function textOrNull(value: JsonValue | undefined): string | null {
-  return typeof value === 'string' ? value : null;
 }
 
 function unavailable(reason: string): ApiError {

@@ -2,12 +2,13 @@
  * Reads from the settings how a browser logs in with OAuth 2. Each resource server is one choice on the login page.
  * A key of `management.oauth_resource_servers.NAME` overrides the general `management.oauth_*` setting.
  */
+
+import type { JsonObject } from '../../../proto/base/json.ts';
 import { providerOf } from '../../access/backends/oauth2/providers.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import { hideCredentials, Secret } from '../../config/secret.ts';
 import { groupsOf, type TextMap } from '../../config/setting-collections.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
-import type { JsonObject } from '../json-input.ts';
 
 export interface OauthResource {
   readonly id: string;

@@ -11,11 +11,11 @@ import type { NodeStatus } from '../../admin/operations.ts';
 import type { MemoryBreakdown } from '../../admin/statistics-operations.ts';
 import type { Churn } from '../../broker/churn.ts';
 import type { Plugins } from '../../plugins/plugins.ts';
-import { contextObjects, exchangeTypeObjects } from '../objects/node-objects.ts';
 import type { HistoryTimes } from './history-times.ts';
 import { layouts } from './layouts.ts';
 import type { Row } from './live-objects.ts';
 import { type Measured, measure } from './measured.ts';
+import { contextObjects, exchangeTypeObjects } from './node-objects.ts';
 import type { AnsweringFigures } from './statistics-answers.ts';
 import type { TieredSamples } from './tiered-samples.ts';
 

@@ -7,9 +7,9 @@ import './styles/tables.css';
 import './styles/dialogs.css';
 import { render } from 'preact';
 import { Frame } from './app/frame.tsx';
-import { currentUser } from './app/user.ts';
 import { LoginPage } from './login/login-page.tsx';
 import { resumeSession } from './login/session.ts';
+import { currentUser } from './state/user.ts';
 
 function App() {
   return currentUser.value === null ? <LoginPage /> : <Frame />;

@@ -2,8 +2,10 @@
  * The socket of a client connection. It connects, reads into one reused buffer, and reports once why it
  * closed.
  */
+
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { errorText } from '../../../proto/base/error-text.ts';
 import { type Endpoint, endpointText } from '../option-values.ts';
 import type { ClientTls } from '../tls-options.ts';
 import { ConnectionFailure } from './failure.ts';
@@ -61,10 +63,6 @@ export async function connectSocket(
  * message is empty.
  */
 function wordsOf(error: Error): string {
-  if (error instanceof AggregateError) return error.errors.map((inner) => wordsOfOne(inner)).join('; ');
+  if (error instanceof AggregateError) return error.errors.map(errorText).join('; ');
   return error.message;
-}
-
-function wordsOfOne(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -6,7 +6,7 @@
  */
 import type { PayloadEncoding } from '../../admin/messages/content.ts';
 import { deliveryFields, messageJson, messageJsonPieces, PIECE_BYTES } from '../../admin/messages/message-json.ts';
-import type { Slices } from '../../admin/objects/slices.ts';
+import type { Slices } from '../../base/slices.ts';
 import type { Refusal } from '../../broker/refusal.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { tokenText } from './tokens.ts';

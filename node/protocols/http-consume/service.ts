@@ -1,8 +1,8 @@
 /** The HTTP consumers of a node. Checks permissions and limits for new ones, and ends all when the node stops. */
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../access/access.ts';
-import { within } from '../../admin/messages/waiting.ts';
-import { Slices, takingTurns } from '../../admin/objects/slices.ts';
+import { Slices, takingTurns } from '../../base/slices.ts';
+import { within } from '../../base/within.ts';
 import { SHUTDOWN_TEXT } from '../../broker/front-end.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';

@@ -7,8 +7,9 @@
  *
  * A node of an older release answers null, so it is treated as unreachable.
  */
-import { within } from '../../admin/messages/waiting.ts';
+
 import { REPORT_TIMEOUT_MS, type Report } from '../../admin/peers/peer-questions.ts';
+import { within } from '../../base/within.ts';
 import { SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { delay } from '../timers.ts';

@@ -6,12 +6,12 @@
  */
 import type { ListenerStatus } from '../../admin/operations.ts';
 import type { Warnings } from '../../alarms/warnings.ts';
+import { ListenFault } from '../../base/listen-fault.ts';
 import { StartError } from '../../node-options.ts';
 import type { Plugins } from '../../plugins/plugins.ts';
 import type { NodeTls } from '../../tls/node-tls.ts';
 import type { ServerTls } from '../../tls/server-tls.ts';
 import type { AcceptSteps } from '../accept/acceptor.ts';
-import { ListenFault } from '../listener.ts';
 import type { WebSocketPort } from '../websocket/example-ports.ts';
 import { PluginPort } from './plugin-port.ts';
 import type { PortPlan } from './port-plans.ts';

@@ -1,7 +1,7 @@
 /** The lines of the log that a node keeps in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LINE_LENGTH_MAX, LINES_MAX, type LogFilter, RecentLog } from '../../../node/admin/inspection/recent-log.ts';
+import { LINE_LENGTH_MAX, LINES_MAX, type LogFilter, RecentLog } from '../../../node/logging/recent-log.ts';
 
 const newLog = (): RecentLog => new RecentLog({ wallMs: () => 0 });
 

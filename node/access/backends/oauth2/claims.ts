@@ -2,6 +2,7 @@
  * Collects the scopes from the claims of a verified token: `scope`, the configured additional claims, Keycloak's
  * `authorization.permissions`, and `authorization_details` (RFC 9396). Pure. Claims of an unexpected type grant nothing.
  */
+import { isObject } from '../../../../proto/base/json.ts';
 import { type Claims, Wildcard } from './scopes.ts';
 
 /** Maximum number of scopes in a token. The limit is needed because every permission check reads all of them. */
@@ -36,10 +37,6 @@ export function scopesOf(claims: Claims, rules: ScopeRules): readonly string[] {
 export function wordsOf(value: unknown): readonly string[] {
   if (typeof value === 'string') return value.split(' ').filter((word) => word !== '');
   return Array.isArray(value) ? value.filter((item) => typeof item === 'string') : [];
-}
-
-export function isObject(value: unknown): value is Claims {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Follows a dotted path through objects and lists. The name of a claim may itself contain dots, as URLs do. */

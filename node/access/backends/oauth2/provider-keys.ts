@@ -5,10 +5,10 @@
  * is unreachable, the last keys stay in use. URLs never come from a token.
  */
 import { type CryptoKey, createLocalJWKSet, errors, type JWSHeaderParameters } from 'jose';
+import { isObject } from '../../../../proto/base/json.ts';
 import type { TlsClientOptions } from '../../../config/settings/tls-client.ts';
 import { type BackendContext, messageOf } from '../backend.ts';
 import { HttpClient } from '../http-client.ts';
-import { isObject } from './claims.ts';
 
 /** Maximum age of the downloaded keys. A key that the provider has withdrawn is still accepted for this long. */
 export const KEYS_AGE_MS_MAX = 600_000;

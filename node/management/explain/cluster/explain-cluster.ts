@@ -7,10 +7,11 @@
  * A node of an older release answers null. The findings then say that it was not examined.
  */
 import { rowKey } from '../../../../cluster/metadata/definitions.ts';
-import { Slices } from '../../../admin/objects/slices.ts';
 import type { MemberStatus } from '../../../admin/operations.ts';
 import { holdingsOf } from '../../../admin/peers/node-removal.ts';
 import type { Report } from '../../../admin/peers/peer-questions.ts';
+import { Slices } from '../../../base/slices.ts';
+import { count, duration, names } from '../../../base/words.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import type { ExplainParts } from '../explain-operations.ts';
@@ -26,7 +27,6 @@ import { availability } from '../queue/explain-queue.ts';
 import { leaderNameOf } from '../queue/queue-facts.ts';
 import { exchangeStateOf, unroutableKeysOf } from '../route/exchange-facts.ts';
 import { explainExchange, messageCountOf } from '../route/explain-exchange.ts';
-import { count, duration, names } from '../words.ts';
 import { explainMajority, explainNode, explainRunning } from './explain-node.ts';
 import { FindingGroups } from './finding-groups.ts';
 import { type ExchangeKeys, runningIds, type Survey, surveyNode } from './local-survey.ts';

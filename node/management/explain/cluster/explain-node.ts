@@ -1,10 +1,10 @@
 /** Explains a node: whether it runs, what its failure means for the queues, and its alarms and warnings. Pure. */
 import type { MemberStatus } from '../../../admin/operations.ts';
 import type { NodeHoldings } from '../../../admin/peers/node-removal.ts';
+import { count, names } from '../../../base/words.ts';
+import { explainAlarms } from '../explain-alarms.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { removeNode, startNode } from '../fixes.ts';
-import { count, names } from '../words.ts';
-import { explainAlarms } from './explain-alarms.ts';
 
 export interface NodeState extends NodeHoldings {
   readonly member: MemberStatus;

@@ -2,9 +2,9 @@
  * Limits the findings of many objects. Findings with the same severity and code form a group. A group keeps the
  * findings that concern the most messages, and only counts the rest. Groups from several nodes can be merged. Pure.
  */
-import { byVhostAndName } from '../../../admin/objects/slices.ts';
+import { byVhostAndName } from '../../../admin/objects/order.ts';
+import { count } from '../../../base/words.ts';
 import type { Finding, FoundObject } from '../finding-types.ts';
-import { count } from '../words.ts';
 
 const SHOWN_MAX = 3;
 

@@ -2,8 +2,9 @@
  * One node's part of `explain cluster`: findings about the queues that it leads, and the unroutable keys of its
  * publishers. The work is done in slices, and the size of the result does not depend on the number of objects.
  */
-import { Slices } from '../../../admin/objects/slices.ts';
+
 import { isRunning } from '../../../admin/peers/cluster-operations.ts';
+import { Slices } from '../../../base/slices.ts';
 import type { UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';

@@ -1,9 +1,10 @@
 /**
  * Explains a connection: why its publishers wait or its consumers get nothing. Pure.
  */
-import { explainAlarms, type NodeAlarmState } from '../cluster/explain-alarms.ts';
+
+import { count, duration } from '../../../base/words.ts';
+import { explainAlarms, type NodeAlarmState } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
-import { count, duration } from '../words.ts';
 
 /** A warning is given if the client has more unread output than this. */
 const UNREAD_BYTES = 64 * 1024;

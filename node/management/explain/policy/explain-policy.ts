@@ -2,8 +2,8 @@
  * Explains a policy: what it applies to, and why not to the other objects of its vhost. Pure.
  */
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
+import { count, names } from '../../../base/words.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
-import { count, names } from '../words.ts';
 
 /** A list of objects, shortened to the first names and the total number. */
 export interface ObjectList {

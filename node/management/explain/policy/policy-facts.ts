@@ -5,9 +5,9 @@
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import { ExaminedPolicy } from '../../../admin/objects/policy-verdict.ts';
 import type { PolicyNames } from '../../../admin/table-operations.ts';
 import type { ObjectList, OverruledObjects, PolicyState } from './explain-policy.ts';
-import { ExaminedPolicy } from './policy-verdict.ts';
 
 /** Number of objects that are examined before other work may run. */
 const PER_SLICE = 200;

@@ -3,9 +3,9 @@
  */
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { SLOW_MS } from '../../../admin/objects/queue-condition.ts';
+import { count, duration, names } from '../../../base/words.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
-import { count, duration, names } from '../words.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 
 /** A consumer whose deliveries are all younger than this is assumed to be working. */

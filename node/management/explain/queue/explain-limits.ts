@@ -2,9 +2,9 @@
  * Explains what limits, expiry and dead-lettering do to the messages of a queue. Pure.
  */
 import { NEARLY_FULL } from '../../../admin/objects/queue-condition.ts';
+import { duration, names, share } from '../../../base/words.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { raiseLimit } from '../fixes.ts';
-import { duration, names, share } from '../words.ts';
 import type { QueueState } from './queue-state.ts';
 
 /** A queue counts as full at this fraction of a limit. */

@@ -1,6 +1,7 @@
 /**
  * Explains which policies apply to a queue and why others do not, and what a user may do with it. Pure.
  */
+import { capital } from '../../../base/words.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import type { PolicyVerdict, QueueState } from './queue-state.ts';
 
@@ -21,10 +22,6 @@ export function explainPolicies(policies: readonly PolicyVerdict[]): Finding | n
 
 function nameOf({ name, isOperator }: PolicyVerdict): string {
   return `${isOperator ? 'operator policy' : 'policy'} '${name}'`;
-}
-
-function capital(text: string): string {
-  return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
 
 export function explainPermission({ permission, vhost, name }: QueueState): Finding | null {

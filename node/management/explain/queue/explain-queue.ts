@@ -2,10 +2,11 @@
  * Explains a queue: why its messages are not delivered, not stored, or gone. Each rule looks at one situation.
  * In: the state of the queue. Out: findings. Pure.
  */
-import { explainAlarms } from '../cluster/explain-alarms.ts';
+
+import { count, names } from '../../../base/words.ts';
+import { explainAlarms } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import { synchronise } from '../fixes.ts';
-import { count, names } from '../words.ts';
 import { explainConsumers } from './explain-consumers.ts';
 import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';

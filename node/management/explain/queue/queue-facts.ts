@@ -5,13 +5,13 @@ import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/meta
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { findField } from '../../../../proto/amqp091/field-table.ts';
+import { ExaminedPolicy } from '../../../admin/objects/policy-verdict.ts';
 import type { Cell } from '../../../admin/operations.ts';
 import { queueProblem } from '../../../broker/definition-problems.ts';
 import { queueArguments } from '../../../broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
 import type { ExplainParts } from '../explain-operations.ts';
-import { ExaminedPolicy } from '../policy/policy-verdict.ts';
 import { deadLetterTarget } from './dead-letter-facts.ts';
 import type { DeadLetterStores } from './dead-letter-stores.ts';
 import type { ConsumerState, LimitPolicy, PolicyVerdict, QueueNumbers, QueueState } from './queue-state.ts';

@@ -1,5 +1,5 @@
 /** Collects the state of an exchange. Each node knows the unroutable keys of its own publishers. */
-import type { Slices } from '../../../admin/objects/slices.ts';
+import type { Slices } from '../../../base/slices.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { UNROUTABLE_KEYS_MAX, type UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
 import type { Vhost } from '../../../broker/vhost.ts';

@@ -1,8 +1,9 @@
 /** Explains an exchange: which recent messages reached no queue, and which binding nearly matches them. Pure. */
+
+import { count, duration } from '../../../base/words.ts';
 import { UNROUTABLE_RECENT_MS, type UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { bindingFixes } from '../fixes.ts';
-import { count, duration } from '../words.ts';
 import { describeNear, type NearBinding } from './near-binding.ts';
 
 export interface MissedKey extends UnroutableKey {

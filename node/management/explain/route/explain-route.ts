@@ -1,10 +1,11 @@
 /**
  * Explains where a message goes, through which bindings, and why it does not reach a queue. Pure.
  */
+
+import { count, names } from '../../../base/words.ts';
 import { nearest } from '../../../config/did-you-mean.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import { bindingFixes } from '../fixes.ts';
-import { count, names } from '../words.ts';
 import { alternateMissing } from './explain-exchange.ts';
 import { describeNear, type NearBinding } from './near-binding.ts';
 import type { RouteStep, RouteWalk } from './route-walk.ts';

@@ -1,6 +1,7 @@
 /** Responses and errors that several routes of this folder share. */
+
+import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { StoredRecords } from '../../../admin/records.ts';
-import type { JsonObject } from '../../json-input.ts';
 import { objectList, withoutPaging } from '../../list-query.ts';
 import { type Answer, ApiError, CREATED, NO_CONTENT, notFound } from '../../route.ts';
 

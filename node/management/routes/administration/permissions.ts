@@ -1,7 +1,7 @@
 /** Routes for permissions and topic permissions. */
 import { rowKey } from '../../../../cluster/metadata/definitions.ts';
+import type { JsonObject } from '../../../../proto/base/json.ts';
 import { permissionJson, type StoredRecords, topicPermissionJson } from '../../../admin/records.ts';
-import type { JsonObject } from '../../json-input.ts';
 import { type ApiRequest, type BodyField, badRequest, json, NO_CONTENT, notFound, type Route } from '../../route.ts';
 import { existing, putAnswer, unpagedList } from './answers.ts';
 import { requiredText } from './fields.ts';

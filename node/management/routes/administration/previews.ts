@@ -2,10 +2,12 @@
  * Routes that show what a change of a policy, a limit or a permission would do. They use GET and their own paths, so
  * that neither an older node nor the audit log takes them for the change. The query has the fields of the PUT request.
  */
+
+import type { JsonObject, JsonValue } from '../../../../proto/base/json.ts';
 import { parseVhostLimit } from '../../../admin/limits.ts';
 import { policyFromJson } from '../../../admin/policy-operations.ts';
 import type { PreviewableOperations } from '../../../admin/previews/dry-run.ts';
-import { type JsonObject, type JsonValue, parseJson } from '../../json-input.ts';
+import { parseJson } from '../../json-input.ts';
 import { type ApiRequest, json, type Route, type UserTag } from '../../route.ts';
 import { optionalFlag, requiredText } from './fields.ts';
 

@@ -1,9 +1,9 @@
 /** Routes for virtual hosts. Their message and traffic statistics are sums over the whole cluster. */
 import type { VhostDefinition } from '../../../../cluster/metadata/definitions.ts';
+import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { vhostJson } from '../../../admin/records.ts';
 import type { VhostChanges } from '../../../admin/vhost-operations.ts';
-import type { JsonObject } from '../../json-input.ts';
 import { type ListSource, listAnswer, objectAnswer } from '../../list-query.ts';
 import { shownStatistics } from '../../objects/object-reader.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, type Route } from '../../route.ts';

@@ -1,4 +1,6 @@
 /** The routes for HTTP consumers: event streams, long polls and acknowledgements. See docs/http-consuming.md. */
+
+import type { JsonObject } from '../../../../proto/base/json.ts';
 import { Refusal, type RefusalKind } from '../../../broker/refusal.ts';
 import type {
   ConsumeRequest,
@@ -7,7 +9,6 @@ import type {
   QueueAccess,
   Settlement,
 } from '../../../protocols/http-consume/operations.ts';
-import type { JsonObject } from '../../json-input.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../route.ts';
 import { encodingOf } from './requests.ts';
 

@@ -10,7 +10,7 @@ import {
   PIECE_BYTES,
 } from '../../../admin/messages/message-json.ts';
 import type { TakenMessage, TakenMessages } from '../../../admin/messages/message-operations.ts';
-import { Slices } from '../../../admin/objects/slices.ts';
+import { Slices } from '../../../base/slices.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { ApiError, badRequest, notAuthorised, type Route } from '../../route.ts';
 import { asUser, encodingOf, optionalCount, requireKeys } from './requests.ts';

@@ -1,6 +1,7 @@
 /** RabbitMQ's routes that publish a message: `publish` of an exchange, and the aliveness test. */
+
+import type { JsonObject } from '../../../../proto/base/json.ts';
 import type { Refusal } from '../../../broker/refusal.ts';
-import type { JsonObject } from '../../json-input.ts';
 import { exchangeName, textField } from '../../objects/requests.ts';
 import { ApiError, badRequest, json, type Route } from '../../route.ts';
 import { propertiesFrom } from './properties.ts';

@@ -1,8 +1,9 @@
 /** Common parts of the routes for messages: fields of requests, and the answers to refusals. */
+
+import { isObject, type JsonObject, type JsonValue } from '../../../../proto/base/json.ts';
 import type { PayloadEncoding } from '../../../admin/messages/content.ts';
 import type { Actor, MessageOperations } from '../../../admin/messages/message-operations.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import { isObject, type JsonObject, type JsonValue } from '../../json-input.ts';
 import { type Answer, ApiError, type ApiRequest, badRequest, json, notAuthorised, type Route } from '../../route.ts';
 
 const QUOTED_CHARS_MAX = 100;

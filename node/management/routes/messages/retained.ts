@@ -1,6 +1,7 @@
 /** Routes for retained MQTT messages. They ignore topic permissions, so only administrators may use them. */
+
+import type { JsonValue } from '../../../../proto/base/json.ts';
 import type { RecordSummary } from '../../../protocols/mqtt/retained/record.ts';
-import type { JsonValue } from '../../json-input.ts';
 import { badRequest, json, type Route, rows } from '../../route.ts';
 
 const path = '/api/mqtt/retained/:vhost';

@@ -1,4 +1,6 @@
 /** Routes that copy, move and delete messages, and that show and cancel these transfers. RabbitMQ does not have them. */
+
+import type { JsonObject } from '../../../../proto/base/json.ts';
 import {
   isActive,
   type Selection,
@@ -6,7 +8,6 @@ import {
   type TransferAction,
   type TransferStatus,
 } from '../../../admin/messages/message-operations.ts';
-import type { JsonObject } from '../../json-input.ts';
 import { exchangeName } from '../../objects/requests.ts';
 import { badRequest, json, NO_CONTENT, notFound, type Route } from '../../route.ts';
 import { optionalFlag, optionalText, requiredText, requiredTexts } from '../administration/fields.ts';

@@ -2,10 +2,11 @@
 import { type BindingDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { plainTable } from '../../../../proto/amqp091/plain-table.ts';
-import { compareTexts, Slices } from '../../../admin/objects/slices.ts';
+import type { JsonObject } from '../../../../proto/base/json.ts';
+import { compareTexts } from '../../../admin/objects/order.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { defaultBinding } from '../../../admin/table-operations.ts';
-import type { JsonObject } from '../../json-input.ts';
+import { Slices } from '../../../base/slices.ts';
 import { listAnswer, objectAnswer, withoutPaging } from '../../list-query.ts';
 import { hasPropertiesKey, propertiesKey } from '../../objects/properties-key.ts';
 import { argumentsField, changeAsUser, exchangeName, listedVhosts, textField } from '../../objects/requests.ts';

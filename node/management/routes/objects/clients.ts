@@ -3,8 +3,8 @@
  * them, and `administrator` may close all of them.
  */
 import { connectionOf } from '../../../admin/connection-operations.ts';
-import { Slices } from '../../../admin/objects/slices.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
+import { Slices } from '../../../base/slices.ts';
 import {
   listAnswer,
   objectAnswer,

@@ -1,9 +1,10 @@
 /** Routes that list, declare and delete exchanges. */
 import { type ExchangeDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { plainTable } from '../../../../proto/amqp091/plain-table.ts';
-import { byVhostAndName, Slices } from '../../../admin/objects/slices.ts';
+import type { JsonObject } from '../../../../proto/base/json.ts';
+import { byVhostAndName } from '../../../admin/objects/order.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import type { JsonObject } from '../../json-input.ts';
+import { Slices } from '../../../base/slices.ts';
 import { flagOf, listAnswer, objectAnswer, type Wanted, wantedOf } from '../../list-query.ts';
 import { ObjectReader } from '../../objects/object-reader.ts';
 import {

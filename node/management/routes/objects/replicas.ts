@@ -1,12 +1,12 @@
 /** Routes for the replicas of queues: synchronisation of mirrors, members of quorum queues, and rebalancing. */
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import type { JsonObject } from '../../../../proto/base/json.ts';
 import {
   AdminRefusal,
   type BrokerOperations,
   type MemberOutcome,
   type QuorumMember,
 } from '../../../admin/operations.ts';
-import type { JsonObject } from '../../json-input.ts';
 import { textField } from '../../objects/requests.ts';
 import { type Answer, ApiError, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../route.ts';
 import { queueOf } from './queues.ts';

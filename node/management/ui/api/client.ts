@@ -1,6 +1,6 @@
 /** Sends requests to the HTTP API. Paths are relative to `/api/`; the browser adds the session cookie. */
 import { signal } from '@preact/signals';
-import { currentUser } from '../app/user.ts';
+import { currentUser } from '../state/user.ts';
 
 /** Parameters with the value null, undefined or '' are left out. */
 export type Query = Readonly<Record<string, string | number | boolean | null | undefined>>;

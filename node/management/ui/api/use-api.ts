@@ -1,7 +1,7 @@
 /** Polls the API for a component, and records which data on the page is outdated or incomplete. */
 import { computed, signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import { refreshSeconds } from '../app/preferences.ts';
+import { refreshSeconds } from '../state/preferences.ts';
 import { ApiError, bodyOf, noResponse, request, revision } from './client.ts';
 
 export interface Resource<T> {

@@ -1,9 +1,10 @@
 /** Searches the pages, objects and settings that the user may see, by a part of their name. */
+
+import { href } from '../address.ts';
 import { api, withQuery } from '../api/client.ts';
 import type { ListPage } from '../components/list-controls.tsx';
-import { href } from './address.ts';
+import { hasTag, type UserTag } from '../state/user.ts';
 import { listedRoutes } from './routes.ts';
-import { hasTag, type UserTag } from './user.ts';
 
 export interface Found {
   readonly name: string;

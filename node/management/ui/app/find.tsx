@@ -1,10 +1,10 @@
 /** The Find dialog, and the keyboard shortcuts: Ctrl-K opens the dialog, `/` focuses the filter of the page. */
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
+import { navigate } from '../address.ts';
 import { Dialog } from '../components/dialog.tsx';
 import { useSettled } from '../components/list-controls.tsx';
 import { ErrorText } from '../components/page.tsx';
 import { Name } from '../components/text.tsx';
-import { navigate } from './address.ts';
 import { type Found, find } from './find-sources.ts';
 
 export function FindButton() {

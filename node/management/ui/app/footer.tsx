@@ -3,8 +3,8 @@ import { apiUrl, baseUrl } from '../api/client.ts';
 import { Select } from '../components/form.tsx';
 import { pageSource } from '../components/page.tsx';
 import { Name } from '../components/text.tsx';
-import { theme } from './preferences.ts';
-import { currentUser } from './user.ts';
+import { theme } from '../state/preferences.ts';
+import { currentUser } from '../state/user.ts';
 
 const THEMES = [
   ['system', 'System theme'],

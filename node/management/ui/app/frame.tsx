@@ -1,15 +1,15 @@
 /** The frame around the pages: header, the page of the current address, footer and dialogs. */
 import { useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
+import { currentPath } from '../address.ts';
 import { messageOf } from '../api/client.ts';
 import { ConfirmationDialog } from '../components/dialog.tsx';
 import { type Link, Tabs } from '../components/page.tsx';
 import { Toasts } from '../components/toast.tsx';
-import { currentPath } from './address.ts';
+import { hasTag } from '../state/user.ts';
 import { Footer } from './footer.tsx';
 import { Header } from './header.tsx';
 import { matchRoute, type RouteMatch } from './route.ts';
 import { listedRoutes, routes } from './routes.ts';
-import { hasTag } from './user.ts';
 
 export function Frame() {
   const path = currentPath.value;

@@ -2,13 +2,13 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { refresh } from '../api/client.ts';
 import { outdated, silentNodes, useApi } from '../api/use-api.ts';
+import { Brand } from '../components/brand.tsx';
 import { ActionButton, Button } from '../components/buttons.tsx';
 import { Select } from '../components/form.tsx';
 import { formatDuration, formatTime } from '../format.ts';
 import { logOut } from '../login/session.ts';
-import { Brand } from './brand.tsx';
+import { refreshSeconds, selectedVhost, vhostNames } from '../state/preferences.ts';
 import { FindButton } from './find.tsx';
-import { refreshSeconds, selectedVhost, vhostNames } from './preferences.ts';
 import { SECTIONS } from './route.ts';
 
 const INTERVALS = [

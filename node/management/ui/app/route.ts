@@ -1,6 +1,6 @@
 /** The entries of route tables, and the search for the entry that matches an address. */
 import { type ComponentChild, type FunctionComponent, h } from 'preact';
-import type { UserTag } from './user.ts';
+import type { UserTag } from '../state/user.ts';
 
 export const SECTIONS = ['Overview', 'Connections', 'Channels', 'Exchanges', 'Queues', 'Admin'] as const;
 

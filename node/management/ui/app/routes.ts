@@ -1,6 +1,7 @@
 /** All pages. Vite collects the route tables that the file `routes` of each area exports. */
+
+import { hasTag } from '../state/user.ts';
 import type { PageRoute } from './route.ts';
-import { hasTag } from './user.ts';
 
 const areas = import.meta.glob<Record<string, readonly PageRoute[]>>('../pages/*/routes.{ts,tsx}', { eager: true });
 

@@ -3,8 +3,8 @@
  * Screen readers get a summary, and a slider that reads the values at each time.
  */
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { isDark } from '../app/preferences.ts';
 import { formatTime } from '../format.ts';
+import { isDark } from '../state/preferences.ts';
 import type { Mark } from './marks.ts';
 import { MARGINS, type Period, Plot } from './plot.ts';
 import { type ChartSpec, type Line, peakOf, timesOf } from './series.ts';

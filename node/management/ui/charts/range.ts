@@ -1,7 +1,7 @@
 /** The time range of all charts, and the query parameters that ask the API for its samples. */
 import { computed } from '@preact/signals';
 import type { Query } from '../api/client.ts';
-import { stored } from '../app/preferences.ts';
+import { stored } from '../state/preferences.ts';
 
 type HistoryName = 'lengths' | 'msg_rates' | 'data_rates' | 'node_stats';
 

@@ -2,7 +2,7 @@
 import { signal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
-import { currentPath } from '../app/address.ts';
+import { currentPath } from '../address.ts';
 import { Button, type ButtonProps } from './buttons.tsx';
 import { CloseDialog, Form } from './form.tsx';
 

@@ -2,7 +2,7 @@
 import { type Signal, useSignal } from '@preact/signals';
 import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useId, useLayoutEffect } from 'preact/hooks';
-import { selectedVhost, vhostNames } from '../app/preferences.ts';
+import { selectedVhost, vhostNames } from '../state/preferences.ts';
 import { ErrorText } from './page.tsx';
 import { toast } from './toast.tsx';
 

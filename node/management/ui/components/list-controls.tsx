@@ -1,7 +1,7 @@
 /** The controls around a `List`: filter, choice of columns, and pages. */
 import type { Signal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
-import { queryValue, setQuery } from '../app/address.ts';
+import { queryValue, setQuery } from '../address.ts';
 import { formatCount } from '../format.ts';
 import { Button } from './buttons.tsx';
 import { DialogButton } from './dialog.tsx';

@@ -5,11 +5,11 @@
 import { type Signal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
+import { queryValue, setQuery } from '../address.ts';
 import { type Query, withQuery } from '../api/client.ts';
 import { useApi } from '../api/use-api.ts';
-import { queryValue, setQuery } from '../app/address.ts';
-import { stored } from '../app/preferences.ts';
 import { formatCount, plural } from '../format.ts';
+import { stored } from '../state/preferences.ts';
 import { Button } from './buttons.tsx';
 import {
   type ColumnChoice,

@@ -2,9 +2,9 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect } from 'preact/hooks';
+import { currentPath } from '../address.ts';
 import { messageOf } from '../api/client.ts';
 import type { Resource } from '../api/use-api.ts';
-import { currentPath } from '../app/address.ts';
 import { CopyButton } from './buttons.tsx';
 
 export type Link = readonly [text: string, href: string];

@@ -1,13 +1,13 @@
 /** Buttons for the fixes that the user may apply. Each one shows its consequences before it sends its requests. */
 import type { Fix, FixRequest } from '../../explain/finding-types.ts';
+import { navigate } from '../address.ts';
 import { refresh, request } from '../api/client.ts';
 import { useApi } from '../api/use-api.ts';
-import { navigate } from '../app/address.ts';
-import { currentUser, hasTag } from '../app/user.ts';
 import { Button } from '../components/buttons.tsx';
 import { confirmAction } from '../components/dialog.tsx';
 import { Loaded } from '../components/page.tsx';
-import { CloseLoss, type ClosePreview } from '../pages/clients/close-loss.tsx';
+import { currentUser, hasTag } from '../state/user.ts';
+import { CloseLoss, type ClosePreview } from './close-loss.tsx';
 import { Sentence } from './finding-text.tsx';
 
 const DESTRUCTIVE: readonly Fix['action'][] = ['close-connection', 'correct-binding', 'remove-node'];

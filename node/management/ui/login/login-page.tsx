@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { api } from '../api/client.ts';
-import { Brand } from '../app/brand.tsx';
+import { Brand } from '../components/brand.tsx';
 import { Form, TextField } from '../components/form.tsx';
 import { beginOauthLogin } from './oauth.ts';
 import { logIn, loginNotice } from './session.ts';

@@ -4,7 +4,7 @@
  */
 import { signal } from '@preact/signals';
 import { ApiError, api, baseUrl, messageOf, withQuery } from '../api/client.ts';
-import { type CurrentUser, currentUser } from '../app/user.ts';
+import { type CurrentUser, currentUser } from '../state/user.ts';
 import { finishOauthLogin } from './oauth.ts';
 
 /** Input is reported at most this often. The shortest idle time-out is one minute. */

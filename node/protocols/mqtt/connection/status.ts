@@ -1,7 +1,7 @@
 /** Describes an MQTT client for lists and statistics, with RabbitMQ's names. */
 
 import type { ChannelStatus, ConnectionStatus } from '../../../broker/front-end.ts';
-import { connectionFields } from '../../connection-fields.ts';
+import { connectionFields, runningState } from '../../connection-fields.ts';
 import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 import type { MqttClient } from './client.ts';
 
@@ -84,7 +84,5 @@ function subscriptionsOf(client: MqttClient): readonly Pick<SubscriptionRequest,
 
 function stateOf({ connection, requests, context }: MqttClient): ConnectionStatus['state'] {
   if (connection.state !== 'running') return connection.isEnded ? 'closing' : 'starting';
-  const isHeld = requests.heldBy !== null;
-  if (context.node.broker.alarms.reason !== null) return isHeld ? 'blocked' : 'blocking';
-  return isHeld ? 'flow' : 'running';
+  return runningState(context.node.broker.alarms.reason !== null, requests.heldBy !== null);
 }

@@ -4,16 +4,14 @@
  *
  * Source: MQTT 5, sections 3.1.2.11 and 3.2.2.3.
  */
+
 import { randomUUID } from 'node:crypto';
 import { type Connect, PACKET_BYTES_MAX, type ProtocolVersion } from '../../../../proto/mqtt/packets.ts';
 import type { MqttProperties } from '../../../../proto/mqtt/properties.ts';
 import type { MqttSettings } from '../../../config/settings/mqtt.ts';
+import { RECEIVE_MAXIMUM } from '../context.ts';
 import { IN_FLIGHT_MAX } from '../delivery/in-flight.ts';
 
-/**
- * Maximum number of unfinished QoS 1 and 2 publishes of an MQTT 5 client. Concurrent publishes share their disk syncs.
- */
-export const RECEIVE_MAXIMUM = 1024;
 const NEVER_EXPIRES = 0xffff_ffff;
 
 export interface Terms {

@@ -6,7 +6,7 @@
  *      replaced message could come back.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { Slices } from '../../../admin/objects/slices.ts';
+import { Slices } from '../../../base/slices.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 
 /** Records are collected for this long, so that many of them share the commits of one round. */

@@ -8,6 +8,7 @@
  * Thousands of clients can subscribe at once, and a link ends if too much data waits on it. So a node has a limited
  * number of open questions, and only one of them may be answered with a large page.
  */
+import { textOrNull } from '../../../../proto/base/json.ts';
 import type { PeerQuestions, Report } from '../../../admin/peers/peer-questions.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import type { Page } from './leader-table.ts';
@@ -64,8 +65,4 @@ class Lanes {
     this.tails.push(result.then(() => {}));
     return result;
   }
-}
-
-function textOrNull(value: unknown): string | null {
-  return typeof value === 'string' ? value : null;
 }

@@ -6,8 +6,9 @@
  */
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Message } from '../../../../proto/entry/message.ts';
-import { ANSWER_MS, RETRY_MS, unavailable, within } from '../../../admin/messages/waiting.ts';
+import { ANSWER_MS, RETRY_MS, unavailable } from '../../../admin/messages/waiting.ts';
 import type { Report } from '../../../admin/peers/peer-questions.ts';
+import { within } from '../../../base/within.ts';
 import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
 import type { RetainedMessages, RetainedReader, RetainSink } from '../interfaces/retained.ts';
 import { publicationOf } from '../mapping/from-message.ts';

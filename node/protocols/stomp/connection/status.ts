@@ -1,7 +1,7 @@
 /** Describes a STOMP client for lists and statistics, with RabbitMQ's names. */
 
 import type { ChannelStatus, ConnectionStatus } from '../../../broker/front-end.ts';
-import { connectionFields } from '../../connection-fields.ts';
+import { connectionFields, runningState } from '../../connection-fields.ts';
 import type { StompClient } from './client.ts';
 
 export function connectionStatus(client: StompClient): ConnectionStatus {
@@ -54,7 +54,5 @@ export function channelStatus(client: StompClient): ChannelStatus {
 }
 
 function stateOf({ publishing, context }: StompClient): ConnectionStatus['state'] {
-  const isHeld = publishing.heldBy !== null;
-  if (context.node.broker.alarms.reason !== null) return isHeld ? 'blocked' : 'blocking';
-  return isHeld ? 'flow' : 'running';
+  return runningState(context.node.broker.alarms.reason !== null, publishing.heldBy !== null);
 }

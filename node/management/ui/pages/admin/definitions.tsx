@@ -5,13 +5,13 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Preview } from '../../../../admin/previews/preview.ts';
 import { api, path, request } from '../../api/client.ts';
 import { saveFile } from '../../api/save-file.ts';
-import { selectedVhost, vhostNames } from '../../app/preferences.ts';
 import { confirmAction } from '../../components/dialog.tsx';
 import { CheckField, Form, SelectField, TextField } from '../../components/form.tsx';
 import { ErrorText, Page, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Name } from '../../components/text.tsx';
 import { formatCount, plural } from '../../format.ts';
+import { selectedVhost, vhostNames } from '../../state/preferences.ts';
 import { PreviewResult, reviewOf } from './preview.tsx';
 
 interface DefinitionChange {

@@ -2,13 +2,13 @@
 import { useSignal } from '@preact/signals';
 import { path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { inVhost } from '../../app/preferences.ts';
-import { hasTag } from '../../app/user.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { SelectField, TextField } from '../../components/form.tsx';
 import { Empty, Loaded, Page, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { formatCount } from '../../format.ts';
+import { inVhost } from '../../state/preferences.ts';
+import { hasTag } from '../../state/user.ts';
 import { actionsColumn, OWNER_TITLES, OwnerField, type OwnerKind, OwnerLink } from './parts.tsx';
 import { type Change, PreviewedDelete, PreviewedForm } from './previewed-change.tsx';
 

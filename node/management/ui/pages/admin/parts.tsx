@@ -1,13 +1,13 @@
 /** Columns, fields and checks that several Admin pages use. */
 import type { Signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { href } from '../../address.ts';
 import { ApiError, api } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { href } from '../../app/address.ts';
-import { hasTag } from '../../app/user.ts';
 import { SelectField, VhostField } from '../../components/form.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Name } from '../../components/text.tsx';
+import { hasTag } from '../../state/user.ts';
 
 /** Permissions and limits belong to users and virtual hosts. */
 export type OwnerKind = 'user' | 'vhost';

@@ -1,9 +1,8 @@
 /** The lists of policies and operator policies, and the page of one policy. */
+
+import { href, navigate, queryValue } from '../../address.ts';
 import { ApiError, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { href, navigate, queryValue } from '../../app/address.ts';
-import { inVhost, selectedVhost } from '../../app/preferences.ts';
-import { hasTag } from '../../app/user.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Filter } from '../../components/list-controls.tsx';
 import { Empty, Loaded, Page, Section } from '../../components/page.tsx';
@@ -11,6 +10,8 @@ import { type Column, Table } from '../../components/table.tsx';
 import { Facts, Name, Pairs } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
 import { shellWord } from '../../format.ts';
+import { inVhost, selectedVhost } from '../../state/preferences.ts';
+import { hasTag } from '../../state/user.ts';
 import { OwnerLink, Pattern } from './parts.tsx';
 import {
   APPLY_TO,

@@ -1,10 +1,10 @@
 /** The form that adds a user, or changes its password and tags. */
 import { type Signal, useSignal } from '@preact/signals';
+import { href, navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
-import { href, navigate } from '../../app/address.ts';
-import { currentUser } from '../../app/user.ts';
 import { Button } from '../../components/buttons.tsx';
 import { Form, SelectField, TextField } from '../../components/form.tsx';
+import { currentUser } from '../../state/user.ts';
 import { checkIsNew } from './parts.tsx';
 
 export interface User {

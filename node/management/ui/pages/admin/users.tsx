@@ -1,8 +1,8 @@
 /** The list of internal users, and the page of one user. */
+
+import { navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { navigate } from '../../app/address.ts';
-import { currentUser } from '../../app/user.ts';
 import { ActionButton } from '../../components/buttons.tsx';
 import { confirmAction, DialogButton } from '../../components/dialog.tsx';
 import { List } from '../../components/list.tsx';
@@ -10,6 +10,7 @@ import { Empty, Loaded, Page } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Facts, Name } from '../../components/text.tsx';
 import { plural, shellWord } from '../../format.ts';
+import { currentUser } from '../../state/user.ts';
 import { Limits } from './limits.tsx';
 import { OwnerLink } from './parts.tsx';
 import { Permissions, TopicPermissions, useAccessColumn } from './permissions.tsx';

@@ -1,7 +1,7 @@
 /** Adds, edits and deletes a virtual host. */
 import { useSignal } from '@preact/signals';
+import { href, navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
-import { href, navigate } from '../../app/address.ts';
 import { confirmAction } from '../../components/dialog.tsx';
 import { CheckField, Form, SelectField, TextField } from '../../components/form.tsx';
 import { sum } from '../../components/table.tsx';

@@ -2,11 +2,11 @@
 import type { ComponentChildren } from 'preact';
 import { path } from '../../api/client.ts';
 import type { Resource } from '../../api/use-api.ts';
-import { selectedVhost } from '../../app/preferences.ts';
 import { Empty, Loaded } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Badge, type Fact, Name } from '../../components/text.tsx';
 import { formatTime } from '../../format.ts';
+import { selectedVhost } from '../../state/preferences.ts';
 import { NodeLink } from '../nodes/nodes-table.tsx';
 import type { Client, Connection } from './types.ts';
 

@@ -1,14 +1,14 @@
 /** Closes a connection with a reason. The dialog first says how many messages return and how many are lost. */
 import { useSignal } from '@preact/signals';
+import { navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { navigate } from '../../app/address.ts';
-import { currentUser, hasTag } from '../../app/user.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Form, TextField } from '../../components/form.tsx';
 import { Loaded } from '../../components/page.tsx';
+import { CloseLoss, type ClosePreview } from '../../findings/close-loss.tsx';
 import { plural } from '../../format.ts';
-import { CloseLoss, type ClosePreview } from './close-loss.tsx';
+import { currentUser, hasTag } from '../../state/user.ts';
 import type { Connection } from './types.ts';
 
 interface Props {

@@ -1,5 +1,5 @@
 /** The list of connections. Blocked and throttled connections come first. */
-import { hasTag } from '../../app/user.ts';
+
 import { sparklineQuery } from '../../charts/range.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { dataRates } from '../../charts/specs.ts';
@@ -8,6 +8,7 @@ import { Empty, Page } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Count, Name } from '../../components/text.tsx';
 import { formatByteRate, formatBytes, formatCount, formatTime } from '../../format.ts';
+import { hasTag } from '../../state/user.ts';
 import { ClientState, listPath, OWNER_COLUMNS, productOf, throttleText } from './client-parts.tsx';
 import { ConnectionLink, shortName } from './links.tsx';
 import type { Connection } from './types.ts';

@@ -1,11 +1,11 @@
 /** The consumers of a queue or of a client. Those that have held a message longest come first. */
 import { useState } from 'preact/hooks';
-import { href } from '../../app/address.ts';
-import { currentUser, hasTag } from '../../app/user.ts';
+import { href } from '../../address.ts';
 import { Button } from '../../components/buttons.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Count, Name, Pairs } from '../../components/text.tsx';
 import { formatCount, formatDuration, plural } from '../../format.ts';
+import { currentUser, hasTag } from '../../state/user.ts';
 import { ChannelLink, ConnectionLink, shortName } from './links.tsx';
 import type { Consumer } from './types.ts';
 

@@ -1,5 +1,5 @@
 /** Links to connections and channels. */
-import { href } from '../../app/address.ts';
+import { href } from '../../address.ts';
 import { Name } from '../../components/text.tsx';
 
 /** Removes the broker's address from the name of a connection or channel: `10.0.0.7:41022 (1)`. */

@@ -1,7 +1,8 @@
 /** One exchange: its findings, rates, bindings and settings. */
+
+import { navigate } from '../../address.ts';
 import { api, path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { navigate } from '../../app/address.ts';
 import { Charts } from '../../charts/charts.tsx';
 import { historyQuery } from '../../charts/range.ts';
 import { exchangeRates } from '../../charts/specs.ts';
@@ -11,10 +12,10 @@ import { Loaded, Page, Section } from '../../components/page.tsx';
 import { Badge, Facts, Name, Pairs } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
 import { plural, shellWord } from '../../format.ts';
-import { PublishForm } from '../messages/publish-form.tsx';
 import { type Binding, Bindings } from './bindings.tsx';
 import { featuresOf, policyLink } from './labels.tsx';
 import { NameLink, titleOf } from './names.tsx';
+import { PublishForm } from './publish-form.tsx';
 import type { Exchange } from './types.ts';
 
 export function ExchangePage({ vhost, name }: Pick<Exchange, 'vhost' | 'name'>) {

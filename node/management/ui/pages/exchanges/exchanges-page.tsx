@@ -2,7 +2,6 @@
 import { useSignal } from '@preact/signals';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { inVhost, selectedVhost, vhostNames } from '../../app/preferences.ts';
 import { sparklineQuery } from '../../charts/range.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { exchangeRates } from '../../charts/specs.ts';
@@ -14,6 +13,7 @@ import { Empty, Page } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Name, Pairs, Rate } from '../../components/text.tsx';
 import { formatRate, shellWord } from '../../format.ts';
+import { inVhost, selectedVhost, vhostNames } from '../../state/preferences.ts';
 import { featuresOf, policyLink } from './labels.tsx';
 import { NameLink } from './names.tsx';
 import type { Exchange } from './types.ts';

@@ -1,7 +1,7 @@
 /** The properties of an exchange that both the list and its own page show. */
-import { href } from '../../app/address.ts';
-import { hasTag } from '../../app/user.ts';
+import { href } from '../../address.ts';
 import { Name } from '../../components/text.tsx';
+import { hasTag } from '../../state/user.ts';
 import type { Exchange } from './types.ts';
 
 export function featuresOf({ durable, auto_delete, internal, arguments: values }: Exchange): readonly string[] {

@@ -1,9 +1,9 @@
 /** "Where would this message go?": explains and draws the route of the message that the address describes. */
 import { useSignal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
+import { navigate, queryValue } from '../../address.ts';
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { navigate, queryValue } from '../../app/address.ts';
 import { ArgumentsField, useArguments } from '../../components/arguments.tsx';
 import { Form, TextField, VhostField } from '../../components/form.tsx';
 import { Loaded, Page, Section } from '../../components/page.tsx';

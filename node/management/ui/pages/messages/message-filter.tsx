@@ -1,7 +1,7 @@
 /** The filter of the message browser. It is kept in the address, under the names of the parameters of a peek. */
 import { useSignal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
-import { queryValue, setQuery } from '../../app/address.ts';
+import { queryValue, setQuery } from '../../address.ts';
 import { Button } from '../../components/buttons.tsx';
 import { TextField } from '../../components/form.tsx';
 import { shellWord } from '../../format.ts';

@@ -3,11 +3,11 @@
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { saveFile } from '../../api/save-file.ts';
+import { base64Of, bytesOf, hexDump, indentedJson } from '../../body-formats.ts';
 import { ActionButton, Choice, CopyButton } from '../../components/buttons.tsx';
 import { type Fact, Facts, Name, Pairs } from '../../components/text.tsx';
 import { formatBytes, formatTime, plural } from '../../format.ts';
 import { NameLink } from '../exchanges/names.tsx';
-import { base64Of, bytesOf, hexDump, indentedJson } from './body-formats.ts';
 import { type Death, deathsOf, reasonText } from './deaths.ts';
 import type { Message } from './types.ts';
 import './messages.css';

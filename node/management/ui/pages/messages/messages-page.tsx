@@ -1,8 +1,8 @@
 /** The message browser: shows the ready messages of a queue without changing them, and starts transfers. */
 import { type Signal, useSignal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
+import { queryValue, setQuery } from '../../address.ts';
 import { path, refresh, withQuery } from '../../api/client.ts';
-import { queryValue, setQuery } from '../../app/address.ts';
 import { Button } from '../../components/buttons.tsx';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Empty, ErrorText, Section } from '../../components/page.tsx';

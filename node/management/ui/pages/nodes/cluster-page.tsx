@@ -2,12 +2,12 @@
 import { useSignal } from '@preact/signals';
 import { api } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { hasTag } from '../../app/user.ts';
 import { Button } from '../../components/buttons.tsx';
 import { confirmAction, DialogButton } from '../../components/dialog.tsx';
 import { Form, TextField } from '../../components/form.tsx';
 import { Loaded, Page, Section } from '../../components/page.tsx';
 import { Name } from '../../components/text.tsx';
+import { hasTag } from '../../state/user.ts';
 import { NodesTable } from './nodes-table.tsx';
 import { ResetStatistics } from './reset-statistics.tsx';
 

@@ -1,8 +1,8 @@
 /** The latest lines of a node's log, newest first. Node, level and filter are part of the address. */
 import { useSignal } from '@preact/signals';
+import { queryValue, setQuery } from '../../address.ts';
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { queryValue, setQuery } from '../../app/address.ts';
 import { Choice, CopyButton } from '../../components/buttons.tsx';
 import { CheckField, Select } from '../../components/form.tsx';
 import { useSettled } from '../../components/list-controls.tsx';

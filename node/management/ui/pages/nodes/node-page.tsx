@@ -1,9 +1,8 @@
 /** One member of the cluster. For a member that is down, the page shows what the other members know about it. */
 import { useState } from 'preact/hooks';
+import { href, queryValue } from '../../address.ts';
 import { path, refresh, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { href, queryValue } from '../../app/address.ts';
-import { hasTag } from '../../app/user.ts';
 import { Charts } from '../../charts/charts.tsx';
 import type { TimelineEvent } from '../../charts/marks.ts';
 import { historyQuery } from '../../charts/range.ts';
@@ -13,6 +12,7 @@ import { Loaded, Page, Section } from '../../components/page.tsx';
 import { type Fact, Facts, Name } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
 import { formatCount, formatDuration, formatTime, plural, shellWord } from '../../format.ts';
+import { hasTag } from '../../state/user.ts';
 import { Listeners, MemoryUse, Resources, resourceCharts } from './node-resources.tsx';
 import { NodeSettings } from './node-settings.tsx';
 import { NodeState, NodesTable, useReplication } from './nodes-table.tsx';

@@ -1,8 +1,8 @@
 /** The configured settings of a node. The filter also finds settings that have their default value. */
 import { useSignal } from '@preact/signals';
+import { queryValue } from '../../address.ts';
 import { path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { queryValue } from '../../app/address.ts';
 import { CheckField } from '../../components/form.tsx';
 import { Loaded, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';

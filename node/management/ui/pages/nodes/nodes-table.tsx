@@ -1,11 +1,12 @@
 /** The members of the cluster with their state and resources. Needs the tag `monitoring`. */
+
+import { href } from '../../address.ts';
 import { useApi } from '../../api/use-api.ts';
-import { href } from '../../app/address.ts';
-import { hasTag } from '../../app/user.ts';
 import { Loaded } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Count, Meter, Name } from '../../components/text.tsx';
 import { formatBytes, formatDuration, plural } from '../../format.ts';
+import { hasTag } from '../../state/user.ts';
 import type { ClusterNode, Replication } from './types.ts';
 import './nodes.css';
 

@@ -1,5 +1,5 @@
 /** A search field whose text is a parameter of the address. */
-import { queryValue, setQuery } from '../../app/address.ts';
+import { queryValue, setQuery } from '../../address.ts';
 
 export function QueryInput({ label, parameter }: { readonly label: string; readonly parameter: string }) {
   return (

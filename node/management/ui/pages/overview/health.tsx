@@ -1,6 +1,6 @@
 /** Answers "Is everything all right?" in one sentence, and lists the other findings with links to their objects. */
 import type { Finding, FoundObject } from '../../../explain/finding-types.ts';
-import { href } from '../../app/address.ts';
+import { href } from '../../address.ts';
 import { useSteadyRows } from '../../components/steady-rows.ts';
 import { Badge } from '../../components/text.tsx';
 import { FindingBadge, InlineName, Sentence } from '../../findings/finding-text.tsx';

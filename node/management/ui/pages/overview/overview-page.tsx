@@ -2,8 +2,6 @@
 
 import { withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { inVhost, selectedVhost, stored } from '../../app/preferences.ts';
-import { hasTag } from '../../app/user.ts';
 import { Charts } from '../../charts/charts.tsx';
 import { historyQuery } from '../../charts/range.ts';
 import { backlog, churn, messageRates } from '../../charts/specs.ts';
@@ -12,6 +10,8 @@ import { Empty, Loaded, Page, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Facts, Name } from '../../components/text.tsx';
 import { formatCount } from '../../format.ts';
+import { inVhost, selectedVhost, stored } from '../../state/preferences.ts';
+import { hasTag } from '../../state/user.ts';
 import { NodesTable } from '../nodes/nodes-table.tsx';
 import type { Listener } from '../nodes/types.ts';
 import { type ClusterHealth, Health } from './health.tsx';

@@ -1,8 +1,8 @@
 /** The form that declares a queue, and then opens its page. */
 import { useSignal } from '@preact/signals';
+import { href, navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { href, navigate } from '../../app/address.ts';
 import { ArgumentsField, type Preset, useArguments } from '../../components/arguments.tsx';
 import { CheckField, Form, SelectField, TextField, VhostField } from '../../components/form.tsx';
 import { useRunningNodes } from './replicas.tsx';

@@ -1,5 +1,5 @@
 /** The columns of the list of queues. */
-import { href } from '../../app/address.ts';
+import { href } from '../../address.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { messageRates } from '../../charts/specs.ts';
 import type { Column } from '../../components/table.tsx';

@@ -1,7 +1,7 @@
 /** Words and links that describe a queue, in the list and on its page. */
-import { href } from '../../app/address.ts';
-import { hasTag } from '../../app/user.ts';
+import { href } from '../../address.ts';
 import { Badge, Name } from '../../components/text.tsx';
+import { hasTag } from '../../state/user.ts';
 import type { Queue, RateName } from './types.ts';
 
 /** `no consumers` is not listed, because it is normal for a queue that collects dead letters. */

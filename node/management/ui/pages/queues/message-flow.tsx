@@ -4,9 +4,10 @@
  * The broker counts messages per queue, not per binding or consumer. So all bindings share one rate, and several
  * consumers meet in one box whose edge has their rate.
  */
+
+import { href } from '../../address.ts';
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { href } from '../../app/address.ts';
 import { Section } from '../../components/page.tsx';
 import { type Box, Diagram, type Edge } from '../../diagram/diagram.tsx';
 import { formatCount, formatRate, plural } from '../../format.ts';

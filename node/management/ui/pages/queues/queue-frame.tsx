@@ -1,13 +1,13 @@
 /** The common part of the tabs of a queue: it reads the queue, and shows its name, its actions and the tabs. */
 import './queues.css';
 import type { ComponentChildren } from 'preact';
+import { href, navigate } from '../../address.ts';
 import { path, type Query, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { href, navigate } from '../../app/address.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Loaded, Page, Tabs } from '../../components/page.tsx';
 import { Badge, Name } from '../../components/text.tsx';
-import { PublishForm } from '../messages/publish-form.tsx';
+import { PublishForm } from '../exchanges/publish-form.tsx';
 import { flagsOf } from './labels.tsx';
 import { RemovalButtons } from './removal.tsx';
 import type { QueueDetails, QueueName } from './types.ts';

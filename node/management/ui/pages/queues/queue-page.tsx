@@ -1,6 +1,7 @@
 /** The details of a queue: first what is wrong, then its figures, its surroundings and its settings. */
+
+import { href } from '../../address.ts';
 import { path } from '../../api/client.ts';
-import { href } from '../../app/address.ts';
 import { Charts } from '../../charts/charts.tsx';
 import { historyQuery } from '../../charts/range.ts';
 import { backlog, messageRates } from '../../charts/specs.ts';

@@ -1,12 +1,12 @@
 /** The list of queues. The longest ones come first. */
 import { apiUrl, path } from '../../api/client.ts';
-import { inVhost, selectedVhost } from '../../app/preferences.ts';
-import { currentUser } from '../../app/user.ts';
 import { sparklineQuery } from '../../charts/range.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { List } from '../../components/list.tsx';
 import { Empty, Page } from '../../components/page.tsx';
 import { shellWord } from '../../format.ts';
+import { inVhost, selectedVhost } from '../../state/preferences.ts';
+import { currentUser } from '../../state/user.ts';
 import { AddQueue } from './add-queue.tsx';
 import { queueColumns } from './columns.tsx';
 import { RemovalButtons } from './removal.tsx';

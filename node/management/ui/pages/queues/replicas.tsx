@@ -2,13 +2,13 @@
 import { useSignal } from '@preact/signals';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { hasTag } from '../../app/user.ts';
 import { ActionButton } from '../../components/buttons.tsx';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Form, SelectField } from '../../components/form.tsx';
 import { Section } from '../../components/page.tsx';
 import { type Box, Diagram } from '../../diagram/diagram.tsx';
 import { plural } from '../../format.ts';
+import { hasTag } from '../../state/user.ts';
 import { formatShare, nodeHref } from './labels.tsx';
 import type { QueueDetails, Replica } from './types.ts';
 

@@ -1,5 +1,5 @@
 /** Turns the body of a message into text for people: indented JSON and hex dumps. Pure. */
-import type { Message } from './types.ts';
+import type { Message } from './pages/messages/types.ts';
 
 /** Deeper levels are not indented further, so that the output stays proportional to the input. */
 const INDENTS_MAX = 20;

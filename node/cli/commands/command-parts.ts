@@ -2,9 +2,9 @@
 import { type Fields, messagesOf, textsOf } from '../../admin/admin-codec.ts';
 import type { Cell } from '../../admin/operations.ts';
 import type { CommandContext, OfflineContext } from '../command.ts';
-import { cellsOf } from '../commands/list.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { type CliOptions, flagOfOwnOption, UsageMistake } from '../options.ts';
+import { cellsOf } from './list.ts';
 
 export const MONITORING = 'Monitoring, observability and health checks';
 

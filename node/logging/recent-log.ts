@@ -3,9 +3,9 @@
  *
  * Warnings and errors have their own ring buffer, so that frequent lines about connections do not evict them.
  */
-import type { Clock } from '../../../proto/base/clock.ts';
-import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import { type Log, type LogFields, plainText } from '../../log.ts';
+import type { Clock } from '../../proto/base/clock.ts';
+import { RingQueue } from '../../proto/base/ring-queue.ts';
+import { type Log, type LogFields, plainText } from '../log.ts';
 
 /** RabbitMQ's names, the least severe first. */
 export const LINE_LEVELS = ['debug', 'info', 'warning', 'error'] as const;

@@ -1,12 +1,12 @@
 /** Publishes one message to an exchange, or to a queue through the default exchange. */
 import { useSignal } from '@preact/signals';
 import { api } from '../../api/client.ts';
+import { base64Of } from '../../body-formats.ts';
 import { ArgumentsField, type Preset, useArguments } from '../../components/arguments.tsx';
 import { Form, SelectField, TextField } from '../../components/form.tsx';
 import { Badge } from '../../components/text.tsx';
-import { pathOf, routeAddress } from '../exchanges/names.tsx';
-import { base64Of } from './body-formats.ts';
-import type { Message, Values } from './types.ts';
+import type { Message, Values } from '../messages/types.ts';
+import { pathOf, routeAddress } from './names.tsx';
 
 const ENCODINGS = [
   ['string', 'Text'],

@@ -1,5 +1,5 @@
 /** Generates docs/commands.md from the commands. The build writes the file. */
-import { cliCommands } from '../run.ts';
+import { cliCommands } from './run.ts';
 import { unavailableCommands } from './unavailable.ts';
 
 const INTRODUCTION = `# Commands

@@ -1,7 +1,8 @@
 /** Listeners and exchange types, as the overview and the list of nodes show them. */
+
+import type { JsonObject } from '../../../proto/base/json.ts';
 import type { ListenerStatus } from '../../admin/operations.ts';
 import { exchangeTypes } from '../../broker/exchange/registry.ts';
-import type { JsonObject } from '../json-input.ts';
 
 export function exchangeTypeObjects(): readonly JsonObject[] {
   return [...exchangeTypes.keys()].map((name) => ({ name, description: `${name} exchange`, enabled: true }));

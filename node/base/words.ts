@@ -1,6 +1,4 @@
-/**
- * Numbers, durations and lists as text for the sentences of `explain`.
- */
+/** Numbers, durations and lists as text for the sentences of explanations and previews. */
 
 const UNITS: readonly (readonly [name: string, ms: number])[] = [
   ['day', 86_400_000],
@@ -35,4 +33,9 @@ export function names(all: readonly string[], shownMax = 5): string {
 /** Returns how much `part` is of `whole`, for limits: `9000 of 10000`. */
 export function share(part: number, whole: number): string {
   return `${part} of ${whole}`;
+}
+
+/** Returns the text with a capital first letter. */
+export function capital(text: string): string {
+  return text.slice(0, 1).toUpperCase() + text.slice(1);
 }

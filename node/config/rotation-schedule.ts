@@ -1,5 +1,5 @@
 /** The times at which a log file is rotated, in the notation of `log.file.rotation.date`. All times are local. */
-import type { ValueType } from '../config/values.ts';
+import type { ValueType } from './values.ts';
 
 /** A field that is null matches every value. */
 export interface RotationSchedule {

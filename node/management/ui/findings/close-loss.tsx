@@ -1,5 +1,5 @@
 /** States how many queues and messages are lost if a connection is closed. */
-import { plural } from '../../format.ts';
+import { plural } from '../format.ts';
 
 export interface ClosePreview {
   readonly messages_unacknowledged: number;

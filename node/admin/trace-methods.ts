@@ -1,7 +1,8 @@
 /** The methods of the admin service for the traces of this node. */
-import { type Fields, textOf } from '../../admin/admin-codec.ts';
-import type { AdminMethod } from '../../admin/admin-service.ts';
-import type { NodeTraces } from './trace.ts';
+
+import type { NodeTraces } from '../events/traces/trace.ts';
+import { type Fields, textOf } from './admin-codec.ts';
+import type { AdminMethod } from './admin-service.ts';
 
 function change(run: (traces: NodeTraces, request: Fields) => Promise<void>): AdminMethod {
   return {

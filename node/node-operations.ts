@@ -1,47 +1,47 @@
 /** Creates the admin operations of a running broker from the parts of its node. */
 import { arch, platform, release } from 'node:os';
-import { rowKey } from '../../cluster/metadata/definitions.ts';
-import { type MetadataClient, type MetadataView, totalQueueCount } from '../../cluster/metadata-client.ts';
-import { compilePattern } from '../../proto/base/pattern.ts';
-import type { OpenAccess } from '../access/open-access.ts';
-import { newPasswordHash, type PasswordHash } from '../access/password-hash.ts';
-import type { NodeAlarms } from '../alarms/node-alarms.ts';
-import type { Scrubber } from '../alarms/scrubber.ts';
-import type { Warnings } from '../alarms/warnings.ts';
-import type { Broker } from '../broker/broker.ts';
-import type { NewQueuePlacement } from '../broker/session-context.ts';
-import type { Announcements } from '../events/announcements.ts';
-import { ClusterTraces } from '../events/traces/cluster-traces.ts';
-import type { FrontEnds } from '../front-ends.ts';
-import { onDemandExplain } from '../management/explain/on-demand.ts';
-import { OnDemandStatistics } from '../management/statistics/on-demand.ts';
-import type { NodeOptions } from '../node-options.ts';
-import type { RetainedOperations } from '../protocols/mqtt/retained/operations.ts';
-import type { NodeStores } from '../stores.ts';
-import { rabbitmqVersion, warrenVersion } from '../version.ts';
-import { NodeConnectionOperations } from './connection-operations.ts';
-import { VhostDefaults } from './defaults/vhost-defaults.ts';
-import { MetadataDefinitionOperations } from './definitions/definition-operations.ts';
-import { NodeDrain } from './drain-operations.ts';
-import { MetadataFeatureOperations } from './feature-operations.ts';
-import { startInspection } from './inspection/on-demand.ts';
-import { NodeLoginOperations } from './login-operations.ts';
-import type { MetadataProgress } from './maintenance/diagnostics.ts';
-import { NodeMemberOperations, positionsOf } from './member-operations.ts';
-import { OnDemandMessages } from './messages/on-demand.ts';
-import { NodeObjectOperations } from './objects/object-operations.ts';
-import type { BrokerOperations, NodeStatus } from './operations.ts';
-import { MetadataParameterOperations } from './parameters/parameter-operations.ts';
-import { type ClusterPeers, isRunning, NodeClusterOperations } from './peers/cluster-operations.ts';
-import { ClusterTables } from './peers/cluster-tables.ts';
-import { reportAnswerer } from './peers/report-answers.ts';
-import { MetadataPolicyOperations } from './policy-operations.ts';
-import { LiveQueueOperations, type QueueFinder } from './queue-operations.ts';
-import { NodeReplicaOperations } from './replica-operations.ts';
-import { ReplicaRows } from './replica-rows.ts';
-import { BrokerTableOperations, type PolicyNames } from './table-operations.ts';
-import { type AccessRules, MetadataUserOperations } from './user-operations.ts';
-import { MetadataVhostOperations } from './vhost-operations.ts';
+import { rowKey } from '../cluster/metadata/definitions.ts';
+import { type MetadataClient, type MetadataView, totalQueueCount } from '../cluster/metadata-client.ts';
+import { compilePattern } from '../proto/base/pattern.ts';
+import type { OpenAccess } from './access/open-access.ts';
+import { newPasswordHash, type PasswordHash } from './access/password-hash.ts';
+import { NodeConnectionOperations } from './admin/connection-operations.ts';
+import { VhostDefaults } from './admin/defaults/vhost-defaults.ts';
+import { MetadataDefinitionOperations } from './admin/definitions/definition-operations.ts';
+import { NodeDrain } from './admin/drain-operations.ts';
+import { MetadataFeatureOperations } from './admin/feature-operations.ts';
+import { startInspection } from './admin/inspection/on-demand.ts';
+import { NodeLoginOperations } from './admin/login-operations.ts';
+import type { MetadataProgress } from './admin/maintenance/diagnostics.ts';
+import { NodeMemberOperations, positionsOf } from './admin/member-operations.ts';
+import { OnDemandMessages } from './admin/messages/on-demand.ts';
+import { NodeObjectOperations } from './admin/objects/object-operations.ts';
+import type { BrokerOperations, NodeStatus } from './admin/operations.ts';
+import { MetadataParameterOperations } from './admin/parameters/parameter-operations.ts';
+import { type ClusterPeers, isRunning, NodeClusterOperations } from './admin/peers/cluster-operations.ts';
+import { ClusterTables } from './admin/peers/cluster-tables.ts';
+import { reportAnswerer } from './admin/peers/report-answers.ts';
+import { MetadataPolicyOperations } from './admin/policy-operations.ts';
+import { LiveQueueOperations, type QueueFinder } from './admin/queue-operations.ts';
+import { NodeReplicaOperations } from './admin/replica-operations.ts';
+import { ReplicaRows } from './admin/replica-rows.ts';
+import { BrokerTableOperations, type PolicyNames } from './admin/table-operations.ts';
+import { type AccessRules, MetadataUserOperations } from './admin/user-operations.ts';
+import { MetadataVhostOperations } from './admin/vhost-operations.ts';
+import type { NodeAlarms } from './alarms/node-alarms.ts';
+import type { Scrubber } from './alarms/scrubber.ts';
+import type { Warnings } from './alarms/warnings.ts';
+import { rabbitmqVersion, warrenVersion } from './base/version.ts';
+import type { Broker } from './broker/broker.ts';
+import type { NewQueuePlacement } from './broker/session-context.ts';
+import type { Announcements } from './events/announcements.ts';
+import { ClusterTraces } from './events/traces/cluster-traces.ts';
+import type { FrontEnds } from './front-ends.ts';
+import { onDemandExplain } from './management/explain/on-demand.ts';
+import { OnDemandStatistics } from './management/statistics/on-demand.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { RetainedOperations } from './protocols/mqtt/retained/operations.ts';
+import type { NodeStores } from './stores.ts';
 
 export interface NodeParts {
   readonly options: NodeOptions;
@@ -186,7 +186,7 @@ export function adminOperations(parts: NodeParts): BrokerOperations {
     features: new MetadataFeatureOperations(metadata.view, name),
     records: metadata.view,
     policies: new MetadataPolicyOperations(metadata),
-    preview: async (change) => (await import('./previews/dry-run.ts')).dryRun(change, objects, rules),
+    preview: async (change) => (await import('./admin/previews/dry-run.ts')).dryRun(change, objects, rules),
     messages: () => messages.load(),
     httpConsumers: parts.httpConsumers,
     queues: new LiveQueueOperations(finder),
@@ -207,8 +207,8 @@ export function adminOperations(parts: NodeParts): BrokerOperations {
     traces,
     inspection,
     retained: parts.retained,
-    maintenance: once(async () => new (await import('./maintenance/maintenance.ts')).Maintenance(parts)),
-    diagnostics: once(async () => new (await import('./maintenance/diagnostics.ts')).Diagnostics(parts, objects)),
+    maintenance: once(async () => new (await import('./admin/maintenance/maintenance.ts')).Maintenance(parts)),
+    diagnostics: once(async () => new (await import('./admin/maintenance/diagnostics.ts')).Diagnostics(parts, objects)),
     drain: new NodeDrain({
       nodeId: stores.nodeId,
       incarnation: stores.incarnation,

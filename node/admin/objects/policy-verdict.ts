@@ -1,7 +1,7 @@
 /** Finds the reason why a policy does not apply to a queue or exchange. Pure. */
-import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
-import { isMeantFor, type PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
-import { compilePattern, type Pattern, type PatternError } from '../../../../proto/base/pattern.ts';
+import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isMeantFor, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { compilePattern, type Pattern, type PatternError } from '../../../proto/base/pattern.ts';
 
 export type PolicyMiss = 'apply-to' | 'pattern' | 'invalid-pattern' | 'too-complex' | 'priority';
 

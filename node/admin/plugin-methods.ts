@@ -1,8 +1,11 @@
 /** The methods of the admin service for plugins. They also work while the broker is stopped. */
-import { textOf, textsOf } from '../admin/admin-codec.ts';
-import type { AdminMethod } from '../admin/admin-service.ts';
-import { AdminRefusal } from '../admin/operations.ts';
-import { PLUGIN_ACTIONS } from './plugins.ts';
+
+import type { PluginAction } from '../plugins/plugins.ts';
+import { textOf, textsOf } from './admin-codec.ts';
+import type { AdminMethod } from './admin-service.ts';
+import { AdminRefusal } from './operations.ts';
+
+export const PLUGIN_ACTIONS: readonly PluginAction[] = ['enable', 'disable', 'set'];
 
 export const pluginMethods: Readonly<Record<string, AdminMethod>> = {
   ListPlugins: {

@@ -1,5 +1,5 @@
 /** Repeating timers that keep the process alive until they are stopped, unlike `systemRepeater`. */
-import type { Repeater } from './alarms/alarm-setter.ts';
+import type { Repeater } from '../alarms/alarm-setter.ts';
 
 export const referencedTimers: Repeater = {
   every: (intervalMs, run) => {

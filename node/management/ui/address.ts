@@ -1,6 +1,6 @@
 /** The address of the current page: the part of the URL after `#`, with a path and a query. */
 import { computed, signal } from '@preact/signals';
-import { path, type Query, withQuery } from '../api/client.ts';
+import { path, type Query, withQuery } from './api/client.ts';
 
 const hash = signal(location.hash);
 addEventListener('hashchange', () => (hash.value = location.hash));

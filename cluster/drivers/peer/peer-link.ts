@@ -13,16 +13,16 @@
  * From protocol version 2, a candidate must first show that full packets arrive on both connections, in both
  * directions (`peer/delivery.ts`).
  */
-import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
-import { FRAME_KIND_FIRST, FrameKind } from '../../proto/peer/frame-kinds.ts';
-import { PeerChannel, type PeerIdentity } from '../peer-network.ts';
-import { Delivery } from './peer/delivery.ts';
-import type { PassedHandshake } from './peer/handshake.ts';
-import { PeerInbox } from './peer/inbox.ts';
-import type { LinkCodec, LinkMessage, PeerCard } from './peer/link-codec.ts';
-import { PeerOutbox } from './peer/outbox.ts';
-import { farewellOf, malformed, protocolVersionOf, type Refusal } from './peer/refusals.ts';
-import type { PeerStream, StreamSink } from './peer/stream.ts';
+import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
+import { FRAME_KIND_FIRST, FrameKind } from '../../../proto/peer/frame-kinds.ts';
+import { PeerChannel, type PeerIdentity } from '../../peer-network.ts';
+import { Delivery } from './delivery.ts';
+import type { PassedHandshake } from './handshake.ts';
+import { PeerInbox } from './inbox.ts';
+import type { LinkCodec, LinkMessage, PeerCard } from './link-codec.ts';
+import { PeerOutbox } from './outbox.ts';
+import { farewellOf, malformed, protocolVersionOf, type Refusal } from './refusals.ts';
+import type { PeerStream, StreamSink } from './stream.ts';
 
 /** Limit for the frames that wait on one channel. A peer that exceeds it loses its link. */
 export const LINK_QUEUE_BYTES_MAX = 64 * 1024 * 1024;

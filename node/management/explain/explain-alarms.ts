@@ -1,7 +1,7 @@
 /**
  * Explains the memory and disk alarms of nodes. Pure.
  */
-import { type Finding, warning } from '../finding.ts';
+import { type Finding, warning } from './finding.ts';
 
 export interface NodeAlarmState {
   readonly nodeName: string;

@@ -1,0 +1,67 @@
+/**
+ * Creates the backends of a list such as `auth_backends`, and asks them in order until one accepts a login. One backend
+ * may authenticate and another one authorise: then both must accept.
+ */
+import type { Clock } from '../../../proto/base/clock.ts';
+import type { AuthBackend, BackendName } from '../../config/settings/auth.ts';
+import type { AuthResult } from '../access.ts';
+import { SplitRights } from '../split-rights.ts';
+import type { Backend, BackendContext, Login } from './backend.ts';
+import { backendsByName } from './registry.ts';
+
+export interface Entry {
+  readonly name: string;
+  readonly authentication: Backend;
+  /** The backend that authorises. Null if the authenticating backend also authorises. */
+  readonly authorisation: Backend | null;
+}
+
+/** Creates each backend once, even if several entries name it. */
+export async function createBackends(
+  wanted: readonly AuthBackend[],
+  context: BackendContext,
+): Promise<readonly Entry[]> {
+  const created = new Map<BackendName, Backend>();
+  const backendOf = async (name: BackendName): Promise<Backend> => {
+    const backend = created.get(name) ?? (await backendsByName[name](context));
+    created.set(name, backend);
+    return backend;
+  };
+  const entries: Entry[] = [];
+  for (const { authn, authz } of wanted) {
+    const authentication = await backendOf(authn);
+    const isSame = authz === authn;
+    entries.push({
+      name: isSame ? authn : `${authn}, ${authz}`,
+      authentication,
+      authorisation: isSame ? null : await backendOf(authz),
+    });
+  }
+  return entries;
+}
+
+/** Returns the result of the first entry that accepts, or a refusal with the reasons of all. */
+export async function askInOrder(entries: readonly Entry[], login: Login, clock: Clock): Promise<AuthResult> {
+  const reasons: string[] = [];
+  let isExpired = false;
+  for (const entry of entries) {
+    const result = await askEntry(entry, login, clock);
+    if (result.type === 'accepted') return result;
+    isExpired ||= result.isExpired === true;
+    reasons.push(entries.length === 1 ? result.reason : `${entry.name}: ${result.reason}`);
+  }
+  return { type: 'refused', reason: reasons.join('; '), ...(isExpired ? { isExpired } : {}) };
+}
+
+async function askEntry({ authentication, authorisation }: Entry, login: Login, clock: Clock): Promise<AuthResult> {
+  const authenticated = await authentication.authenticate(login);
+  if (authenticated.type === 'refused' || authorisation === null) return authenticated;
+  const { user, tags } = authenticated;
+  const authorised = await authorisation.authorise({ ...login, user });
+  if (authorised.type === 'refused') return authorised;
+  const isToken = authenticated.rights.expiresAtMs !== Number.POSITIVE_INFINITY;
+  const rights = isToken
+    ? new SplitRights({ token: authenticated.rights, permissions: authorised.rights }, clock)
+    : authorised.rights;
+  return { type: 'accepted', user, tags: [...new Set([...tags, ...authorised.tags])], rights };
+}

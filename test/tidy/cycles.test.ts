@@ -1,0 +1,58 @@
+/**
+ * Checks that shipped code has no circular imports of values. In each folder, the check compares the files and the
+ * subfolders; a subfolder stands for everything below it. Imports of types and `import()` do not count.
+ */
+import assert from 'node:assert/strict';
+import { posix } from 'node:path';
+import { test } from 'node:test';
+import { rooms, type SourceFile, sourcesBelow, storageExceptions } from './sources.ts';
+
+type Import = readonly [from: string, to: string];
+
+test('the files and subfolders of a folder do not import each other in a circle', () => {
+  const imports = sourcesBelow(rooms).flatMap(valueImports);
+  assert.ok(imports.length > 1000, `${imports.length} imports`);
+  assert.deepEqual(cyclesOf(imports.filter((pair) => !storageExceptions.has(pair.join(' -> ')))), []);
+});
+
+test('the check finds a cycle between folders whose files form none', () => {
+  const imports: readonly Import[] = [
+    ['node/a/one.ts', 'node/b/two.ts'],
+    ['node/b/three.ts', 'node/c.ts'],
+    ['node/c.ts', 'node/a/four.ts'],
+  ];
+  assert.deepEqual(cyclesOf(imports), [imports.map((pair) => pair.join(' -> '))]);
+  assert.deepEqual(cyclesOf(imports.slice(1)), []);
+});
+
+function valueImports({ path, text }: SourceFile): readonly Import[] {
+  const matches = text.matchAll(/^(?:import|export) (?!type )(?:[^'"`;]*? from )?'(\.[^']+)'/gm);
+  return Array.from(matches, ([, target = '']) => [path, posix.join(posix.dirname(path), target)]);
+}
+
+/** Returns cycles, each as a list of imports. Of several cycles that overlap, it may return only one. */
+function cyclesOf(imports: readonly Import[]): readonly (readonly string[])[] {
+  /** For each file or folder: the neighbours that it imports, each with one example. */
+  const graph = new Map<string, Map<string, string>>();
+  for (const pair of imports) {
+    const [from, to] = neighboursOf(pair);
+    graph.set(from, (graph.get(from) ?? new Map<string, string>()).set(to, pair.join(' -> ')));
+  }
+  const cycles: (readonly string[])[] = [];
+  const done = new Set<string>();
+  const visit = (entry: string, path: readonly string[], examples: readonly string[]): void => {
+    if (path.includes(entry)) cycles.push(examples.slice(path.indexOf(entry)));
+    if (path.includes(entry) || done.has(entry)) return;
+    for (const [next, example] of graph.get(entry) ?? []) visit(next, [...path, entry], [...examples, example]);
+    done.add(entry);
+  };
+  for (const entry of graph.keys()) visit(entry, [], []);
+  return cycles;
+}
+
+/** Cuts both paths after the first name in which they differ: `node/a/x.ts` and `node/b.ts` give `node/a` and `node/b.ts`. */
+function neighboursOf([from, to]: Import): Import {
+  const [fromNames, toNames] = [from.split('/'), to.split('/')];
+  const count = fromNames.findIndex((name, index) => name !== toNames[index]) + 1;
+  return [fromNames.slice(0, count).join('/'), toNames.slice(0, count).join('/')];
+}
