@@ -59,7 +59,8 @@ export function withoutTag(method: Method): string {
 /** Returns the properties without a delivery count of 0, which RabbitMQ sometimes omits. */
 function propertiesOf(method: Method): Record<string, unknown> {
   const properties: Record<string, unknown> = method.properties.toObject();
-  const headers = Object.entries(method.properties.typedHeaders);
+  // RabbitMQ 3.10 does not have the headers of the last death.
+  const headers = Object.entries(method.properties.typedHeaders).filter(([key]) => !key.startsWith('x-last-death-'));
   const kept = headers.filter(([key, field]) => key !== 'x-delivery-count' || String(field.value) !== '0');
   if (kept.length > 0) return { ...properties, headers: Object.fromEntries(kept) };
   const { headers: _headers, ...others } = properties;

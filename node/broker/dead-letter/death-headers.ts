@@ -3,10 +3,11 @@
  *
  *   x-death: [ {count, reason, queue, time, exchange, routing-keys[, original-expiration]}, ... ]   newest first
  *   x-first-death-reason, -queue, -exchange: set once
+ *   x-last-death-reason, -queue, -exchange: set at each death
  *
  * If an entry with the same queue and reason exists, its count is increased and it moves to the front. Duplicate
  * entries from a publisher are merged, and their counts are added.
- * Pure functions on field tables. Source: rabbit_dead_letter of RabbitMQ 3.10.
+ * Pure functions on field tables. Source: rabbit_dead_letter of RabbitMQ 3.10; RabbitMQ 3.13 for the last death.
  */
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import { encodeTable, TABLE_VALUES_MAX } from '../../../proto/amqp091/field-table-codec.ts';
@@ -54,7 +55,7 @@ export function withDeath(
   if (deaths === null) return null;
   const result: [string, FieldValue][] = [];
   for (const [name, value] of headers) {
-    if (name === 'x-death' || (name === 'CC' && !keepsCopies)) continue;
+    if (name === 'x-death' || LAST_DEATH_HEADERS.includes(name) || (name === 'CC' && !keepsCopies)) continue;
     if (isFirst && FIRST_DEATH_HEADERS.includes(name)) continue;
     result.push([name, value]);
   }
@@ -64,6 +65,9 @@ export function withDeath(
     result.push(['x-first-death-queue', text(death.queue)]);
     result.push(['x-first-death-reason', text(death.reason)]);
   }
+  result.push(['x-last-death-exchange', text(death.exchange)]);
+  result.push(['x-last-death-queue', text(death.queue)]);
+  result.push(['x-last-death-reason', text(death.reason)]);
   return valuesIn(result) > TABLE_VALUES_MAX ? null : result;
 }
 
@@ -162,6 +166,7 @@ const FIRST_DEATH_HEADERS: readonly string[] = [
   'x-first-death-queue',
   'x-first-death-reason',
 ];
+const LAST_DEATH_HEADERS: readonly string[] = ['x-last-death-exchange', 'x-last-death-queue', 'x-last-death-reason'];
 
 function firstEntry(death: Death, headers: FieldTable): FieldTable {
   const keys = [text(death.routingKey), ...visibleCopies(headers)];

@@ -72,7 +72,12 @@ test('behaviours 131, 133 and 136: the copy has death headers and no expiration,
   assert.deepEqual([properties.expiration, properties.contentType, properties.priority], [null, 'text/plain', 3]);
   assert.deepEqual(
     headersOf(copy).map(([name]) => name),
-    ['x-death', 'x-first-death-exchange', 'x-first-death-queue', 'x-first-death-reason'],
+    [
+      'x-death',
+      ...['first', 'last'].flatMap((death) =>
+        ['exchange', 'queue', 'reason'].map((fact) => `x-${death}-death-${fact}`),
+      ),
+    ],
   );
   assert.deepEqual(yard.answered, [1]);
 });

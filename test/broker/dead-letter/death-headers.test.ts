@@ -25,7 +25,7 @@ const death = (options: Partial<Death> = {}): Death => ({
   ...options,
 });
 
-test('behaviour 131: the first death adds x-death and the x-first-death headers, and keeps the other headers', () => {
+test('behaviour 131: the first death adds x-death and the headers of the first and last death, and keeps the other headers', () => {
   assert.deepEqual(withDeath([['a', text('1')]], death({ expiration: '20' }), true), [
     ['a', text('1')],
     [
@@ -45,6 +45,9 @@ test('behaviour 131: the first death adds x-death and the x-first-death headers,
     ['x-first-death-exchange', text('x')],
     ['x-first-death-queue', text('q')],
     ['x-first-death-reason', text('expired')],
+    ['x-last-death-exchange', text('x')],
+    ['x-last-death-queue', text('q')],
+    ['x-last-death-reason', text('expired')],
   ]);
 });
 
@@ -77,6 +80,10 @@ test('behaviour 132: a death with the same queue and reason raises the count and
   for (const [options, expected] of steps) {
     headers = withDeath(headers, death(options), true);
     assert.deepEqual(deathsOf(headers), expected);
+    assert.deepEqual(
+      headers.filter(([name]) => name.startsWith('x-last-death-')).map(([, value]) => value),
+      ['x', options.queue!, options.reason!].map(text),
+    );
   }
   assert.deepEqual(new Map(headers).get('x-first-death-queue'), text('a'));
   assert.deepEqual(new Map(headers).get('x-first-death-reason'), text('rejected'));

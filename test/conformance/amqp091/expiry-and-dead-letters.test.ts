@@ -156,10 +156,12 @@ describe('dead letters', { concurrency: true }, () => {
 
     const letter = await nextFrom(channel, letters);
     const { 'x-death': deaths, ...others } = letter.properties.headers;
+    const last = { 'x-last-death-exchange': source, 'x-last-death-queue': queue, 'x-last-death-reason': 'rejected' };
     assert.deepEqual(others, {
       'x-first-death-exchange': source,
       'x-first-death-queue': queue,
       'x-first-death-reason': 'rejected',
+      ...broker.expected<object>({ warren: last, rabbit: {} }), // RabbitMQ has them since 3.13
     });
     assert.ok(Array.isArray(deaths));
     const [death, ...rest] = deaths;
