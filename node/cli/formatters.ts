@@ -202,7 +202,15 @@ export function tableCell(cell: Cell): string {
 
 /** Backslashes stay as they are, as in rabbitmqctl, so that a listed pattern can be set again. */
 function escapeText(text: string): string {
-  return text.replace(/[\x00-\x1f\x7f]/g, (letter) => `\\${letter.charCodeAt(0).toString(8).padStart(3, '0')}`);
+  return text.replace(/\p{Cc}/gu, (letter) => `\\${letter.charCodeAt(0).toString(8).padStart(3, '0')}`);
+}
+
+/**
+ * Escapes DEL and the C1 controls, which terminals obey and `JSON.stringify` leaves as they are. The meaning of JSON
+ * does not change.
+ */
+export function escapeHighControls(text: string): string {
+  return text.replace(/[\x7f-\x9f]/g, (letter) => `\\u00${letter.charCodeAt(0).toString(16)}`);
 }
 
 /** Formats a value as an Erlang term. A table becomes a list of pairs. */

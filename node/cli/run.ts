@@ -30,7 +30,7 @@ import { reportCommands } from './commands/report.ts';
 import { tlsCommands } from './commands/tls.ts';
 import { diagnosticsCommands } from './diagnostics/all.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
-import { bold, createTableSink, isForPeople } from './formatters.ts';
+import { bold, createTableSink, escapeHighControls, isForPeople } from './formatters.ts';
 import { maintenanceCommands } from './maintenance/all.ts';
 import {
   type CliOptions,
@@ -135,7 +135,7 @@ async function execute(
   };
   try {
     command.check(args, options, world);
-    const print = (text: string): void => world.writeOut(text);
+    const print = (text: string): void => world.writeOut(escapeHighControls(text));
     const common = { args, options, world, say, print, isJson: formatter === 'json' };
     const open = command.runOffline === undefined ? connect : connectUnlessOffline;
     node = command.isLocal === true ? null : await open(options, world);
