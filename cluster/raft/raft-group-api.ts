@@ -71,5 +71,7 @@ export interface RaftStatus {
   readonly term: number;
   readonly committedIndex: number;
   readonly lastIndex: number;
+  /** The last entry that compaction has removed from the log; 0 for none. */
+  readonly snapshotIndex: number;
   readonly membership: Membership;
 }

@@ -239,6 +239,7 @@ export class RaftGroup implements Flushable {
       term: raft.term,
       committedIndex: raft.raftLog.committed,
       lastIndex: raft.raftLog.lastIndex(),
+      snapshotIndex: this.log.firstIndex - 1,
       membership: this.log.membership,
     };
   }

@@ -15,7 +15,7 @@ const absent: readonly RegExp[] = [
   /_erlang_(?!uptime)|_reductions_/, // the Erlang runtime
   /_(msg_store|queue_index|schema_db|io_read|io_reopen|io_seek|io_sync_time)_/, // RabbitMQ's storage
   /_stream_|_federation_/, // features that Warren does not have
-  /_raft_(entry_commit_latency|log_snapshot)_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
+  /_raft_entry_commit_latency_|_paged_out_bytes|_dead_lettered_confirmed_|_encoded_size_/, // not measured
 ];
 
 /** Metrics with other labels than in RabbitMQ. Warren has no counters for pairs such as a channel and a queue. */

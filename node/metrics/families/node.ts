@@ -122,6 +122,7 @@ export function raftMetrics({ metadata }: NodeReading): Metric[] {
     gauge('rabbitmq_raft_log_last_written_index', 'Last entry of the metadata log', status.lastIndex),
     gauge('rabbitmq_raft_log_commit_index', 'Last committed entry of the metadata log', status.committedIndex),
     gauge('rabbitmq_raft_log_last_applied_index', 'Last applied entry of the metadata log', appliedIndex),
+    gauge('rabbitmq_raft_log_snapshot_index', 'Last entry removed from the metadata log', status.snapshotIndex),
     gauge('warren_metadata_has_leader', '1 while the metadata log has a leader', Number(status.leader !== null)),
   ];
 }

@@ -125,7 +125,16 @@ class Bench {
       autoLeave: false,
     };
     const isLeader = nodeId === this.controller;
-    return { nodeId, leader: this.controller, isLeader, term: 1, committedIndex: 1, lastIndex: 1, membership };
+    return {
+      nodeId,
+      leader: this.controller,
+      isLeader,
+      term: 1,
+      committedIndex: 1,
+      lastIndex: 1,
+      snapshotIndex: 0,
+      membership,
+    };
   }
 
   start(nodeId: string, wallOffsetMs = 0, last: TimeNote | null = null): Member {
