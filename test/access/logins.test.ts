@@ -1,5 +1,7 @@
 /** Logins of internal users: which users are accepted, and from which addresses. */
 import assert from 'node:assert/strict';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { test } from 'node:test';
 import { isLoopbackAddress } from '../../node/access/loopback.ts';
 import { hashPassword } from '../../node/access/password-hash.ts';
@@ -38,6 +40,19 @@ test('a user logs in with the right password and nothing else', async () => {
       `${user} ${password}: ${JSON.stringify(result)}`,
     );
   }
+});
+
+test('each refused password is hashed and compared in constant time, whether or not its user exists', async (t) => {
+  const { view, access } = await world();
+  view.addUser('anna', hashPassword('secret'));
+  view.addUser('ghost', '');
+  const { mock } = t.mock.method(crypto, 'timingSafeEqual');
+  syncBuiltinESMExports();
+  for (const user of ['anna', 'ghost', 'nobody']) await access.authenticate(user, 'wrong', ELSEWHERE);
+  const comparedBytes = mock.calls.map(({ arguments: [digest] }) => digest.byteLength);
+  mock.restore();
+  syncBuiltinESMExports();
+  assert.deepEqual(comparedBytes, [32, 32, 32]);
 });
 
 test('a client that has proven its name needs no password, but loopback_users still applies', async () => {

@@ -6,6 +6,7 @@ import {
   readFileSync,
   renameSync,
   rmdirSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
@@ -37,6 +38,12 @@ function newFile(rotation: RotationSettings = {}) {
   const contents = () => Object.fromEntries(readdirSync(folder).map((name) => [name, read(name)]));
   return { file, clock, faults, write, read, contents };
 }
+
+test('other users of the machine cannot read a log file', () => {
+  const { file, write } = newFile();
+  write('line\n');
+  assert.equal(statSync(file.path).mode & 0o007, 0);
+});
 
 test('a schedule names the next local time', () => {
   for (const [text, next] of [

@@ -3,8 +3,10 @@
  */
 
 import assert from 'node:assert/strict';
-import { basename, posix } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { basename, join, posix } from 'node:path';
 import { test } from 'node:test';
+import { repositoryRoot } from '../support/repository-root.ts';
 import { rooms, type SourceFile, sourcesBelow, storageExceptions } from './sources.ts';
 
 const folders = [...rooms, 'test', 'bench'];
@@ -147,6 +149,35 @@ test('the web UI never turns text into markup', () => {
   const markup = /innerHTML|outerHTML|insertAdjacentHTML|document\.write/i;
   const ui = production.filter(({ path }) => path.startsWith('node/management/ui/'));
   check(ui, (file) => markup.exec(file.code)?.[0] ?? null);
+});
+
+test('no text is run as code', () => {
+  check(production, (file) => {
+    // The exception evaluates the constant text 'gc'.
+    if (file.imports.includes('node:vm') && file.path !== 'node/base/garbage-collector.ts') return 'imports node:vm';
+    return /\b(eval|Function)\(/.exec(file.code)?.[0] ?? null;
+  });
+});
+
+// The engine of JavaScript can take exponential time. Patterns of users belong in proto/base/pattern.ts.
+test('the node builds no regular expression from the input of a client', () => {
+  const fromOwnInput = ['node/alarms/heap-limit.ts', 'node/config/load-files.ts', 'node/index.ts'];
+  const checked = production.filter(
+    ({ path }) => !path.startsWith('node/management/ui/') && !fromOwnInput.includes(path),
+  );
+  check(checked, (file) => /\bRegExp\(/.exec(file.code)?.[0] ?? null);
+});
+
+test('the lock file pins every package to a version and a checksum', () => {
+  const lock = JSON.parse(readFileSync(join(repositoryRoot, 'package-lock.json'), 'utf8'));
+  const packages = Object.entries<{ version?: string; integrity?: string }>(lock.packages).filter(
+    ([path]) => path !== '',
+  );
+  assert.ok(packages.length > 100, `${packages.length} packages`);
+  assert.deepEqual(
+    packages.filter(([, { version, integrity }]) => version === undefined || !integrity?.startsWith('sha512-')),
+    [],
+  );
 });
 
 test('no file is longer than 500 lines', () => {

@@ -1,5 +1,6 @@
 /** The trust store, which lists individually trusted client certificates. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,6 +17,14 @@ import { authority, clientOptions, startTlsNode } from './support/tls-node.ts';
 
 const device = TestAuthority.create('device');
 
+/** Returns a certificate with the subject, issuer and serial number of `device`, but with another key. */
+function imitationOfDevice(): { cert: Buffer; key: Buffer } {
+  const { key, keyFile } = TestAuthority.create('other');
+  const serial = `0x${new X509Certificate(device.cert).serialNumber}`;
+  const words = ['req', '-new', '-x509', '-key', keyFile, '-subj', '/CN=device', '-set_serial', serial];
+  return { cert: execFileSync('openssl', words), key };
+}
+
 test('only valid certificates in the trust store or of the authority can connect', async (t) => {
   const directory = temporaryFolder('trust-store');
   const expired = device.issueExpired('expired');
@@ -27,7 +36,7 @@ test('only valid certificates in the trust store or of the authority can connect
   }
   for (const [refused, reason] of [
     [null, /sent no certificate/],
-    [TestAuthority.create('device'), /SELF_SIGNED/], // same subject and issuer, another key
+    [imitationOfDevice(), /SELF_SIGNED/],
     [device.issue('child', { subject: '/CN=admin' }), /UNABLE_TO_VERIFY/],
     [expired, /is valid only from/],
     [authority.issueExpired('old'), /CERT_HAS_EXPIRED/],

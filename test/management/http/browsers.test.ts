@@ -61,6 +61,19 @@ test('a named origin may use remembered credentials, an origin that matches * ma
   }
 });
 
+test('by default, the API and the web UI forbid framing, the guessing of types, and referrers to other sites', async (t) => {
+  const { api } = await startApiNode(t);
+  const names = ['x-frame-options', 'x-content-type-options', 'referrer-policy'];
+  for (const path of ['/', '/api/whoami', '/api/none']) {
+    const { headers } = await api.request('GET', path);
+    assert.deepEqual(
+      names.map((name) => headers.get(name)),
+      ['DENY', 'nosniff', 'same-origin'],
+    );
+    assert.match(headers.get('content-security-policy')!, /frame-ancestors 'none'/);
+  }
+});
+
 test('configured headers are in successful and failed responses', async (t) => {
   const config = {
     'management.path_prefix': 'mq/',
