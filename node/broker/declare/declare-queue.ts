@@ -63,7 +63,7 @@ export async function declareQueue(
       const refusal = redeclareRefusal(context, existing, identity, vhost, request);
       if (refusal === null) {
         context.churn.queuesDeclared++;
-        existing.touch();
+        existing.touch(true);
         return existing;
       }
       if (!(await isBeingDeleted(context, existing))) throw refusal;

@@ -24,6 +24,8 @@ export class Lifetime {
   private lastUsedMs = 0;
   private isInUse = false;
   private isAsked = false;
+  /** Whether a client has declared the queue since its automatic deletion was proposed. */
+  private isDeclaredAgain = false;
   /** Number of requested deletions that have not ended. */
   private underWay = 0;
   /** The time at which a failed deletion is proposed again. */
@@ -55,6 +57,15 @@ export class Lifetime {
   use(nowMs: number, isInUse: boolean): void {
     this.lastUsedMs = nowMs;
     this.isInUse = isInUse;
+  }
+
+  /**
+   * Called when a client declares the queue. If an automatic deletion fails, that client takes the queue for a new one.
+   * The deletion is then not repeated, because it would remove the queue before the client can subscribe.
+   */
+  onDeclared(): void {
+    this.isDeclaredAgain = true;
+    this.retryAtMs = Number.POSITIVE_INFINITY;
   }
 
   /** Called when the last consumer of an auto-delete queue has ended. */
@@ -121,15 +132,17 @@ export class Lifetime {
   private ask(reason: 'unused' | 'expired'): void {
     if (this.isAsked) return;
     this.isAsked = true;
+    this.isDeclaredAgain = false;
     this.requestDelete(reason, (failure) => {
       if (failure === null) return;
       this.isAsked = false;
+      this.queue.wake();
+      if (this.isDeclaredAgain) return;
       this.retryAtMs = this.clock.monotonicMs() + RETRY_MS;
       this.owner.note(
         this.queue,
         `could not be deleted although ${reason}: ${failure}; trying again in ${RETRY_MS} ms`,
       );
-      this.queue.wake();
     });
   }
 }

@@ -27,6 +27,9 @@ export interface LiveQueue extends Queue {
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void;
   /** Informs consumers, publishers and waiting requests, and removes the log. Later calls have no effect. */
   onDeleted(): void;
-  /** Records a redeclaration, which counts as use for x-expires. */
-  touch(): void;
+  /**
+   * Records a redeclaration, which counts as use for x-expires.
+   * @param isDeclared the declaration is not passive, so it would have created the queue
+   */
+  touch(isDeclared?: boolean): void;
 }

@@ -118,7 +118,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.wake();
   }
 
-  touch(): void {
+  touch(isDeclared = false): void {
+    if (isDeclared) this.lifetime.onDeclared();
     this.lifetime.use(this.context.clock.monotonicMs(), this.scheduler.count > 0);
     this.wake();
   }

@@ -5,6 +5,8 @@ import { Refusal, refusalKindOf } from '../refusal.ts';
 
 export const REMOVE_IF_UNUSED = 1;
 export const REMOVE_IF_EMPTY = 2;
+/** The flag of `touch` for a declaration that is not passive. Former releases ignore it. */
+export const TOUCH_DECLARED = 1;
 
 /** Encodes a reply. The message of `got` is sent separately, as an entry. */
 export function encodeReply(reply: QueueReply): string {

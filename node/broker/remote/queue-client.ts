@@ -33,7 +33,7 @@ import {
   type SubscribeRequest,
 } from '../queue/queue.ts';
 import { ParkedQuestions } from './parked-questions.ts';
-import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED } from './questions.ts';
+import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
 import type { QueueLane, QueueSession } from './queue-session.ts';
 import { RemoteHolders } from './remote-holders.ts';
 import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
@@ -144,8 +144,8 @@ export class QueueClient implements LiveQueue {
     else this.onLeaderDown();
   }
 
-  touch(): void {
-    this.session?.requests.question(0, this.id, QueueQuestion.touch, 0);
+  touch(isDeclared = false): void {
+    this.session?.requests.question(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
   }
 
   onDeleted(): void {

@@ -31,7 +31,7 @@ import {
   type QueueReplySink,
   SettleOutcome,
 } from '../queue/queue.ts';
-import { encodeReply, REMOVE_IF_EMPTY, REMOVE_IF_UNUSED } from './questions.ts';
+import { encodeReply, REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from './questions.ts';
 import type { QueueSession } from './queue-session.ts';
 import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
 import { ServedHolders } from './served-holders.ts';
@@ -362,7 +362,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (this.mustWait(queueId, () => this.onQuestion(request, queueId, question, flags))) return;
     const queue = this.find(queueId);
     if (question === QueueQuestion.touch) {
-      if (typeof queue !== 'string') queue.touch();
+      if (typeof queue !== 'string') queue.touch((flags & TOUCH_DECLARED) !== 0);
       return;
     }
     if (typeof queue === 'string') {

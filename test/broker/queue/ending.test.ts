@@ -53,6 +53,30 @@ test('75: a request during a deletion is answered with gone, or served if the de
   }
 });
 
+test('75: a failed deletion is repeated, unless a client has declared the queue since it was proposed', () => {
+  for (const [isDeclared, when, attempts] of [
+    [true, 'before the failure', 1],
+    [true, 'after the failure', 1],
+    [false, 'before the failure', 2],
+    [false, 'after the failure', 2],
+  ] as const) {
+    const { bench, end } = ending();
+    if (when === 'before the failure') bench.queue.touch(isDeclared);
+    end('no majority');
+    bench.turn();
+    if (when === 'after the failure') bench.queue.touch(isDeclared);
+    bench.turn();
+    bench.advance(10_000);
+    assert.equal(bench.owner.requests.length, attempts, `${isDeclared ? 'a' : 'a passive'} declaration ${when}`);
+    if (!isDeclared) continue;
+    bench.queue.release(bench.subscribe().holder);
+    bench.owner.requests[1]!.onEnd('no majority');
+    bench.turn();
+    bench.advance(10_000);
+    assert.equal(bench.owner.requests.length, 3, 'the deletion after its next consumer is repeated');
+  }
+});
+
 test('a channel that closes while its consumer waits for the end of a deletion does not consume afterwards', () => {
   const { bench, sink, replies, end } = ending();
   const holder = bench.newHolder();

@@ -105,8 +105,8 @@ export class WrappedQueue {
     this.inner.onDeleted();
   }
 
-  touch(): void {
-    this.inner.touch();
+  touch(isDeclared?: boolean): void {
+    this.inner.touch(isDeclared);
   }
 
   status(): QueueStatus {
