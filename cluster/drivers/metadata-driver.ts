@@ -17,7 +17,7 @@ import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeProposalRefused, encodeProposalFrame } from '../../proto/peer/member-frames.ts';
 import type { RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
-import { type DiskStart, lostWritesText } from '../metadata/disk-starts.ts';
+import { type DiskStart, lostWritesText, otherHistoryText } from '../metadata/disk-starts.ts';
 import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
 import { unfinishedRows, withRows } from '../metadata/staged-rows.ts';
 import type { MetadataState } from '../metadata/state.ts';
@@ -50,6 +50,7 @@ import { type LoadedRaft, RaftStoreRows } from './raft-store-rows.ts';
 import { type LocalRaft, RaftTransport } from './raft-transport.ts';
 import { type Founding, type OwnStarts, Registration } from './registration.ts';
 import { StartRefused } from './start-refused.ts';
+import { VoteGuard } from './vote-guard.ts';
 
 export { COMMAND_CHARS_MAX } from './proposals.ts';
 export type { Founding } from './registration.ts';
@@ -74,6 +75,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   private readonly transport: RaftTransport | null;
   private readonly intake: ProposalIntake | null;
   private readonly watch = new AppliedWatch();
+  private readonly votes: VoteGuard;
   private readonly proposals: Proposals;
   private readonly registration: Registration;
   private group: RaftGroup | null = null;
@@ -115,6 +117,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     });
     this.proposals = new Proposals(options.node, TICK_MS, this.route(), this.watch);
     this.network = options.network ?? null;
+    this.votes = new VoteGuard(this.network);
     const portOf = (): number => this.network?.port ?? 0;
     const starts: OwnStarts = { all: this.starts, save: (kept, done) => this.storeRows.saveStarts(kept, done) };
     this.registration = new Registration(options.node, portOf, this.state, starts, (command, sink) =>
@@ -268,7 +271,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   // LocalRaft, for the transport and for changes of the membership
 
   step(message: RaftMessage): boolean {
-    return this.group?.step(message) ?? false;
+    return this.group !== null && this.votes.admits(message, this.group) && this.group.step(message);
   }
 
   reportUnreachable(nodeId: string): void {
@@ -304,6 +307,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   /** Records that this incarnation of `nodeId` has applied everything up to `index`. */
   reportApplied(nodeId: string, incarnation: number, index: number): void {
     this.watch.report(nodeId, incarnation, index);
+    this.votes.report(nodeId, index);
   }
 
   /** Makes answers wait for all nodes again. Call it when this node has caught up after it was cut off. */
@@ -382,7 +386,8 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
         onSnapshot: (snapshot) => this.onSnapshot(snapshot),
         onLeader: (leader, term) => this.onLeader(leader, term),
         onMessage: (message) => (this.transport === null ? events.onMessage(message) : this.transport.send(message)),
-        onLostWrites: () => this.storeRows.saveLostWrites(() => this.refuseDisk()),
+        onLostWrites: () => this.storeRows.saveLostWrites(() => this.refuseDisk(lostWritesText(node))),
+        onOtherHistory: () => this.refuseDisk(otherHistoryText(node)),
         onFault: (error) => this.onFatal(error),
         log: (line) => events.log(line),
       },
@@ -391,8 +396,8 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     this.group.start();
   }
 
-  private refuseDisk(): void {
-    const refusal = new StartRefused(lostWritesText(this.options.node));
+  private refuseDisk(text: string): void {
+    const refusal = new StartRefused(text);
     if (this.driverState === 'starting') {
       this.registration.end(refusal);
       void this.stop();

@@ -65,6 +65,15 @@ export function lostWritesText({ nodeId, name }: NodeDefinition): string {
   return `${what}: it was restored from a snapshot, or has lost synced writes; ${remedyFor(name)}`;
 }
 
+/** Returns the error message for an intact disk whose cluster has continued from an older state without it. */
+export function otherHistoryText({ nodeId, name }: NodeDefinition): string {
+  const what = `the disk ${nodeId} of ${name} has confirmed changes that the cluster lacks`;
+  const why = 'another node was restored from a snapshot while this one was away';
+  const keep = 'to keep them, stop all nodes, force_boot this one and start the others with empty directories';
+  const drop = `to give them up, forget_cluster_node ${name} on another node, empty this directory and start again`;
+  return `${what}: ${why}; ${keep}; ${drop}`;
+}
+
 /**
  * Returns the error message for a disk that the node used before it joined the cluster.
  * @param row the row with the node's name

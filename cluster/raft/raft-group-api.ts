@@ -47,6 +47,8 @@ export interface RaftGroupEvents {
   onMessage(message: Message): void;
   /** Called if the leader knows of a term or of entries that this disk had synced and now lacks. The group has stopped. */
   onLostWrites(): void;
+  /** Called if the leader lacks committed entries, because other disks have lost them. The group has stopped. */
+  onOtherHistory(): void;
   /** Called after a bug or damage. The group has stopped, and the node must stop too. */
   onFault(error: Error): void;
   log(line: RaftLogLine): void;

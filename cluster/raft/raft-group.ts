@@ -174,6 +174,11 @@ export class RaftGroup implements Flushable {
       this.events.onLostWrites();
       return false;
     }
+    if (this.provesOtherHistory(message)) {
+      this.stop();
+      this.events.onOtherHistory();
+      return false;
+    }
     if (!this.inputs.pushMessage(message)) return false;
     this.turn.markDirty(this);
     return true;
@@ -187,6 +192,21 @@ export class RaftGroup implements Flushable {
     const { raft } = this.node;
     if (type !== MessageType.MsgHeartbeat || commit === 0 || term < raft.term) return false;
     return term > raft.term || commit > raft.raftLog.lastIndex();
+  }
+
+  /**
+   * A current leader has every committed entry. If it has another one at such an index, a voter had lost writes when it
+   * was elected. The port would not notice this, and the two nodes would continue with different states.
+   */
+  private provesOtherHistory({ type, term, index, logTerm, entries }: Message): boolean {
+    if (type !== MessageType.MsgApp || term < this.node.raft.term) return false;
+    const { raftLog } = this.node.raft;
+    const conflicts = (entry: Pick<Entry, 'index' | 'term'>): boolean => {
+      if (entry.index > raftLog.committed) return false;
+      const [ownTerm] = raftLog.term(entry.index); // 0 for a compacted entry
+      return ownTerm !== 0 && ownTerm !== entry.term;
+    };
+    return conflicts({ index, term: logTerm }) || entries.some(conflicts);
   }
 
   /** Call it when a message to `nodeId` could not be sent, or its link has ended, so that messages may be lost. */

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import type { Placement } from '../../cluster/metadata/commands.ts';
 import { ReplicationWorld } from './support/replication-world.ts';
 import type { SimNode } from './support/sim-node.ts';
+import { statesOf } from './support/sim-replicas.ts';
 
 const MESSAGES = 40;
 
@@ -17,8 +18,8 @@ interface Lost {
   readonly incomplete: SimNode;
 }
 
-/** Creates queue q with replicas on `copies` of three nodes and 40 confirmed messages. All nodes are down. */
-function powerLoss(seed: number, copies: number, changes: Partial<Placement> = {}): Lost {
+/** Creates queue q with replicas on `copies` of three nodes and ten confirmed messages. */
+function withTenMessages(seed: number, copies: number, changes: Partial<Placement> = {}) {
   const world = new ReplicationWorld(seed);
   const nodes = ['a@h', 'b@h', 'c@h'].map((name) => world.addNode(name));
   for (const node of nodes) world.start(node, nodes);
@@ -27,23 +28,30 @@ function powerLoss(seed: number, copies: number, changes: Partial<Placement> = {
   world.run(200);
   world.declare('q', nodes.slice(0, copies), changes);
   world.runUntil(() => world.leadershipOf('q') !== null, 50, 'the leader');
+  publish(world, 10);
+  return { world, nodes };
+}
+
+function publish(world: ReplicationWorld, count: number): void {
+  const { leader } = world.leadershipOf('q')!;
+  for (let i = 0; i < count; i++) leader.publish(true, 0, 0, Buffer.from(`${i}`));
+  world.runUntil(() => leader.watermark === leader.replica.last, 5000, 'the commit');
+  world.run(200);
+}
+
+/** Like `withTenMessages`, but the queue has 40 confirmed messages, and all nodes are down. */
+function powerLoss(seed: number, copies: number, changes: Partial<Placement> = {}): Lost {
+  const { world, nodes } = withTenMessages(seed, copies, changes);
   const incomplete = world.random.pick(nodes.slice(0, copies));
-  const publish = (count: number): void => {
-    const { leader } = world.leadershipOf('q')!;
-    for (let i = 0; i < count; i++) leader.publish(true, 0, 0, Buffer.from(`${i}`));
-    world.runUntil(() => leader.watermark === leader.replica.last, 1000, 'the commit');
-    world.run(200);
-  };
-  publish(10);
   const earlier = world.replicationOf(incomplete)!.store.copyDurable();
-  publish(MESSAGES - 10);
+  publish(world, MESSAGES - 10);
   for (const node of nodes) node.losePower();
   world.loseWrites(incomplete, earlier);
   return { world, nodes, incomplete };
 }
 
 const liveAt = (world: ReplicationWorld, node: SimNode): number =>
-  world.replicationOf(node)!.store.logs.get(world.idOf('q'))!.now.messages.size;
+  world.replicationOf(node)!.store.logs.get(world.idOf('q'))?.now.messages.size ?? 0;
 
 test('after a power failure of all nodes, the most complete replica leads, whichever node starts first', () => {
   for (let seed = 1; seed <= 30; seed++) {
@@ -82,3 +90,25 @@ test('if a queue gets a leader without its only complete replica, that replica k
   world.runUntil(() => disputes()!.list().length === 0, 5000, 'the end of the dispute');
   world.runUntil(() => liveAt(world, complete) === 11, 5000, 'the copy');
 });
+
+for (const isThirdAway of [false, true]) {
+  const when = isThirdAway ? 'only one other node has its later messages' : 'both other nodes have its later messages';
+  test(`a node with a snapshot of its running disk recovers after a change of the metadata's leader, if ${when}`, () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const { world, nodes } = withTenMessages(seed, 3);
+      const third = nodes[2]!;
+      const restored = world.random.pick(nodes.slice(0, 2)); // the leader of the queue, or a follower
+      const snapshot = restored.copyDisk();
+      const logs = world.replicationOf(restored)!.store.copyDurable();
+      if (isThirdAway) third.kill();
+      publish(world, MESSAGES - 10);
+      for (const node of nodes) node.kill();
+      restored.putBack(snapshot);
+      for (const [queueId, state] of logs) statesOf(restored.disk).set(queueId, state);
+      for (const node of nodes) world.start(node, nodes);
+      world.runUntil(() => world.isAtRest(nodes), 10_000, `all three nodes serve, seed ${seed}`);
+      const isComplete = (): boolean => nodes.every((node) => liveAt(world, node) === MESSAGES);
+      world.runUntil(() => isComplete() && world.leadershipOf('q') !== null, 10_000, `all copies, seed ${seed}`);
+    }
+  });
+}

@@ -40,7 +40,7 @@ const OLDER = /^the disk [0-9a-f]{32} of c@h is an older copy of its data direct
 function startInVain(world: MetadataWorld, node: SimNode, nodes: Three, reason = OLDER): void {
   const before = world.refused.length;
   world.start(node, nodes);
-  world.runUntil(() => world.refused.length > before, 1000, 'turning it away');
+  world.runUntil(() => world.refused.length > before, 1000, 'the refusal of the disk');
   assert.match(world.refused.at(-1)!, reason);
   assert.equal(node.isRunning, false);
 }
@@ -52,7 +52,7 @@ test('a node with an older copy of its disk is refused at every start, and joins
     c.kill();
     const copy = c.copyDisk();
     world.start(c, nodes);
-    world.runUntil(() => world.isAtRest(nodes), 10_000, 'coming back');
+    world.runUntil(() => world.isAtRest(nodes), 10_000, 'the restart');
     declare(world, c, 'since');
     c.kill();
     const latest = c.copyDisk();
@@ -84,7 +84,7 @@ test('an older copy forms no majority with a lagging node if another node has ne
     for (const node of [b, c]) node.kill();
     const copy = c.copyDisk();
     world.start(c, nodes);
-    world.runUntil(() => world.partOf(c)!.isServing, 10_000, 'coming back');
+    world.runUntil(() => world.partOf(c)!.isServing, 10_000, 'the restart');
     declare(world, a, 'since');
     for (const node of [a, c]) node.kill();
     c.putBack(copy);
@@ -97,7 +97,7 @@ test('an older copy forms no majority with a lagging node if another node has ne
       world.start(node, nodes);
       world.run(waitMs);
     }
-    world.runUntil(() => world.refused.length > 0, 2000, 'turning it away');
+    world.runUntil(() => world.refused.length > 0, 2000, 'the refusal of the disk');
     assert.match(world.refused[0]!, OLDER);
     world.runUntil(() => [a, b].every((node) => world.partOf(node)?.isServing === true), 10_000, 'the two others');
     assert.ok(hasQueue(world, a, 'since') && hasQueue(world, b, 'since'), `seed ${seed}`);
@@ -148,6 +148,50 @@ test('a snapshot of a running disk catches up if the other nodes have elected a 
   }
 });
 
+/**
+ * Only `complete` still has the queue `since`: `lagging` was down when it was declared, and `restored` has a snapshot from
+ * before. All nodes are down.
+ */
+function committedWithRestored(seed: number) {
+  const { world, nodes } = cluster(seed);
+  const complete = world.controller!;
+  const [restored, lagging] = nodes.filter((node) => node !== complete) as [SimNode, SimNode];
+  declare(world, complete, 'before'); // its sync also stores that all three nodes are voters
+  const snapshot = restored.copyDisk();
+  lagging.kill();
+  declare(world, complete, 'since');
+  world.run(200);
+  for (const node of [restored, complete]) node.kill();
+  restored.putBack(snapshot);
+  return { world, nodes, complete, restored, lagging };
+}
+
+test('rule 17: a snapshot and a lagging node elect no leader among themselves if the complete node runs', () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const { world, nodes, complete, restored, lagging } = committedWithRestored(seed);
+    // The other two start together, so that each of the three can win the election.
+    world.start(complete, nodes);
+    world.run(world.random.below(2000));
+    for (const node of [lagging, restored]) world.start(node, nodes);
+    world.runUntil(() => world.isAtRest(nodes), 10_000, `all three nodes serve, seed ${seed}`);
+    for (const node of nodes) assert.ok(hasQueue(world, node, 'since'), `${node.name} lacks the queue, seed ${seed}`);
+  }
+});
+
+const OTHER = /^the disk [0-9a-f]{32} of .@h has confirmed changes that the cluster lacks: .* force_boot .* forget_/;
+
+test('if a snapshot and a lagging node have continued alone, the complete node ends and says what to do', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const { world, nodes, complete, restored, lagging } = committedWithRestored(seed);
+    world.forgetHistory();
+    const pair = [lagging, restored];
+    for (const node of pair) world.start(node, nodes);
+    world.runUntil(() => pair.every((node) => world.partOf(node)!.isServing), 10_000, 'the two nodes serve');
+    for (let start = 0; start < 2; start++) startInVain(world, complete, nodes, OTHER);
+    declare(world, lagging, 'later');
+  }
+});
+
 test('a refused snapshot waits if no other node is left, and serves after force_boot', () => {
   const { world, nodes, leader, restored, other } = restoredFromSnapshot(1);
   startInVain(world, restored, nodes, LOST);
@@ -180,7 +224,7 @@ test('copies of all disks that were taken while the nodes were stopped work toge
   const restored = nodes.map(({ name }) => later.addNode(name));
   for (const [i, node] of restored.entries()) node.putBack(copies[i]!);
   for (const node of restored) later.start(node, restored);
-  later.runUntil(() => later.isAtRest(restored), 10_000, 'coming back');
+  later.runUntil(() => later.isAtRest(restored), 10_000, 'the restart');
   assert.ok(restored.every((node) => hasQueue(later, node, 'before')));
   assert.deepEqual(later.refused, []);
 });
@@ -191,12 +235,12 @@ test('a copy that is started elsewhere is refused, and the node itself continues
   c.kill();
   const copy = c.copyDisk();
   world.start(c, nodes);
-  world.runUntil(() => world.isAtRest(nodes), 10_000, 'coming back');
+  world.runUntil(() => world.isAtRest(nodes), 10_000, 'the restart');
   const elsewhere = world.addNode('c@h');
   elsewhere.putBack(copy);
   startInVain(world, elsewhere, nodes);
   const { member } = world.partOf(c)!;
-  assert.equal(member.onDiskRefused(world.refused[0]!), false, 'also when it is told so itself');
+  assert.equal(member.onDiskRefused(world.refused[0]!), false, 'a registered node ignores the refusal');
   world.run(1000);
   assert.ok(world.isAtRest(nodes));
 });
@@ -222,7 +266,7 @@ test('a node that received a snapshot of the metadata while it ran can restart',
   world.runUntil(() => world.isAtRest(nodes), 10_000, 'catching up');
   behind.kill();
   world.start(behind, nodes);
-  world.runUntil(() => world.isAtRest(nodes), 10_000, 'coming back');
+  world.runUntil(() => world.isAtRest(nodes), 10_000, 'the restart');
   assert.deepEqual(world.refused, []);
 });
 
@@ -253,7 +297,7 @@ test('a node does not serve with a disk copy from before it joined the cluster',
     const [, , c] = nodes;
     for (let start = 1; start <= 3; start++) {
       world.start(c, nodes);
-      world.runUntil(() => world.refused.length === start, 2000, 'turning it away');
+      world.runUntil(() => world.refused.length === start, 2000, 'the refusal of the disk');
       assert.match(world.refused.at(-1)!, FORMER);
       assert.ok(!world.serving.some(({ process }) => process.machine === c));
     }
@@ -265,9 +309,9 @@ test('a node with a disk copy from before it joined exits as soon as a majority 
   const [a, b, c] = nodes;
   for (const node of [a, b]) node.kill();
   world.start(c, nodes);
-  world.runUntil(() => world.partOf(c)?.isServing === true, 5000, 'nobody objects');
+  world.runUntil(() => world.partOf(c)?.isServing === true, 5000, 'serving while the other nodes are down');
   for (const node of [a, b]) world.start(node, nodes);
-  world.runUntil(() => world.refused.length > 0, 5000, 'turning it away');
+  world.runUntil(() => world.refused.length > 0, 5000, 'the refusal of the disk');
   assert.match(world.refused[0]!, FORMER);
 });
 

@@ -82,6 +82,7 @@ class Member {
         onLeader: (leader) => this.leaders.push(leader),
         onMessage: (message) => this.sent.push(message),
         onLostWrites: () => this.faults.push(new Error('lost writes')),
+        onOtherHistory: () => this.faults.push(new Error('another history')),
         onFault: (error) => this.faults.push(error),
         log() {},
       },

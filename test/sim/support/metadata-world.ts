@@ -237,7 +237,7 @@ export class MetadataWorld implements MetadataPartEvents {
       assert.equal(
         has,
         isThere,
-        `${name} answered at ${part.process.machine.name}, at ${other.process.machine.name}: ${has}`,
+        `${part.process.machine.name} has confirmed a change of ${name} that ${other.process.machine.name} lacks`,
       );
     }
     for (const other of this.serving) {
@@ -247,7 +247,7 @@ export class MetadataWorld implements MetadataPartEvents {
       const nowMs = other.process.clock.monotonicMs();
       assert.ok(
         has === isThere || !other.member.liveness.isCaughtUp(nowMs),
-        `${other.process.machine.name} lacks ${name} and does not know`,
+        `${other.process.machine.name} lacks the change of ${name}, but considers itself up to date`,
       );
     }
   }
@@ -278,7 +278,10 @@ export class MetadataWorld implements MetadataPartEvents {
   private meetCluster(clusterId: string): void {
     this.clusterIds.add(clusterId);
     this.check(() =>
-      assert.ok(this.clusterIds.size <= this.clustersMax, `clusters ${[...this.clusterIds].join(' and ')}`),
+      assert.ok(
+        this.clusterIds.size <= this.clustersMax,
+        `too many clusters were founded: ${[...this.clusterIds].join(', ')}`,
+      ),
     );
   }
 
@@ -298,6 +301,12 @@ export class MetadataWorld implements MetadataPartEvents {
   }
 
   // Invariants
+
+  /** Allows the nodes to use the indexes and terms of the past again, because a majority has lost them. */
+  forgetHistory(): void {
+    this.digests.clear();
+    this.leaderOfTerm.clear();
+  }
 
   private digest(): void {
     for (const part of this.serving) {
@@ -320,7 +329,9 @@ export class MetadataWorld implements MetadataPartEvents {
       if (!liveness.isSilent(process.nodeId, controller.process.clock.monotonicMs())) continue;
       this.tally('lease of a silent node');
       const isHeld = member.liveness.isLeaseHeld(process.clock.monotonicMs());
-      this.check(() => assert.ok(!isHeld, `${process.machine.name} is silent and holds its lease`));
+      this.check(() =>
+        assert.ok(!isHeld, `${process.machine.name} holds its lease, although the controller considers it silent`),
+      );
     }
   }
 
@@ -331,7 +342,12 @@ export class MetadataWorld implements MetadataPartEvents {
     const text = this.rowsOf(part);
     const known = this.digests.get(key);
     if (known === undefined) this.digests.set(key, text);
-    else assert.equal(text, known, `${part.process.machine.name} at index ${metadata.appliedIndex}`);
+    else
+      assert.equal(
+        text,
+        known,
+        `${part.process.machine.name} has other rows than another node at index ${metadata.appliedIndex}`,
+      );
     this.tally('digest');
   }
 
@@ -349,9 +365,9 @@ export class MetadataWorld implements MetadataPartEvents {
     for (const [name, fate] of this.fates) {
       for (const part of parts) {
         const has = part.member.metadata.view.get('queues', rowKey('/', name)) !== null;
-        if (fate === 'declared') assert.ok(has, `${name} was declared and is not at ${part.process.machine.name}`);
+        if (fate === 'declared') assert.ok(has, `${name} was declared, but is missing on ${part.process.machine.name}`);
         if (fate === 'deleted' || fate === 'refused') {
-          assert.ok(!has, `${name} was ${fate} and is at ${part.process.machine.name}`);
+          assert.ok(!has, `${name} was ${fate}, but exists on ${part.process.machine.name}`);
         }
       }
     }
