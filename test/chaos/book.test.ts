@@ -1,7 +1,8 @@
 /** The `Book` of `npm run chaos` detects each kind of flaw. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Book, type Flaw } from './book.ts';
+import { ACKS_IN_FLIGHT, Book, type Flaw } from './book.ts';
+import { faultTimesIn } from './unplanned-faults.ts';
 
 /** Returns a book with one confirmed message. */
 function withOne(): { readonly book: Book; readonly number: number } {
@@ -80,4 +81,65 @@ test('an unconfirmed message may be missing', () => {
   book.onPublish('q', 'p.1');
   book.checkEnd();
   assert.deepEqual([book.told, book.waiting], [[], 0]);
+});
+
+/** The steps of one message. A fault happens after one of them, and a minute passes between any two events. */
+const STEPS = ['publish', 'confirm', 'ack', 'further acks', 'redelivery'] as const;
+
+const FAULTS = {
+  'an injected fault': (book: Book) => book.beginFault()(),
+  'a lost link': (book: Book, nowMs: number) => (book.unplannedFaults = () => [nowMs]),
+  "the end of the consumer's connection": (book: Book) => book.onConnectionLost('q'),
+  "the end of another queue's consumer": (book: Book) => book.onConnectionLost('other'),
+  "the end of a publisher's connection": (book: Book) => book.onConnectionLost(null),
+} as const;
+
+function flawsAfter(fault: keyof typeof FAULTS, after: (typeof STEPS)[number]): readonly Flaw[] {
+  let nowMs = 0;
+  const book = new Book(() => nowMs);
+  const take = (number: number): void => {
+    book.onDelivery(number, 'q', false, true);
+    book.onAck(number);
+  };
+  for (const step of STEPS) {
+    if (step === 'publish') book.onPublish('q', 'p.1');
+    if (step === 'confirm') book.onConfirm(0);
+    if (step === 'ack') take(0);
+    if (step === 'further acks') for (let i = 0; i < ACKS_IN_FLIGHT; i++) take(book.onPublish('q', 'p.1'));
+    if (step === 'redelivery') book.onDelivery(0, 'q', true, true);
+    nowMs += 60_000;
+    if (step === after) FAULTS[fault](book, nowMs);
+    nowMs += 60_000;
+  }
+  book.checkEnd();
+  return [...book.flaws.keys()];
+}
+
+for (const [fault, excusedAfter] of [
+  ['an injected fault', ['publish', 'ack']],
+  ['a lost link', ['publish', 'ack']],
+  ["the end of the consumer's connection", ['publish', 'ack']],
+  ["the end of another queue's consumer", []],
+  ["the end of a publisher's connection", []],
+] as const) {
+  const when = excusedAfter.length === 0 ? 'never' : 'only while the publish or the ack is in flight';
+  test(`${fault} explains a delivery after an ack: ${when}`, () => {
+    assert.deepEqual(
+      STEPS.filter((step) => flawsAfter(fault, step).length === 0),
+      excusedAfter,
+    );
+  });
+}
+
+test('lost links and changes of leader are found in the log of a node, with their times', () => {
+  const log = [
+    'the link with rabbit@b is down: nothing was heard of rabbit@a for 600 ms',
+    'linked with rabbit@b',
+    'other leaders for 1 queues of rabbit@b: its disk takes no writes, or its links lose data',
+    'nodes lead unevenly many queues: 2 of 5 get another leader',
+  ].map((msg, hours) => JSON.stringify({ level: 'warn', time: Date.now() + hours * 3_600_000, msg }));
+  assert.deepEqual(
+    faultTimesIn(log.join('\n')).map((atMs) => Math.round(Math.abs(atMs - performance.now()) / 3_600_000)),
+    [0, 2, 3],
+  );
 });

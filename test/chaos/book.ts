@@ -4,8 +4,8 @@
  *
  * - lost: a confirmed message was never delivered
  * - delivered twice: two deliveries of a message are both marked as the first
- * - delivered after its ack: a message was acknowledged while there was no fault, and is delivered again
- *   later
+ * - delivered after its ack: a message is delivered again, although there was no fault while its publish or its
+ *   acknowledgement was in flight. Faults include those that a busy machine causes
  * - out of order: the first deliveries of a publisher's messages from a queue have another order than the
  *   publishes
  * - unknown: a message was never published to that queue, or its body has changed
@@ -17,19 +17,38 @@
 
 export type Flaw = 'lost' | 'delivered twice' | 'delivered after its ack' | 'out of order' | 'unknown' | 'wrong answer';
 
-/** Acks are not confirmed, so an ack that is sent within this time before or after a fault may be lost. */
+/** A fault also affects the publishes and acks within this time before and after it. */
 const UNSURE_MS = 3000;
+/**
+ * Acks are not confirmed, and on a busy machine no time limit proves their arrival. An ack counts as in flight until the
+ * queue has had this many further ones, which is twice the prefetch of the consumers.
+ */
+export const ACKS_IN_FLIGHT = 100;
 const TOLD_MAX = 20;
 
 interface Entry {
   readonly queue: string;
   readonly publisher: string;
-  isConfirmed: boolean;
+  readonly publishedAtMs: number;
+  confirmedAtMs: number | null;
   /** Number of deliveries that were not marked as redelivered. */
   firsts: number;
   deliveries: number;
-  /** The time of the acknowledgement, or 0 if there was none yet. */
-  ackedAtMs: number;
+  /** The index of its last acknowledgement among those of the queue. */
+  ackIndex: number | null;
+}
+
+interface Period {
+  readonly fromMs: number;
+  toMs: number;
+}
+
+/** A delivery after an ack. It is judged at the end, when all faults are known. */
+interface Repetition {
+  readonly text: string;
+  readonly queue: string;
+  /** A fault can repeat a publish that is in flight, and lose an ack that is in flight. */
+  readonly inFlight: readonly Period[];
 }
 
 export class Book {
@@ -46,22 +65,34 @@ export class Book {
   /** The queue with the longest pause. */
   pausedQueue = '';
   private readonly entries: Entry[] = [];
-  private readonly faults: { readonly fromMs: number; toMs: number }[] = [];
+  /** Returns the times of faults that nobody has injected, such as lost links. It is called at the end. */
+  unplannedFaults: () => readonly number[] = () => [];
+  private readonly nowMs: () => number;
+  /** `queue` is set if only that queue is affected. */
+  private readonly faults: (Period & { readonly queue: string | null })[] = [];
+  /** By queue: the times of its acknowledgements. */
+  private readonly ackTimes = new Map<string, number[]>();
+  private readonly repetitions: Repetition[] = [];
   /** By publisher and queue: the number of the latest message that was delivered for the first time. */
   private readonly lastFirst = new Map<string, number>();
+
+  constructor(nowMs = (): number => performance.now()) {
+    this.nowMs = nowMs;
+  }
 
   /** @returns the number of the message, with which its body begins */
   onPublish(queue: string, publisher: string): number {
     this.count('published');
-    const entry = { queue, publisher, isConfirmed: false, firsts: 0, deliveries: 0, ackedAtMs: 0 };
+    const publishedAtMs = this.nowMs();
+    const entry = { queue, publisher, publishedAtMs, confirmedAtMs: null, firsts: 0, deliveries: 0, ackIndex: null };
     return this.entries.push(entry) - 1;
   }
 
   onConfirm(number: number): void {
     const entry = this.entries[number]!;
-    entry.isConfirmed = true;
+    const nowMs = this.nowMs();
+    entry.confirmedAtMs = nowMs;
     this.count('confirmed');
-    const nowMs = performance.now();
     const pauseMs = nowMs - (this.confirmedAtMs.get(entry.queue) ?? nowMs);
     if (pauseMs > this.longestMs) {
       this.longestMs = pauseMs;
@@ -76,7 +107,7 @@ export class Book {
   /** @param source the queue that delivered the message */
   onDelivery(number: number, source: string, isRedelivered: boolean, isWhole: boolean): void {
     this.count('delivered');
-    this.deliveredAtMs.set(source, performance.now());
+    this.deliveredAtMs.set(source, this.nowMs());
     const entry = this.entries[number];
     if (entry === undefined || !isWhole) {
       this.tell('unknown', `message ${number} from ${source}: ${isWhole ? 'nobody published it' : 'another body'}`);
@@ -86,12 +117,7 @@ export class Book {
     if (entry.queue !== source) this.tell('unknown', `${name} came from ${source}`);
     entry.deliveries++;
     if (entry.deliveries > 1) this.count('delivered again');
-    if (entry.ackedAtMs > 0 && this.wasWell(entry.ackedAtMs)) {
-      this.tell(
-        'delivered after its ack',
-        `${name}, ${Math.round(performance.now() - entry.ackedAtMs)} ms after its acknowledgement`,
-      );
-    }
+    if (entry.ackIndex !== null) this.noteRepetition(name, entry, entry.ackIndex);
     if (isRedelivered) return;
     if (++entry.firsts > 1) this.tell('delivered twice', name);
     const key = `${entry.publisher} ${entry.queue}`;
@@ -102,7 +128,16 @@ export class Book {
 
   onAck(number: number): void {
     const entry = this.entries[number];
-    if (entry !== undefined) entry.ackedAtMs = performance.now();
+    if (entry === undefined) return;
+    const times = this.ackTimes.get(entry.queue) ?? [];
+    this.ackTimes.set(entry.queue, times);
+    entry.ackIndex = times.push(this.nowMs()) - 1;
+  }
+
+  /** @param consumedQueue the queue of a consumer, whose last acks may be lost. Null for other clients */
+  onConnectionLost(consumedQueue: string | null): void {
+    this.count('connection lost');
+    if (consumedQueue !== null) this.faults.push({ fromMs: this.nowMs(), toMs: this.nowMs(), queue: consumedQueue });
   }
 
   onWrongAnswer(text: string): void {
@@ -111,21 +146,26 @@ export class Book {
 
   /** @returns a function that ends the fault */
   beginFault(): () => void {
-    const fault = { fromMs: performance.now(), toMs: Number.POSITIVE_INFINITY };
+    const fault = { fromMs: this.nowMs(), toMs: Number.POSITIVE_INFINITY, queue: null };
     this.faults.push(fault);
-    return () => (fault.toMs = performance.now());
+    return () => (fault.toMs = this.nowMs());
   }
 
   /** Checks the result. Call it when all queues are empty. */
   checkEnd(): void {
-    for (const [number, { queue, publisher, isConfirmed, deliveries }] of this.entries.entries()) {
-      if (isConfirmed && deliveries === 0) this.tell('lost', `message ${number} of ${publisher} to ${queue}`);
+    for (const [number, entry] of this.entries.entries()) {
+      if (isWaiting(entry)) this.tell('lost', `message ${number} of ${entry.publisher} to ${entry.queue}`);
+    }
+    for (const atMs of this.unplannedFaults()) this.faults.push({ fromMs: atMs, toMs: atMs, queue: null });
+    for (const repetition of this.repetitions.splice(0)) {
+      if (this.isExplained(repetition)) this.count('delivered after an ack during a fault');
+      else this.tell('delivered after its ack', repetition.text);
     }
   }
 
   /** Number of confirmed messages without a delivery. */
   get waiting(): number {
-    return this.entries.reduce((sum, entry) => sum + Number(entry.isConfirmed && entry.deliveries === 0), 0);
+    return this.entries.reduce((sum, entry) => sum + Number(isWaiting(entry)), 0);
   }
 
   /** Returns the longest time without a confirm from a queue, since the last call. */
@@ -146,12 +186,32 @@ export class Book {
     this.counts.set(what, (this.counts.get(what) ?? 0) + more);
   }
 
-  private wasWell(atMs: number): boolean {
-    return !this.faults.some(({ fromMs, toMs }) => atMs > fromMs - UNSURE_MS && atMs < toMs + UNSURE_MS);
+  private noteRepetition(name: string, { queue, publishedAtMs, confirmedAtMs }: Entry, ackIndex: number): void {
+    const nowMs = this.nowMs();
+    const times = this.ackTimes.get(queue)!;
+    const ackedAtMs = times[ackIndex]!;
+    const inFlight = [
+      { fromMs: publishedAtMs, toMs: confirmedAtMs ?? nowMs },
+      { fromMs: ackedAtMs, toMs: times[ackIndex + ACKS_IN_FLIGHT] ?? nowMs },
+    ];
+    const text = `${name}, ${Math.round(nowMs - ackedAtMs)} ms after its acknowledgement`;
+    this.repetitions.push({ text, queue, inFlight });
+  }
+
+  private isExplained({ queue, inFlight }: Repetition): boolean {
+    return this.faults.some(
+      (fault) =>
+        (fault.queue === null || fault.queue === queue) &&
+        inFlight.some(({ fromMs, toMs }) => toMs > fault.fromMs - UNSURE_MS && fromMs < fault.toMs + UNSURE_MS),
+    );
   }
 
   private tell(flaw: Flaw, text: string): void {
     this.flaws.set(flaw, (this.flaws.get(flaw) ?? 0) + 1);
     if (this.told.length < TOLD_MAX) this.told.push(`${flaw}: ${text}`);
   }
+}
+
+function isWaiting({ confirmedAtMs, deliveries }: Entry): boolean {
+  return confirmedAtMs !== null && deliveries === 0;
 }

@@ -24,6 +24,19 @@ export interface QueuePlan {
   readonly arguments: Readonly<Record<string, unknown>>;
 }
 
+/** Gives `work` a channel on a connection of its own. @throws if the channel or the connection fails */
+export async function withChannel<T>(url: string, work: (channel: ConfirmChannel) => Promise<T>): Promise<T> {
+  const model = await connect(url);
+  model.on('error', () => {}); // the running call reports the error
+  try {
+    const channel = await model.createConfirmChannel();
+    channel.on('error', () => {});
+    return await work(channel);
+  } finally {
+    await model.close().catch(() => {}); // it may be closed already
+  }
+}
+
 /** Connects again and again, each time to the next node, until it is stopped. */
 abstract class Client {
   readonly name: string;
@@ -70,7 +83,7 @@ abstract class Client {
         model = await connect(`${url}?heartbeat=${HEARTBEAT_SECONDS}`, { timeout: CONNECT_MS });
         await this.live(model);
       } catch {
-        this.book.count('connection lost'); // expected: faults break connections
+        this.book.onConnectionLost(this instanceof Consumer ? this.plan.name : null); // expected: faults break connections
       }
       this.taken.delete(url);
       await Promise.race([model?.close().catch(() => {}), delay(CONNECT_MS)]);

@@ -59,6 +59,7 @@ export class ChaosNode {
       'distribution.port': this.ports.admin,
       loopback_users: 'none',
       'log.console.level': 'info',
+      'warren.scrub.rate': '200MiB', // a fault waits for the scrub
     };
     this.words = [
       ...this.place.launcher,
@@ -199,14 +200,18 @@ export class ChaosNode {
     return (await promisify(execFile)(program!, line)).stdout;
   }
 
+  /** The output of all its starts. */
+  get log(): string {
+    return existsSync(this.logFile) ? readFileSync(this.logFile, 'utf8') : '';
+  }
+
   /** Number of lost links with other nodes, according to its log. */
   get linksLost(): number {
-    if (!existsSync(this.logFile)) return 0;
-    return readFileSync(this.logFile, 'utf8').split('is down: ').length - 1;
+    return this.log.split('is down: ').length - 1;
   }
 
   lastWords(): string {
-    return readFileSync(this.logFile, 'utf8').split('\n').slice(-8).join('\n');
+    return this.log.split('\n').slice(-8).join('\n');
   }
 
   /** Signals the node. This also works with a launcher, because `ip netns exec` replaces itself by the node. */

@@ -6,7 +6,7 @@
  * them after nodes were restarted.
  */
 import { rmSync, writeFileSync } from 'node:fs';
-import { connect } from 'amqplib';
+import { withChannel } from './clients.ts';
 import type { ChaosNode } from './cluster.ts';
 import { patiently } from './patiently.ts';
 import { type Fault, kill, READY_MS, shuffled, type World } from './world.ts';
@@ -29,7 +29,8 @@ export const clockFaults: readonly Fault[] = [
       const killed = await kill(world, world.random.pick([1, world.nodes.length]));
       const count = await patiently(READY_MS, () => takeAll(world.nodes[0]!));
       for (const node of world.nodes) rmSync(node.clockFile, { force: true });
-      if (count !== COUNT) throw new Error(`${COUNT - count} of ${COUNT} messages expired before their TTL`);
+      // A change of leader during the publishes can store messages twice.
+      if (count < COUNT) throw new Error(`${COUNT - count} of ${COUNT} messages expired before their TTL`);
       const days = [...offsets].map(([node, offsetMs]) => `${node.name} +${offsetMs / DAY_MS} days`);
       return `${days.join(', ')}; killed: ${killed}`;
     },
@@ -43,30 +44,22 @@ function offsetsFor({ nodes, random }: World): ReadonlyMap<ChaosNode, number> {
   return new Map(wrong.map((node, i) => [node, (i + 1) * DAY_MS]));
 }
 
-async function publish(node: ChaosNode): Promise<void> {
-  const connection = await connect(node.url);
-  try {
-    const channel = await connection.createConfirmChannel();
+function publish(node: ChaosNode): Promise<void> {
+  return withChannel(node.url, async (channel) => {
     await channel.assertQueue(QUEUE, { durable: true });
     await channel.purgeQueue(QUEUE); // an earlier attempt may have been interrupted
     for (let i = 0; i < COUNT; i++) {
       channel.sendToQueue(QUEUE, Buffer.from(String(i)), { persistent: true, expiration: TTL_MS });
     }
     await channel.waitForConfirms();
-  } finally {
-    await connection.close();
-  }
+  });
 }
 
 /** Deletes the queue, and returns the number of messages that it had. */
-async function takeAll(node: ChaosNode): Promise<number> {
-  const connection = await connect(node.url);
-  try {
-    const channel = await connection.createChannel();
+function takeAll(node: ChaosNode): Promise<number> {
+  return withChannel(node.url, async (channel) => {
     const { messageCount } = await channel.checkQueue(QUEUE);
     await channel.deleteQueue(QUEUE);
     return messageCount;
-  } finally {
-    await connection.close();
-  }
+  });
 }

@@ -5,8 +5,7 @@
  */
 import { readdirSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { patiently } from './patiently.ts';
-import { type Fault, READY_MS, replaceDisk, shuffled, type World } from './world.ts';
+import { type Fault, READY_MS, replaceDisk, shuffled, untilComplete, type World } from './world.ts';
 
 export const diskFaults: readonly Fault[] = [
   {
@@ -14,11 +13,7 @@ export const diskFaults: readonly Fault[] = [
     outage: 'all nodes are killed',
     run: async (world) => {
       const node = world.random.pick(world.nodes);
-      // Only one disk of each queue may fail, so wait until all replicas are complete.
-      await patiently(READY_MS, async () => {
-        const states = await node.control('list_queues', 'name', 'state');
-        if (/unsynchronised|syncing|down/.test(states)) throw new Error(`replicas lack messages: ${states}`);
-      });
+      await untilComplete(node);
       await Promise.all(world.nodes.map((one) => one.end('SIGKILL')));
       const lost = loseWrites(world, join(node.dataFolder, 'messages'));
       for (const one of shuffled(world.random, world.nodes)) one.start();

@@ -22,6 +22,7 @@ import { clockFaults } from './faults-clocks.ts';
 import { descriptorFaults } from './faults-descriptors.ts';
 import { diskFaults } from './faults-disk.ts';
 import { linkFaults } from './faults-links.ts';
+import { recordFaults } from './faults-records.ts';
 import { patiently } from './patiently.ts';
 import { CLIENTS } from './wires.ts';
 import {
@@ -36,6 +37,7 @@ import {
   replaceDisk,
   shuffled,
   startAll,
+  untilComplete,
   type World,
 } from './world.ts';
 
@@ -235,6 +237,7 @@ const membership: readonly Fault[] = [
     run: async (world) => {
       const node = world.random.pick(world.nodes);
       const other = world.nodes.find((one) => one !== node)!;
+      await untilComplete(other);
       await node.end('SIGKILL');
       await pause(world);
       await replaceDisk(node, other);
@@ -251,6 +254,7 @@ const membership: readonly Fault[] = [
       cpSync(node.dataFolder, copy, { recursive: true });
       await startAll([node]);
       await pause(world, 1000);
+      await untilComplete(other);
       await node.end('SIGKILL');
       rmSync(node.dataFolder, { recursive: true });
       cpSync(copy, node.dataFolder, { recursive: true });
@@ -271,6 +275,7 @@ const membership: readonly Fault[] = [
     run: async (world) => {
       const node = world.random.pick(world.nodes);
       const other = world.nodes.find((one) => one !== node)!;
+      await untilComplete(other);
       await node.end('SIGKILL');
       const where = flipByte(world, node.dataFolder);
       const { size } = statSync(node.logFile);
@@ -369,5 +374,6 @@ export function faultsFor({ nodes, hasSmallDisks, wires }: World): readonly Faul
     ...backupFaults,
     ...descriptorFaults,
     ...diskFaults,
+    ...recordFaults,
   ];
 }

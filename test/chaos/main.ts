@@ -63,7 +63,7 @@ for (const [fault, times] of pauses) {
 }
 for (const failure of failures) console.log(failure);
 const flaws = [...book.flaws, ...(protocolBook?.flaws ?? [])].map(([flaw, count]) => `${count} ${flaw}`).join(', ');
-console.log(flaws === '' ? 'nothing lost, nothing twice without a word, nothing risen' : flaws);
+console.log(flaws === '' ? 'no message was lost, repeated or reordered against the rules' : flaws);
 console.log(`${passed} passed, ${failures.length} failed`);
 process.exitCode = failures.length === 0 ? 0 : 1;
 

@@ -27,11 +27,11 @@ export async function untilServing(book: Book, queues: readonly string[], hasCon
   }
 }
 
-/** Resolves when all confirmed messages are delivered, or when the deliveries have ended. */
+/** Resolves when all confirmed messages are delivered, or when no queue has delivered for as long as it may pause. */
 export async function untilDelivered(book: Book): Promise<void> {
   const startedMs = performance.now();
   const deliversStill = (): boolean =>
-    Math.max(startedMs, ...book.deliveredAtMs.values()) > performance.now() - 5 * CALM_MS;
+    Math.max(startedMs, ...book.deliveredAtMs.values()) > performance.now() - SERVING_MS_MAX;
   let [before, after] = [-1, book.waiting];
   // Continue while the number of undelivered messages changes, or deliveries still arrive.
   while (after > 0 && (after !== before || deliversStill())) {

@@ -18,6 +18,7 @@ import { NamespaceWires } from './namespaces.ts';
 import { freeProtocolPorts } from './protocols/endpoint.ts';
 import { ProtocolLoad } from './protocols/protocol-load.ts';
 import { RelayWires } from './relay.ts';
+import { faultTimesIn } from './unplanned-faults.ts';
 import type { Wires } from './wires.ts';
 import { type Fault, shuffled, type World } from './world.ts';
 
@@ -122,6 +123,10 @@ class Run {
     await Promise.all(nodes.map((node) => node.ready(READY_MS)));
     for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
     const load = new Load({ ...this.options, urls: nodes.map(({ url }) => url) });
+    const unplannedFaults = (): readonly number[] => nodes.flatMap(({ log }) => faultTimesIn(log));
+    for (const { book } of this.protocols === null ? [load] : [load, this.protocols]) {
+      book.unplannedFaults = unplannedFaults;
+    }
     if (wires.dropsNothing !== null) say(`left out: faults that drop some packets of a link (${wires.dropsNothing})`);
     say(`${nodes.length} nodes, wires: ${wires.kind}, seed ${this.options.seed}, ${seconds} s`);
     const untilMs = performance.now() + seconds * 1000;

@@ -81,6 +81,17 @@ export function between(world: World, side: readonly number[]): readonly (readon
 }
 
 /**
+ * Waits until all replicas are in sync. Call it before a fault destroys data, because only one disk of each queue may
+ * fail. The last fault, or a busy machine, may have left replicas behind.
+ */
+export function untilComplete(node: ChaosNode): Promise<void> {
+  return patiently(READY_MS, async () => {
+    const states = await node.control('list_queues', 'name', 'state');
+    if (/unsynchronised|syncing|down/.test(states)) throw new Error(`replicas lack messages: ${states}`);
+  });
+}
+
+/**
  * Replaces the node's disk by an empty one, as an operator would.
  * @param other a running member
  */

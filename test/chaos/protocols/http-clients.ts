@@ -105,6 +105,8 @@ export class ApiOperator extends HttpClient {
 }
 
 abstract class HttpConsumer extends HttpClient {
+  protected override readonly isConsumer = true;
+
   protected get query(): { readonly ack_timeout: number } {
     return { ack_timeout: this.patienceMs / 1000 };
   }

@@ -117,6 +117,7 @@ export class MqttPublisher extends MqttClient {
 /** Has a persistent session, and subscribes only once. */
 export class MqttSubscriber extends MqttClient {
   isSubscribed = false;
+  protected override readonly isConsumer = true;
   protected readonly isPersistent = true;
   /** Packet ids of QoS 2 messages that the application has got, until their PUBREL. */
   private readonly unreleased = new Set<number>();

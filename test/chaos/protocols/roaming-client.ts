@@ -32,6 +32,7 @@ export abstract class RoamingClient<J extends Job = Job> {
   /** Why the client has left a node the last time. */
   lastFailure = 'none';
   protected readonly job: J;
+  protected readonly isConsumer: boolean = false;
   protected isStopping = false;
   /** Number of nodes that it has tried, including the current one. */
   protected attempts = 0;
@@ -121,14 +122,14 @@ export abstract class RoamingClient<J extends Job = Job> {
   }
 
   private async run(): Promise<void> {
-    const { nodes, first, book } = this.job;
+    const { nodes, first, book, queue } = this.job;
     while (!this.isDone) {
       try {
         await this.use(nodes[(first + this.attempts++) % nodes.length]!);
       } catch (error) {
         // Expected: faults break connections.
         this.lastFailure = String(error).slice(0, 300);
-        book.count('connection lost');
+        book.onConnectionLost(this.isConsumer ? queue : null);
         await delay(RETRY_MS);
       }
     }

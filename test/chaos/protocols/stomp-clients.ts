@@ -68,6 +68,8 @@ export class StompPublisher extends StompClient {
 }
 
 export class StompConsumer extends StompClient {
+  protected override readonly isConsumer = true;
+
   protected begin(client: RawStompClient): void {
     const { destination } = this;
     client.send('SUBSCRIBE', { id: 1, destination, ack: 'client-individual', 'prefetch-count': PREFETCH });

@@ -4,6 +4,8 @@ import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:
 import { join } from 'node:path';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 
+const FLIPPED_BIT = 0x10;
+
 /** Moves all data of a closed database from the write-ahead log into tables, as further writes would. */
 export async function intoTables(path: string): Promise<void> {
   const database = await LevelDatabase.open(path, { writeBufferBytes: 4 * 1024 * 1024, createIfMissing: false });
@@ -11,10 +13,14 @@ export async function intoTables(path: string): Promise<void> {
   await new Promise<void>((resolve) => database.close(() => resolve()));
 }
 
+function findTable(path: string, text: string): string | undefined {
+  const tables = readdirSync(path).filter((name) => name.endsWith('.ldb'));
+  return tables.find((name) => readFileSync(join(path, name)).includes(text));
+}
+
 /** Returns the path of the table that contains `text`. */
 export function tableWith(path: string, text: string): string {
-  const tables = readdirSync(path).filter((name) => name.endsWith('.ldb'));
-  const found = tables.find((name) => readFileSync(join(path, name)).includes(text));
+  const found = findTable(path, text);
   assert.ok(found !== undefined, `no table of ${path} contains '${text}'`);
   return join(path, found);
 }
@@ -25,7 +31,12 @@ export function flipText(path: string, text: string): string {
   const bytes = readFileSync(table);
   const at = bytes.indexOf(text);
   const file = openSync(table, 'r+');
-  writeSync(file, Buffer.of(bytes[at]! ^ 0x10), 0, 1, at);
+  writeSync(file, Buffer.of(bytes[at]! ^ FLIPPED_BIT), 0, 1, at);
   closeSync(file);
   return table;
+}
+
+/** Returns whether a table still contains the damage that `flipText` has done to `text`. */
+export function hasFlippedText(path: string, text: string): boolean {
+  return findTable(path, String.fromCharCode(text.charCodeAt(0) ^ FLIPPED_BIT) + text.slice(1)) !== undefined;
 }

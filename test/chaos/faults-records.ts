@@ -1,0 +1,86 @@
+/**
+ * Damages a stored message of one replica while its node runs. The node must continue and fetch the message from another
+ * replica. It then becomes the only replica, so that the consumer gets the repaired messages.
+ */
+import { join } from 'node:path';
+import type { Channel } from 'amqplib';
+import { flipText, hasFlippedText } from '../support/storage/table-files.ts';
+import { withChannel } from './clients.ts';
+import type { ChaosNode } from './cluster.ts';
+import { patiently } from './patiently.ts';
+import { type Fault, READY_MS, untilComplete } from './world.ts';
+
+/** The name matches a policy of the load that puts a replica on each node. */
+const QUEUE = 'all.damaged';
+const COUNT = 100;
+const BODY_BYTES = 1000;
+/** A compaction can replace the table just after it was damaged. The damage is then repeated. */
+const ATTEMPTS_MAX = 5;
+
+export const recordFaults: readonly Fault[] = [
+  {
+    name: 'a stored message of a replica is damaged',
+    run: async (world) => {
+      const node = world.random.pick(world.nodes);
+      const tag = world.random.next();
+      const texts = Array.from({ length: COUNT }, (_, i) => `record ${tag} ${i} `);
+      const bodies = texts.map((text) => text.padEnd(BODY_BYTES, '.'));
+      await patiently(READY_MS, () => publish(node, bodies));
+      await untilComplete(node);
+      const said = await damage(node, world.random.pick(texts));
+      await untilComplete(node);
+      await keepOnlyOn(node);
+      await patiently(READY_MS, () => withChannel(node.url, (channel) => expectBodies(channel, bodies)));
+      await patiently(READY_MS, () => withChannel(node.url, (channel) => channel.deleteQueue(QUEUE)));
+      await patiently(READY_MS, () => node.control('clear_policy', 'damaged'));
+      return `${node.name}: ${said}`;
+    },
+  },
+];
+
+/** Damages the message that contains `text`, and waits for its repair. Returns the log message of the repair. */
+async function damage(node: ChaosNode, text: string): Promise<string> {
+  const folder = join(node.dataFolder, 'messages');
+  const logLength = node.log.length;
+  const log = (): string => node.log.slice(logLength);
+  for (let attempt = 1; attempt <= ATTEMPTS_MAX && !log().includes('is damaged'); attempt++) {
+    // The load fills the write buffer, so the message soon reaches a table.
+    await patiently(READY_MS, async () => hasFlippedText(folder, text) || flipText(folder, text));
+    await node.control('scrub').catch(() => {}); // it fails if it finds damage, or if it takes long
+  }
+  return patiently(READY_MS, async () => {
+    node.checkRunning();
+    const [said] = /damaged records were deleted, [1-9]\d* messages are fetched again/.exec(log()) ?? [];
+    if (said === undefined) throw new Error(`${node.name} has not repaired the message: ${node.lastWords()}`);
+    if (hasFlippedText(folder, text)) throw new Error(`the damage is still in a table of ${node.name}`);
+    return said;
+  });
+}
+
+async function keepOnlyOn(node: ChaosNode): Promise<void> {
+  const definition = JSON.stringify({ 'ha-mode': 'nodes', 'ha-params': [node.name] });
+  await patiently(READY_MS, () => node.control('set_policy', '--priority', '9', 'damaged', `^${QUEUE}$`, definition));
+  await patiently(READY_MS, async () => {
+    const rows = await node.control('list_queues', 'name', 'slave_pids', 'pid');
+    if (!rows.includes(`${QUEUE}\t[]\t<${node.name}.`)) throw new Error(`${QUEUE} has other replicas: ${rows}`);
+  });
+}
+
+function publish(node: ChaosNode, bodies: readonly string[]): Promise<void> {
+  return withChannel(node.url, async (channel) => {
+    await channel.deleteQueue(QUEUE); // an earlier attempt may have been interrupted
+    await channel.assertQueue(QUEUE, { durable: true });
+    for (const body of bodies) channel.sendToQueue(QUEUE, Buffer.from(body), { persistent: true });
+    await channel.waitForConfirms();
+  });
+}
+
+/** Leaves the messages in the queue. Ignores repetitions, which a change of leader during the publishes can cause. */
+async function expectBodies(channel: Channel, bodies: readonly string[]): Promise<void> {
+  const found = new Set<string>();
+  for (let got = await channel.get(QUEUE); got !== false; got = await channel.get(QUEUE)) {
+    found.add(got.content.toString());
+  }
+  if ([...found].join() === bodies.join()) return;
+  throw new Error(`the repaired replica has ${found.size} of ${COUNT} messages, or other bodies, or another order`);
+}
