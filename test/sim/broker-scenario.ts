@@ -26,6 +26,8 @@ const FRAMES = [
   [FrameKind.replicaCut, 'join answered by a cut'],
   [FrameKind.replicaSync, 'join answered by a sync'],
   [FrameKind.replicaBodies, 'messages fetched'],
+  [FrameKind.largeQueueRequest, 'frame in the lane for large publishes'],
+  [FrameKind.largeQueueAnswer, 'frame in the lane for large deliveries'],
 ] as const;
 const CALM_FAULTS = ['kill', 'kill of the controller', 'power loss', 'power loss of all', 'slow network'];
 /** Faults that can leave a damaged record as the only copy of its messages. */
@@ -328,7 +330,7 @@ async function settle(
   await declareMissing(world);
   const first = (): Copy | undefined => publishers.find((publisher) => !publisher.isIdle)?.firstUnanswered ?? undefined;
   await world.liveUntil(() => first() === undefined, 6000, null);
-  if (first() !== undefined) assert.fail(`no answer: ${first()}${world.describe()}`);
+  if (first() !== undefined) assert.fail(`a publish has no answer: ${first()}${world.describe()}`);
   for (const taker of takers) taker.stop();
   await world.live(1300); // deliveries that no client claims return after GATHER_MS
   await declareMissing(world); // the last command of an operator may have arrived late

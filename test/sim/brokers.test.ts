@@ -42,7 +42,7 @@ async function live(play: (seed: number) => Promise<BrokerWorld>, seeds: Iterabl
   for (const seed of seeds) {
     const world = await play(seed).catch((error: unknown) => {
       const how = `node dist/test/sim/main.js --scenario ${play.name} --seeds 1 --trace --from ${seed}`;
-      throw new Error(`${how} plays it again`, { cause: error });
+      throw new Error(`a life has failed; to repeat it, run ${how}`, { cause: error });
     });
     for (const [what, count] of world.counts) counts.set(what, (counts.get(what) ?? 0) + count);
   }

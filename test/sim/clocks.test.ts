@@ -130,7 +130,7 @@ test('messages live as long as their TTL, whatever clock the next leader has', a
     assert.notEqual(life.leader, first);
     assert.equal(await life.count(), COUNT, `after 5 s, the next leader's clock is off by ${offsetMs} ms`);
     await life.world.live(TTL_MS - 10_000);
-    assert.equal(await life.count(), COUNT, 'shortly before their end');
+    assert.equal(await life.count(), COUNT, 'shortly before the TTL ends');
     await life.world.live(10_000);
     assert.equal(await life.count(), 0, 'after it');
   }
@@ -150,7 +150,7 @@ test('151: waiting messages expire one TTL after a policy was set, also with a n
   first.kill();
   await life.world.live(25_000);
   assert.notEqual(life.leader, first);
-  assert.equal(await life.count(), COUNT, 'shortly before their end');
+  assert.equal(await life.count(), COUNT, 'shortly before the TTL ends');
   await life.world.live(10_000);
   assert.equal(await life.count(), 0, 'after it');
 });
@@ -162,11 +162,11 @@ test('a clock that jumps while a node runs, and stays wrong after a restart, cha
     await life.publish(TTL_MS);
     life.nodes[0]!.wallOffsetMs = offsetMs;
     await life.world.live(5000);
-    assert.equal(await life.count(), COUNT, `it jumped by ${offsetMs} ms`);
+    assert.equal(await life.count(), COUNT, `the clock has jumped by ${offsetMs} ms`);
     await life.restart(life.nodes[0]!, offsetMs);
     assert.equal(await life.count(), COUNT, 'after a restart');
     await life.world.live(TTL_MS);
-    assert.equal(await life.count(), 0, 'after their end');
+    assert.equal(await life.count(), 0, 'after the TTL has ended');
   }
 });
 

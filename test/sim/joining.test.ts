@@ -120,7 +120,7 @@ test('if one of two nodes is lost, the other continues after force_boot and has 
     world.start(b, [a]);
     declare(world, a, 'later');
     world.run(10_000);
-    assert.equal(world.partOf(b)!.isServing, false, 'the lost disk is back, and has no part in it');
+    assert.equal(world.partOf(b)!.isServing, false, 'the disk of the former cluster is not admitted');
     assert.ok(world.isAtRest([a]));
 
     b.kill();

@@ -1,8 +1,7 @@
 /**
  * Runs many lives of brokers on all processors:
- * `node dist/test/sim/many.js --seeds 2000 [--from 1] [--seconds 600]`. One in twenty lives begins with a
- * single node, and in one in twenty consumers cancel all the time. After the given time, no new life begins,
- * so a slow machine runs fewer.
+ * `node dist/test/sim/many.js --seeds 2000 [--from 1] [--seconds 600]`. The scenarios `adoption`, `cancels` and
+ * `damage` each get one in twenty lives. After the given time, no new life begins, so a slow machine runs fewer.
  *
  * It fails if a check has failed, or if the lives lacked one of the required events: every fault, elections, changes of
  * in-sync sets, both answers to a returning replica, a lease that was not held, and at least half of the confirms
@@ -26,21 +25,25 @@ const EVENTS = [
   'messages fetched',
   'lease not held',
   'log from before the cluster adopted',
+  'record damaged',
+  'frame in the lane for large publishes',
+  'frame in the lane for large deliveries',
 ];
-const ADOPTION_ONE_IN = 20;
-const CANCELS_ONE_IN = 20;
+/** These scenarios run one after the other, beside `brokers`. */
+const RARE_SCENARIOS = ['adoption', 'cancels', 'damage'];
+const RARE_ONE_IN = 20;
 /** Options for one long-running process per processor that creates much garbage. */
 const NODE_OPTIONS = ['--single-threaded-gc', '--max-semi-space-size=64', '--no-flush-bytecode'];
 
 const seeds = Number(argument('--seeds', '2000'));
 const from = Number(argument('--from', '1'));
-const seconds = argument('--seconds', 'Infinity');
+const seconds = Number(argument('--seconds', 'Infinity'));
 const counts = new Map<string, number>();
 let failed = 0;
 
-function play(scenario: string, first: number, count: number): Promise<void> {
+function play(scenario: string, first: number, count: number, secondsMax: number): Promise<void> {
   const main = fileURLToPath(new URL('main.js', import.meta.url));
-  const options = ['--scenario', scenario, '--from', String(first), '--seeds', String(count), '--seconds', seconds];
+  const options = ['--scenario', scenario, '--from', first, '--seeds', count, '--seconds', secondsMax].map(String);
   const child: ChildProcess = spawn(process.execPath, [...NODE_OPTIONS, main, ...options], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -58,13 +61,16 @@ function play(scenario: string, first: number, count: number): Promise<void> {
   });
 }
 
-const adoptions = Math.ceil(seeds / ADOPTION_ONE_IN);
-const cancels = Math.ceil(seeds / CANCELS_ONE_IN);
+async function playRare(count: number): Promise<void> {
+  for (const scenario of RARE_SCENARIOS) await play(scenario, from, count, seconds / RARE_SCENARIOS.length);
+}
+
+const rare = Math.ceil(seeds / RARE_ONE_IN);
 const parts = availableParallelism();
-const share = Math.ceil((seeds - adoptions - cancels) / parts);
+const share = Math.ceil((seeds - rare * RARE_SCENARIOS.length) / parts);
 await Promise.all([
-  ...Array.from({ length: parts }, (_, i) => play('brokers', from + i * share, share)),
-  play('adoption', from, adoptions).then(() => play('cancels', from, cancels)),
+  ...Array.from({ length: parts }, (_, i) => play('brokers', from + i * share, share, seconds)),
+  playRare(rare),
 ]);
 
 const countOf = (what: string): number => counts.get(what) ?? 0;

@@ -161,7 +161,7 @@ test('a lease ends within half the node time-out after the last sign of life, al
   world.runUntil(() => isHeld(node), 3000, 'the lease');
   controller.pause();
   world.run(800);
-  assert.equal(isHeld(controller), false, 'before it handles anything that waited');
+  assert.equal(isHeld(controller), false, 'the lease has expired before the node handles its waiting events');
 });
 
 test('a stopped node is forgotten, and its disk is refused with a reason when it returns', () => {

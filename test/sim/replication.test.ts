@@ -152,12 +152,12 @@ test('a new replica catches up on request, by policy, or when the old messages t
   world.run(100);
   assert.deepEqual(['p', 'q', 'r'].map(isWhole), [false, false, false]);
   world.replicationOf(b)!.driver.synchronise(world.idOf('p'), true);
-  world.runUntil(() => isWhole('p'), 500, 'the operator’s');
+  world.runUntil(() => isWhole('p'), 500, 'the sync that the operator has requested');
   for (let at = 0; at < 3; at++) world.leadershipOf('q')!.leader.settle(true, [at, at]);
   world.runUntil(() => isWhole('q'), 500, 'the one that was emptied');
   assert.equal(isWhole('r'), false);
   world.setPolicy(a, { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' });
-  world.runUntil(() => isWhole('r'), 500, 'the policy’s');
+  world.runUntil(() => isWhole('r'), 500, 'the sync that the policy requires');
 });
 
 test('if the policy accepts message loss, the best replica leads when no replica in sync is left', () => {
@@ -177,5 +177,5 @@ test('if the policy accepts message loss, the best replica leads when no replica
   const alone = world.leadershipOf('q')!;
   publish(world, 'q', 'two');
   world.runUntil(() => world.leadershipOf('q') !== alone && world.leadershipOf('q') !== null, 6000, 'the next leader');
-  assert.ok(alone.watermark === 0, 'the former one confirmed nothing without its lease');
+  assert.ok(alone.watermark === 0, 'the former leader confirmed nothing without its lease');
 });

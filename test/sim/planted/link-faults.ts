@@ -16,4 +16,18 @@ export const LINK_FAULTS: readonly PlantedFault[] = [
     to: '',
     by: { test: 'cluster/drivers/peer-lossy.test.js' },
   },
+  {
+    name: 'a queue leaves the large lane only after its records (decision 0038)',
+    file: 'node/broker/remote/peer-session.js',
+    from: 'leavesAt <= large.takenCount',
+    to: 'true',
+    by: { lives: 'brokers' },
+  },
+  {
+    name: 'replication frames wait behind a large frame of their queue (decision 0038)',
+    file: 'cluster/replicas/replica-outbox.js',
+    from: 'this.waiting.get(queueId);',
+    to: 'frame.length < LARGE_BYTES ? undefined : this.waiting.get(queueId);',
+    by: { lives: 'brokers' },
+  },
 ];

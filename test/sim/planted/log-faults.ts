@@ -228,4 +228,18 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
     to: 'return true;',
     by: { walks: 'alone' },
   },
+  {
+    name: 'a deferred message is left out of the log only if it is settled (decision 0040)',
+    file: 'cluster/replicas/deferred-publishes.js',
+    from: 'isCovered && publish.item.storeState === StoreState.settled',
+    to: 'isCovered',
+    by: { lives: 'brokers' },
+  },
+  {
+    name: 'a deferred message that is appended after its settle stays settled (decision 0040)',
+    file: 'cluster/replicas/replicated-queue-log.js',
+    from: 'this.write(item, publisherId, sequence);\n        if (item.storeState === StoreState.settled)',
+    to: 'this.write(item, publisherId, sequence); if (false)',
+    by: { lives: 'brokers' },
+  },
 ];

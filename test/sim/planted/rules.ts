@@ -6,9 +6,16 @@
  * (ids are assigned once).
  */
 import { CLIENT_FAULTS } from './client-faults.ts';
+import { DAMAGE_FAULTS } from './damage-faults.ts';
 import type { PlantedFault } from './fault.ts';
 import { LINK_FAULTS } from './link-faults.ts';
 import { LOG_FAULTS } from './log-faults.ts';
 import { RECORD_FAULTS } from './record-faults.ts';
 
-export const PLANTED: readonly PlantedFault[] = [...LOG_FAULTS, ...RECORD_FAULTS, ...CLIENT_FAULTS, ...LINK_FAULTS];
+export const PLANTED: readonly PlantedFault[] = [
+  ...LOG_FAULTS,
+  ...RECORD_FAULTS,
+  ...CLIENT_FAULTS,
+  ...LINK_FAULTS,
+  ...DAMAGE_FAULTS,
+];

@@ -170,7 +170,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     const life = `${part.process.nodeId} ${part.process.incarnation}`;
     const known = this.leaderOf.get(key);
     this.leaderOf.set(key, life);
-    this.check(() => assert.ok(known === undefined || known === life, `${known} and ${life} lead queue ${key}`));
+    this.check(() => assert.ok(known === undefined || known === life, `both ${known} and ${life} lead queue ${key}`));
   }
 
   onQueueDeposed(part: BrokerPart, queueId: number): void {
@@ -360,7 +360,9 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
         }
         for (const copy of due) {
           if (!has.has(copy))
-            assert.fail(`${copy}: in-sync ${this.nameOf(nodeId)} has it not on its disk${this.describe()}`);
+            assert.fail(
+              `${copy}: it is missing on the disk of ${this.nameOf(nodeId)}, which is in sync${this.describe()}`,
+            );
         }
         this.tally('disk of an in-sync replica checked');
       }
@@ -407,7 +409,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
           .map(([position, { entry }]) => `${position}: ${entry.toString('latin1', 0, 300)}`)
           .join('\n');
         first ??= lines;
-        assert.equal(lines, first, `${plan.name} at ${this.nameOf(nodeId)} and another replica`);
+        assert.equal(lines, first, `the replica of ${plan.name} on ${this.nameOf(nodeId)} differs from another one`);
         this.tally('replicas compared');
       }
     }
@@ -423,14 +425,16 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     const counts = await countsOf();
     if (counts.type !== 'counts') assert.fail(`${plan.name} at ${connection.name}: ${JSON.stringify(counts)}`);
     if (counts.counts.unsettled !== 0)
-      assert.fail(`${plan.name}: nobody has anything, it says ${counts.counts.unsettled}${this.describe()}`);
+      assert.fail(
+        `${plan.name} counts ${counts.counts.unsettled} unsettled messages, but no client holds any${this.describe()}`,
+      );
     for (let left = counts.counts.ready; ; left--) {
       const reply = await this.answer(connection, plan, (queue, sink, token) => queue.get(holder, true, sink, token));
       if (reply.type !== 'got') {
         assert.equal(reply.type, 'empty', `${plan.name}: ${JSON.stringify(reply)}`);
         assert.ok(
           left === 0 || plan.isLossy || plan.deadLetters !== null,
-          `${plan.name}: ${left} fewer than it counts`,
+          `${plan.name} delivers ${left} fewer messages than it counts`,
         );
         return found;
       }
@@ -442,7 +446,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
       const isSecond = found.has(copy);
       // A paused leader and its successor may both have dead-lettered the message. Other duplicates must be marked.
       const isSaid = reply.isRedelivered || copy.plan.name !== plan.name;
-      assert.ok(!isSecond || isSaid, `${copy} is there twice without a word`);
+      assert.ok(!isSecond || isSaid, `${copy} is in the queue twice, and is not marked as redelivered`);
       this.ledger.onDelivery(copy, message, plan.name, reply, reply.isRedelivered, connection, holder);
       copy.holder = null;
       found.add(copy);
@@ -456,7 +460,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   ): Promise<QueueReply> {
     let answer: QueueReply | null = null;
     const queue = connection.find(plan.name);
-    assert.ok(queue !== null, `${plan.name} is not at ${connection.name}`);
+    assert.ok(queue !== null, `${connection.name} does not find the queue ${plan.name}`);
     connection.ask(queue, how, (reply) => {
       answer = reply;
     });

@@ -160,7 +160,7 @@ export class Ledger {
   copyOf(messageId: string | null): Copy {
     const id = messageId === null ? Number.NaN : Number(messageId.split(ID_MARK)[1]);
     const copy = this.copies[id];
-    assert.ok(copy !== undefined, `a delivery that nobody has published: ${messageId}`);
+    assert.ok(copy !== undefined, `a message was delivered that was never published: ${messageId}`);
     return copy;
   }
 
@@ -183,16 +183,19 @@ export class Ledger {
         copy,
         `delivered from ${queueName} at ${position}, redelivered ${isRedelivered}, to ${connection.name}, holder ${holderId}`,
       );
-    must(message.bodyBytes === copy.bodyBytes, `${message.bodyBytes} bytes`);
-    must(message.body().equals(bodyOf(copy.id, copy.bodyBytes)), 'another body');
+    must(message.bodyBytes === copy.bodyBytes, `its body has ${message.bodyBytes} bytes`);
+    must(message.body().equals(bodyOf(copy.id, copy.bodyBytes)), 'its body has changed');
     const isAtHome = queueName === copy.plan.name;
-    must(isAtHome || queueName === copy.plan.deadLetters, 'it was never there');
+    must(isAtHome || queueName === copy.plan.deadLetters, 'it was not published to that queue');
     must(isAtHome || !this.isEarly(copy, message), 'it expired before its TTL');
     const before = copy.deliveries.get(queueName) ?? 0;
     copy.deliveries.set(queueName, before + 1);
     if (before > 0) this.tally('delivered again');
     if (before === 0 && isRedelivered && !this.isCalm) copy.late.add(queueName);
-    must(before === 0 || isRedelivered || copy.late.delete(queueName), 'delivered again without a word');
+    must(
+      before === 0 || isRedelivered || copy.late.delete(queueName),
+      'it was delivered again, and is not marked as redelivered',
+    );
     const { holder } = copy;
     if (holder?.isOpen === true) {
       this.tally(copy.settled === 'no' ? 'delivered while held' : 'delivered after its settle');
@@ -206,7 +209,7 @@ export class Ledger {
       const mayRefuse = copy.plan.arguments.some(([name]) => name === 'x-overflow');
       const isExcused =
         wasAway || isDying || mayRefuse || copy.plan.mayLose === true || this.wasUnsure(copy, queueName);
-      must(!this.isCalm || isExcused, `${holder.name} has it, and its connection lives`);
+      must(!this.isCalm || isExcused, `${holder.name} holds it or has settled it, and is still connected`);
     }
     // The position of a message can change in two cases. A quorum queue moves a requeued message to its end, even if
     // the delivery never reached a client. A full queue that has refused a message may accept it later.

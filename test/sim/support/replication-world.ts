@@ -195,21 +195,23 @@ export class ReplicationWorld extends MetadataWorld implements ReplicationPartEv
     for (const node of nodes) {
       const log = this.replicationOf(node)!.store.logs.get(id);
       const isReplica = replication!.replicas.some(({ nodeId }) => nodeId === node.nodeId);
-      assert.equal(log !== undefined, isReplica, `${node.name} has a copy of ${name}`);
+      assert.equal(log !== undefined, isReplica, `${node.name} must have a log of ${name} only if it is a replica`);
       if (log === undefined) continue;
       const { last, watermark, messages, counts, wanted } = log.now;
       const live = [...messages].sort((a, b) => a[0] - b[0]).map(([at, { entry }]) => `${at}:${entry.readUInt32BE(0)}`);
       copies.set(node.name, `${live} ${watermark} of ${last} ${[...counts]} ${wanted?.size ?? ''}`);
     }
-    assert.equal(new Set(copies.values()).size, 1, `copies of ${name}: ${[...copies].join('\n')}`);
+    assert.equal(new Set(copies.values()).size, 1, `the replicas of ${name} differ: ${[...copies].join('\n')}`);
     if (name.startsWith('always')) return; // may lose messages
     const live = new Set<number>();
     const { messages } = this.leaderships.get(id)!.log.now;
     for (const { entry } of messages.values()) live.add(entry.readUInt32BE(0));
     for (const [message, isPersistent] of client.confirmed) {
-      if (isPersistent && !client.settling.has(message)) assert.ok(live.has(message), `${name} has lost ${message}`);
+      if (isPersistent && !client.settling.has(message))
+        assert.ok(live.has(message), `${name} has lost message ${message}`);
     }
-    for (const message of client.settled) assert.ok(!live.has(message), `${message} is back in ${name}`);
+    for (const message of client.settled)
+      assert.ok(!live.has(message), `the settled message ${message} is in ${name} again`);
     this.tally('confirmed and checked', client.confirmed.size);
   }
 

@@ -49,7 +49,7 @@ export class SimPulse implements PublisherSink {
       this.isWaiting = true;
       this.sentAtMs = this.nowMs();
       const route = this.publisher.route('', this.queue);
-      if (route instanceof Refusal) throw new Error(`${this.queue} is not there`);
+      if (route instanceof Refusal) throw new Error(`the queue ${this.queue} does not exist`);
       const token = ++this.token;
       const result = this.publisher.publish(route, message('', this.queue, { deliveryMode: 2 }), token);
       if (result !== PublishResult.pending) this.onPublishDone(token, result === PublishResult.accepted);

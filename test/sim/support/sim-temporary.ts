@@ -94,7 +94,7 @@ export class SimTemporary implements ConsumerSink {
     for (const node of this.world.nodes) {
       const broker = this.world.brokerOf(node)?.broker;
       if (broker?.topology.queuesById.has(id))
-        throw new Error(`queue ${id} is there after the last cancel was answered`);
+        throw new Error(`queue ${id} still exists after its last cancel was answered`);
     }
   }
 

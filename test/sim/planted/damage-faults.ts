@@ -1,0 +1,72 @@
+/** Rules for disks that have damaged or lost data: repair of replicas, and nodes that are restored from a snapshot. */
+import type { PlantedFault } from './fault.ts';
+
+const RECORD = 'cluster/metadata/apply-replication.js';
+const COPIES = 'cluster/replicas/damaged-copies.js';
+const REPLICA = 'cluster/replication/replica.js';
+
+export const DAMAGE_FAULTS: readonly PlantedFault[] = [
+  {
+    name: 'a report of damage is accepted only if another complete replica can lead (rule 44)',
+    file: RECORD,
+    from: 'leader === null || !canLeadInstead(state, queue, nodeId)',
+    to: 'leader === null',
+    by: { test: 'cluster/metadata/damage-reports.test.js' },
+  },
+  {
+    name: 'a damaged replica that must stay in the set is marked (rule 44)',
+    file: RECORD,
+    from: '{ marked: [...marked, nodeId] }',
+    to: '{ marked }',
+    by: { test: 'cluster/metadata/damage-reports.test.js' },
+  },
+  {
+    name: 'a report of damage begins a new epoch (rule 44)',
+    file: RECORD,
+    from: 'install(state, { ...queue, replication: { ...replication, ...changes } }, leader);',
+    to: 'put(state, { ...queue, leader, replication: { ...replication, ...changes } });',
+    by: { lives: 'damage' },
+  },
+  {
+    name: 'a replica that can be elected deletes no damaged records (rule 45)',
+    file: COPIES,
+    from: "leader === '' || isElectable",
+    to: 'false',
+    by: { lives: 'damage' },
+  },
+  {
+    name: 'a replica joins only after it has deleted its damaged records (rule 45)',
+    file: 'cluster/replicas/replication-driver.js',
+    from: 'this.damaged.isDropping(copy)',
+    to: 'false',
+    by: { lives: 'damage' },
+  },
+  {
+    name: 'the messages of deleted records are holes (rule 45)',
+    file: REPLICA,
+    from: 'this.holes.add(lost.first(i), lost.last(i));',
+    to: ';',
+    by: { lives: 'damage' },
+  },
+  {
+    name: 'deleting damaged records opens a sync (rule 45)',
+    file: REPLICA,
+    from: 'this.wanted ??= new PositionSet();',
+    to: ';',
+    by: { lives: 'damage' },
+  },
+  {
+    name: 'no vote goes to a log that lacks what a linked voter has applied (rule 17)',
+    file: 'cluster/drivers/metadata-driver.js',
+    from: 'this.votes.admits(message, this.group)',
+    to: 'true',
+    by: { test: 'sim/older-copies.test.js' },
+  },
+  {
+    name: 'a node does not follow a leader that lacks its committed entries (rule 17)',
+    file: 'cluster/raft/raft-group.js',
+    from: 'if (this.provesOtherHistory(message))',
+    to: 'if (false)',
+    by: { test: 'sim/older-copies.test.js' },
+  },
+];
