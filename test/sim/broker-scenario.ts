@@ -34,13 +34,14 @@ const CALM_FAULTS = ['kill', 'kill of the controller', 'power loss', 'power loss
 const COPY_FAULTS = ['disk lost', 'other policy'];
 const PEACEFUL_FAULTS = ['slow network'];
 
-export async function brokers(
-  seed: number,
-  isAlone = false,
-  hasDepartures = false,
-  isPeaceful = false,
-  hasDamage = false,
-): Promise<BrokerWorld> {
+/** Longest sync in the scenario `deferrals`. Many messages are delivered and settled during such a commit. */
+const SLOW_DISK_MS = 60;
+
+/** The differences between a scenario and `brokers`. The functions at the end of this file explain them. */
+type Variant = Partial<Record<'isAlone' | 'hasDepartures' | 'isPeaceful' | 'hasDamage' | 'hasSingleCopies', boolean>>;
+
+export async function brokers(seed: number, variant: Variant = {}): Promise<BrokerWorld> {
+  const { isAlone = false, hasDepartures, isPeaceful = false, hasDamage = false, hasSingleCopies = false } = variant;
   const random = new Random(seed, 21);
   const largeOneIn = random.pick([50, 1000, 1_000_000, 1_000_000]);
   const world = new BrokerWorld(seed, {
@@ -61,7 +62,7 @@ export async function brokers(
   const isServing = (): boolean => world.isAtRest(nodes) && nodes.every((node) => world.brokerOf(node) !== null);
   if (isAlone) await world.liveUntil(() => world.brokerOf(nodes[0]!) !== null, 15_000, 'founding alone');
   else await world.liveUntil(isServing, 15_000, 'founding');
-  await declareAll(world, random, more);
+  await declareAll(world, random, more, hasSingleCopies);
   const clients = startClients(world, random, largeOneIn);
   if (isAlone) await join(world, nodes, isServing);
   world.watchReplicas();
@@ -71,6 +72,7 @@ export async function brokers(
   if (hasDamage) damageRecords(world, new Random(seed, 25), nodes[seed % nodes.length]!, untilMs);
   await world.live(random.below(200));
   while (world.nowMs < untilMs) {
+    if (hasSingleCopies) for (const node of nodes) node.diskDelayMs = SLOW_DISK_MS;
     fault(world, random, nodes, hasDamage ? COPY_FAULTS : []);
     await world.live(50 + random.below(1000));
   }
@@ -88,11 +90,12 @@ async function join(world: BrokerWorld, nodes: readonly SimNode[], isServing: ()
   world.tally('queues from before the cluster');
 }
 
-async function declareAll(world: BrokerWorld, random: Random, more: Random): Promise<void> {
+async function declareAll(world: BrokerWorld, random: Random, more: Random, hasSingleCopies: boolean): Promise<void> {
   const count = 2 + random.below(3);
   for (let i = 0; i < count; i++) world.plans.push(planOf(random, `q${i}`));
   if (world.plans.some(({ deadLetters }) => deadLetters !== null)) world.plans.push(deadPlan());
   for (const plan of world.plans) {
+    if (hasSingleCopies && plan.name !== 'dead') plan.policy = null;
     plan.mayLose = plan.policy !== null && plan.name !== 'dead' && more.oneIn(10);
     if (plan.mayLose) plan.policy = { ...plan.policy, 'ha-promote-on-failure': 'always' };
     world.setPolicy(plan);
@@ -361,12 +364,12 @@ async function settle(
  * logs of its queues become replicas.
  */
 export function adoption(seed: number): Promise<BrokerWorld> {
-  return brokers(seed, true);
+  return brokers(seed, { isAlone: true });
 }
 
 /** A life in which nodes keep leaving the cluster permanently. No message may be lost. */
 export function departures(seed: number): Promise<BrokerWorld> {
-  return brokers(seed, false, true);
+  return brokers(seed, { hasDepartures: true });
 }
 
 /**
@@ -374,10 +377,15 @@ export function departures(seed: number): Promise<BrokerWorld> {
  * message may be lost.
  */
 export function cancels(seed: number): Promise<BrokerWorld> {
-  return brokers(seed, false, false, true);
+  return brokers(seed, { isPeaceful: true });
 }
 
 /** The disk of one node damages records, beside the other faults. The other replicas repair them. */
 export function damage(seed: number): Promise<BrokerWorld> {
-  return brokers(seed, false, false, false, true);
+  return brokers(seed, { hasDamage: true });
+}
+
+/** Classic queues begin with one replica, and disks are slow. So many publishes are deferred (decision 0040). */
+export function deferrals(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, { hasSingleCopies: true });
 }

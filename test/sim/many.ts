@@ -1,7 +1,7 @@
 /**
  * Runs many lives of brokers on all processors:
- * `node dist/test/sim/many.js --seeds 2000 [--from 1] [--seconds 600]`. The scenarios `adoption`, `cancels` and
- * `damage` each get one in twenty lives. After the given time, no new life begins, so a slow machine runs fewer.
+ * `node dist/test/sim/many.js --seeds 2000 [--from 1] [--seconds 600]`. Each of the `RARE_SCENARIOS` gets one in
+ * twenty lives. After the given time, no new life begins, so a slow machine runs fewer.
  *
  * It fails if a check has failed, or if the lives lacked one of the required events: every fault, elections, changes of
  * in-sync sets, both answers to a returning replica, a lease that was not held, and at least half of the confirms
@@ -30,7 +30,7 @@ const EVENTS = [
   'frame in the lane for large deliveries',
 ];
 /** These scenarios run one after the other, beside `brokers`. */
-const RARE_SCENARIOS = ['adoption', 'cancels', 'damage'];
+const RARE_SCENARIOS = ['adoption', 'cancels', 'damage', 'deferrals'];
 const RARE_ONE_IN = 20;
 /** Options for one long-running process per processor that creates much garbage. */
 const NODE_OPTIONS = ['--single-threaded-gc', '--max-semi-space-size=64', '--no-flush-bytecode'];

@@ -233,13 +233,13 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
     file: 'cluster/replicas/deferred-publishes.js',
     from: 'isCovered && publish.item.storeState === StoreState.settled',
     to: 'isCovered',
-    by: { lives: 'brokers' },
+    by: { lives: 'deferrals' },
   },
   {
     name: 'a deferred message that is appended after its settle stays settled (decision 0040)',
     file: 'cluster/replicas/replicated-queue-log.js',
     from: 'this.write(item, publisherId, sequence);\n        if (item.storeState === StoreState.settled)',
     to: 'this.write(item, publisherId, sequence); if (false)',
-    by: { lives: 'brokers' },
+    by: { lives: 'deferrals' },
   },
 ];
