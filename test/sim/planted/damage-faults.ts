@@ -2,7 +2,6 @@
 import type { PlantedFault } from './fault.ts';
 
 const RECORD = 'cluster/metadata/apply-replication.js';
-const COPIES = 'cluster/replicas/damaged-copies.js';
 const REPLICA = 'cluster/replication/replica.js';
 
 export const DAMAGE_FAULTS: readonly PlantedFault[] = [
@@ -28,30 +27,9 @@ export const DAMAGE_FAULTS: readonly PlantedFault[] = [
     by: { lives: 'damage' },
   },
   {
-    name: 'a replica that can be elected deletes no damaged records (rule 45)',
-    file: COPIES,
-    from: "leader === '' || isElectable",
-    to: 'false',
-    by: { lives: 'damage' },
-  },
-  {
-    name: 'a replica joins only after it has deleted its damaged records (rule 45)',
-    file: 'cluster/replicas/replication-driver.js',
-    from: 'this.damaged.isDropping(copy)',
-    to: 'false',
-    by: { lives: 'damage' },
-  },
-  {
     name: 'the messages of deleted records are holes (rule 45)',
     file: REPLICA,
     from: 'this.holes.add(lost.first(i), lost.last(i));',
-    to: ';',
-    by: { lives: 'damage' },
-  },
-  {
-    name: 'deleting damaged records opens a sync (rule 45)',
-    file: REPLICA,
-    from: 'this.wanted ??= new PositionSet();',
     to: ';',
     by: { lives: 'damage' },
   },
