@@ -35,11 +35,12 @@ before(async () => {
     channel.publish({ routingKey: 'orders', properties: { deliveryMode: 2 }, body: Buffer.alloc(1000, `order ${i} `) });
     if (i % 50 === 0) await channel.expectAcks(i);
   }
+  await channel.connection.close();
   assert.equal(await warren.stop(), 0);
 });
 
 function start(dataDir: string, acceptDamage: boolean): Promise<WarrenProcess> {
-  return WarrenProcess.start({ dataDir, isOwnBuild: true, settings: { 'warren.accept_damage': String(acceptDamage) } });
+  return WarrenProcess.start({ dataDir, settings: { 'warren.accept_damage': String(acceptDamage) } });
 }
 
 async function channelOf(warren: WarrenProcess): Promise<RawChannel> {
@@ -172,6 +173,7 @@ for (const { name, damage, refused, accepted, orders, hasBills } of CASES) {
     assert.equal((await channel.drain('orders')).length, messages);
     if (hasBills) await channel.inspect('bills');
     else await assert.rejects(channel.inspect('bills'), /404|NOT_FOUND/);
+    await channel.connection.close();
     assert.equal(await later.stop(), 0);
   });
 }

@@ -33,6 +33,7 @@ before(async () => {
     channel.publish({ routingKey: 'orders', properties: { deliveryMode: 2 }, body: Buffer.alloc(1000, `order ${i} `) });
     if (i % 50 === 0) await channel.expectAcks(i);
   }
+  await channel.connection.close();
   assert.equal(await warren.stop(), 0);
   await intoTables(join(original, 'messages'));
 });

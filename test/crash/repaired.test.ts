@@ -42,6 +42,7 @@ before(async () => {
     channel.publish({ routingKey: nameOf(i % 3), properties: { deliveryMode: 2 }, body: bodyOf(i) });
   }
   await channel.expectAcks(MESSAGES);
+  await channel.connection.close();
   assert.equal(await warren.stop(), 0);
 });
 
@@ -49,7 +50,7 @@ const nameOf = (i: number): string => `orders of customer ${i}`;
 const bodyOf = (i: number): Buffer => Buffer.alloc(1000, `order ${i} `);
 
 function start(dataDir: string, acceptDamage: boolean): Promise<WarrenProcess> {
-  return WarrenProcess.start({ dataDir, isOwnBuild: true, settings: { 'warren.accept_damage': String(acceptDamage) } });
+  return WarrenProcess.start({ dataDir, settings: { 'warren.accept_damage': String(acceptDamage) } });
 }
 
 async function channelOf(warren: WarrenProcess): Promise<RawChannel> {
@@ -99,6 +100,7 @@ for (const database of DATABASES) {
         const expected = Array.from({ length: MESSAGES / 3 }, (_, i) => bodyOf(i * 3 + queue).toString());
         assert.deepEqual(await channel.drain(nameOf(queue)), expected);
       }
+      await channel.connection.close();
       assert.equal(await last.stop(), 0);
     });
   }
