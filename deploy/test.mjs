@@ -1,6 +1,9 @@
 // Runs the built tests:
 //
-//   node deploy/test.mjs [--only PATH-PART ...] [--folder NAME]
+//   node deploy/test.mjs [--long] [--only PATH-PART ...] [--folder NAME] [--list]
+//
+// `--long` runs the files in test-tiers.mjs, with all their cases. `--only` and `--folder` find the files of both tiers.
+// `--list` prints the selected files without running them.
 //
 // `--only` selects the files whose path contains one of the values. It accepts the paths that this program prints,
 // and those of the sources. Without `--folder`, the folders in `onRequestFolders` are left out.
@@ -8,10 +11,12 @@
 // Prints one line for each file, the output of failed files, the slowest files, and the totals in the last line. A
 // file that crashes, does not end or contains no test is a failure.
 import { spawn } from 'node:child_process';
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { SourceMap } from 'node:module';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { longTests, sampledTests } from './test-tiers.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const concurrency = 2;
@@ -21,24 +26,26 @@ const failureLinesMax = 200;
 // Folders that run only on request. Their tests need client libraries from apt, a machine without other load, Chromium,
 // or an older release that is built first.
 const onRequestFolders = ['clients-apt', 'quiet', 'ui', 'upgrade'];
-// These files take long. They are started first, so that no long file runs alone at the end.
-const longFiles = /^(storage\/database\/damage|crash\/|pack\/|deploy\/image|admin\/admin-server)/;
+const [longFiles, sampledFiles] = [longTests, sampledTests].map((tests) => tests.map((test) => `${test}.test.js`));
 const isWindows = process.platform === 'win32';
 
-const { only, folder } = readArguments();
+const { only, folder, isLong, isListing } = readArguments();
 const testsFolder = join(root, 'dist/test');
 const names = existsSync(testsFolder) ? findTests() : [];
+// The sampled files take longest. They are started first, so that none of them runs alone at the end.
 const files = names
   .filter(isSelected)
-  .sort((a, b) => Number(longFiles.test(b)) - Number(longFiles.test(a)) || (a < b ? -1 : 1))
+  .sort((a, b) => Number(sampledFiles.includes(b)) - Number(sampledFiles.includes(a)) || (a < b ? -1 : 1))
   .map((name) => join(testsFolder, name));
 
+if (names.length === 0) refuse('no built tests: run npm run build');
+for (const name of [...longFiles, ...sampledFiles]) {
+  if (!names.includes(name)) refuse(`deploy/test-tiers.mjs lists test/${name}, which does not exist`);
+}
 if (files.length === 0) {
   const where = folder === null ? '' : ` in test/${folder}`;
   const what = only.length === 0 ? '' : ` with ${only.join(' or ')} in its path`;
-  console.error(names.length === 0 ? 'test: no built tests: run npm run build' : `test: no test file${where}${what}`);
-  console.log('0 passed, 1 failed');
-  process.exit(1);
+  refuse(`no test file${where}${what}`);
 }
 
 const children = new Set();
@@ -47,8 +54,22 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopAll(sig
 const startedAt = Date.now();
 const results = [];
 const waiting = [...files];
-await Promise.all(Array.from({ length: concurrency }, work));
-report();
+if (isListing) {
+  for (const file of files) console.log(nameOf(file));
+} else {
+  await Promise.all(Array.from({ length: concurrency }, work));
+  report();
+}
+
+function refuse(reason) {
+  console.error(`test: ${reason}`);
+  console.log('0 passed, 1 failed');
+  process.exit(1);
+}
+
+function nameOf(file) {
+  return relative(join(root, 'dist'), file);
+}
 
 async function work() {
   for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) results.push(await runFile(file));
@@ -59,7 +80,7 @@ async function runFile(file) {
   const { ending, output } = await run(file);
   const count = (name) => Number(new RegExp(`^# ${name} (\\d+)$`, 'm').exec(output)?.[1] ?? 0);
   const result = {
-    name: relative(join(root, 'dist'), file),
+    name: nameOf(file),
     passed: count('pass'),
     failed: count('fail') + count('cancelled'),
     skipped: count('skipped') + count('todo'),
@@ -79,9 +100,9 @@ async function runFile(file) {
 // Runs a file in a process group of its own. Processes that it leaves running (brokers, clients) end with the group.
 function run(file) {
   return new Promise((resolve) => {
-    const environment = { ...process.env, NODE_ENV: 'test' };
+    const environment = { ...process.env, NODE_ENV: 'test', WARREN_TEST_LONG: isLong ? '1' : '0' };
     delete environment.NODE_TEST_CONTEXT;
-    const child = spawn(process.execPath, ['--enable-source-maps', '--test-reporter=tap', file], {
+    const child = spawn(process.execPath, ['--test-reporter=tap', file], {
       cwd: root,
       env: environment,
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -140,7 +161,19 @@ function failuresOf(output) {
   const lines = output
     .split('\n')
     .filter((line) => !/^\s*(ok \d|# Subtest|---|\.\.\.|duration_ms|type:|1\.\.)/.test(line));
-  return lines.slice(0, failureLinesMax).join('\n');
+  return withSourcePositions(lines.slice(0, failureLinesMax).join('\n'));
+}
+
+// Replaces positions in built files by those in the sources. `node --enable-source-maps` does the same, but it reads the
+// maps of all modules at every start.
+function withSourcePositions(text) {
+  return text.replace(/(file:\/\/[^\s()']+\.js):(\d+):(\d+)/g, (position, url, line, column) => {
+    const mapUrl = new URL(`${url}.map`);
+    if (!existsSync(mapUrl)) return position;
+    const entry = new SourceMap(JSON.parse(readFileSync(mapUrl, 'utf8'))).findEntry(line - 1, column - 1);
+    if (entry.originalSource === undefined) return position;
+    return `${fileURLToPath(new URL(entry.originalSource, url))}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
+  });
 }
 
 // Returns the paths below dist/test, with `/` on every system.
@@ -156,16 +189,27 @@ function isSelected(name) {
   if (only.length > 0 && !isNamed) return false;
   if (folder !== null) return name.startsWith(`${folder}/`);
   const onRequest = onRequestFolders.find((asked) => name.startsWith(`${asked}/`));
-  return onRequest === undefined || only.some((part) => part.includes(`${onRequest}/`) && path.includes(part));
+  if (onRequest !== undefined) return only.some((part) => part.includes(`${onRequest}/`) && path.includes(part));
+  return isNamed || sampledFiles.includes(name) || longFiles.includes(name) === isLong;
 }
 
 function readArguments() {
-  const options = { only: { type: 'string', multiple: true }, folder: { type: 'string' } };
+  const options = {
+    only: { type: 'string', multiple: true },
+    folder: { type: 'string' },
+    long: { type: 'boolean' },
+    list: { type: 'boolean' },
+  };
   try {
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
     if (values.only === undefined && positionals.length > 0)
       throw new Error(`expected --only before ${positionals[0]}`);
-    return { only: [...(values.only ?? []), ...positionals].map(builtPath), folder: values.folder ?? null };
+    return {
+      only: [...(values.only ?? []), ...positionals].map(builtPath),
+      folder: values.folder ?? null,
+      isLong: values.long === true,
+      isListing: values.list === true,
+    };
   } catch (error) {
     console.error(`test: ${error.message}`); // refusal: wrong arguments
     process.exit(1);

@@ -7,17 +7,18 @@
  * with the record. All rounds use one data directory, so its database gets old enough to compact. The test
  * prints how many kills happened during a commit.
  *
- * Rounds: WARREN_TEST_KILL_ROUNDS (20).
+ * Rounds: WARREN_TEST_KILL_ROUNDS (20 in the long run, otherwise 2).
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { caseCount } from '../support/case-count.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { crashable } from './crashable.ts';
 import { Ledger } from './ledger.ts';
 
-const ROUNDS = Number(process.env['WARREN_TEST_KILL_ROUNDS'] ?? 20);
+const ROUNDS = Number(process.env['WARREN_TEST_KILL_ROUNDS'] ?? caseCount({ short: 2, long: 20 }));
 /** Maximum number of unconfirmed messages, enough to keep the commits running without a pause. */
 const WINDOW = 400;
 const CONFIRMED_PER_ROUND_MAX = 1500;

@@ -10,13 +10,14 @@
  * the remaining data, and the test compares it with the recorded promises. In some rounds, the power also
  * fails during this start.
  *
- * A second test checks that early promises would be noticed. Its broker only pretends to sync.
+ * In the long run, further tests check that early promises would be noticed. Their broker only pretends to sync.
  *
- * Rounds: WARREN_TEST_PLUG_ROUNDS (15).
+ * Rounds: WARREN_TEST_PLUG_ROUNDS (15 in the long run, otherwise 2).
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { caseCount, isLongRun } from '../support/case-count.ts';
 import { PluggedNode, type Pulled } from '../support/power/plugged-node.ts';
 import { TEARS, type Tear } from '../support/power/power-cut.ts';
 import { connect } from '../support/raw-client/connect.ts';
@@ -24,7 +25,7 @@ import { PlugBook } from './plug-book.ts';
 import { checkBindings, checkExistence, checkMessages } from './plug-check.ts';
 import { declarations, emptier, publisher, transactions, transientFlood, untilGone, type Work } from './plug-load.ts';
 
-const ROUNDS = Number(process.env['WARREN_TEST_PLUG_ROUNDS'] ?? 15);
+const ROUNDS = Number(process.env['WARREN_TEST_PLUG_ROUNDS'] ?? caseCount({ short: 2, long: 15 }));
 /** Rounds with a broker that only pretends to sync. If these do not reveal the missing sync, more rounds would not. */
 const LIAR_ROUNDS = 5;
 const PROMISES_PER_ROUND_MAX = 400;
@@ -61,10 +62,12 @@ test(`every promise survives ${ROUNDS} power failures, and no start reports dama
   if (ROUNDS >= 10) assert.ok(world.looseBytes > 0, 'no round had unsynced bytes to lose');
 });
 
-for (const [unsynced, loss] of [
+const LIARS = [
   ['messages', /confirmed messages are lost/],
   ['raft', /was declared and is lost|was deleted and came back|are gone|nothing starts without it/],
-] as const) {
+] as const;
+
+for (const [unsynced, loss] of isLongRun ? LIARS : []) {
   test(`a broker that only pretends to sync its ${unsynced} is detected`, { skip: whyNot }, async (t) => {
     const world = new World(new PluggedNode({ settings: SETTINGS }));
     t.after(() => world.node.remove());

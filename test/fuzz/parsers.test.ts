@@ -2,17 +2,18 @@
  * Checks that no input makes a parser throw an unexpected error, disagree with its reference implementation, produce
  * unbounded output or hang. The inputs are random mutations of valid ones.
  *
- * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES multiplies the number of cases.
+ * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES sets the share of `casesInTests` that runs.
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { caseCount } from '../support/case-count.ts';
 import { runTarget } from './core/run.ts';
 import { targets } from './targets/all.ts';
 
 const SEEDS: readonly number[] = [1, 20_260];
 const ownSeed = process.env['WARREN_FUZZ_SEED'];
 const seeds = ownSeed === undefined ? SEEDS : [...SEEDS, Number(ownSeed)];
-const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? '1');
+const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? caseCount({ short: 0.04, long: 1 }));
 
 describe('parsers', () => {
   for (const target of targets) {

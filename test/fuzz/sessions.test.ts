@@ -1,10 +1,12 @@
 /**
  * Goal: invalid frames of one client neither crash the node nor disturb other clients. Method: randomly mutated
  * sessions run one after the other against a node with a disk. A well-behaved client checks the node in between.
- * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES multiplies the number of sessions.
+ * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES sets the share of `casesInTests` that runs. Only the long run has
+ * enough sessions to compare the memory in use.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { caseCount } from '../support/case-count.ts';
 import { runTarget } from './core/run.ts';
 import { FuzzedNode } from './targets/fuzzed-node.ts';
 import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
@@ -14,7 +16,7 @@ import { stompSessionsOf } from './targets/stomp-sessions.ts';
 const SEEDS: readonly number[] = [3];
 const GROWTH_BYTES_MAX = 24 * 2 ** 20;
 const ownSeed = process.env['WARREN_FUZZ_SEED'];
-const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? '1');
+const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? caseCount({ short: 0.125, long: 1 }));
 
 for (const [protocol, targetOf] of [
   ['AMQP', sessionsOf],

@@ -60,7 +60,7 @@ function testFiles(folder: string): string[] {
 function runFile(file: string, chosen: NodeJS.ProcessEnv): Promise<{ code: number | null; output: string }> {
   const environment = { ...process.env, ...chosen };
   delete environment['NODE_TEST_CONTEXT']; // else the child reports to our runner and not to us
-  const args = ['--enable-source-maps', '--test-reporter=tap', file];
+  const args = ['--test-reporter=tap', file];
   const child = spawn(process.execPath, args, { env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   child.stdout.on('data', (part: Buffer) => {

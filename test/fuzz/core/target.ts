@@ -13,7 +13,7 @@ export interface Target extends Material {
   readonly name: string;
   /** What is checked for each input, in a sentence. */
   readonly claim: string;
-  /** Number of cases in `npm test`. Choose it so that they take about two seconds. */
+  /** Number of cases in `npm test -- --long`. Choose it so that they take about two seconds. */
   readonly casesInTests: number;
   /** Generates one input. If null, inputs are byte mutations of the corpus. */
   readonly generate: ((random: Random) => Buffer) | null;

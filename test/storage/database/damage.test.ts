@@ -16,6 +16,7 @@ import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
 import { cutTornManifest } from '../../../storage/level-files/torn-manifest.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
+import { caseCount } from '../../support/case-count.ts';
 import {
   DATABASE_OPTIONS,
   Events,
@@ -31,7 +32,8 @@ import {
 const WRITE_BUFFER_BYTES = 64 * 1024;
 const COMMITS = 150;
 const PER_COMMIT = 10;
-const PLACES_PER_FILE = 14;
+const PLACES_PER_END = caseCount({ short: 1, long: 4 });
+const PLACES_PER_FILE = caseCount({ short: 2, long: 14 });
 const BODY = Buffer.alloc(3000, 'x');
 
 let base = '';
@@ -133,6 +135,7 @@ async function readEverything(kv: LevelDatabase): Promise<string | null> {
     );
     await until(() => items !== null || events.fatal.length > 0, 'read or damage');
     if (events.fatal.length > 0) {
+      listener.onRead(0, [], true); // ends `reading`, which would poll until its time limit
       assert.ok(events.fatal[0] instanceof DamageError, String(events.fatal[0]));
       return events.fatal[0].message;
     }
@@ -187,7 +190,7 @@ for (const kind of ['.log', '.ldb', 'MANIFEST', 'CURRENT'] as const) {
  */
 function places(bytes: number): number[] {
   const found = new Set<number>();
-  for (let i = 0; i < 4; i++) found.add(i * 2).add(bytes - 1 - i * 11);
+  for (let i = 0; i < PLACES_PER_END; i++) found.add(i * 2).add(bytes - 1 - i * 11);
   for (let i = 1; i <= PLACES_PER_FILE; i++) found.add(Math.floor((bytes * i * 0.618) % bytes));
   return [...found].filter((place) => place >= 0 && place < bytes);
 }

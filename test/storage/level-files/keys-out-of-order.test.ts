@@ -20,6 +20,7 @@ import { readAll } from '../../../storage/database/read-all.ts';
 import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { FOOTER_BYTES } from '../../../storage/level-files/table-blocks.ts';
 import { mendTable } from '../../../storage/level-files/table-mend.ts';
+import { caseCount } from '../../support/case-count.ts';
 import { finished, rewriteTables } from '../support.ts';
 
 const OPTIONS = { ...DATA_DIR_DEFAULTS, hasReserve: false };
@@ -194,6 +195,6 @@ for (const { tables, make } of [
       const blocksHit = Math.ceil((bytes * ROWS) / PER_BLOCK / content.length) + 1;
       assert.ok(left.length >= ROWS - blocksHit * PER_BLOCK, `${left.length} of ${ROWS}, ${blocksHit} blocks were hit`);
     });
-    await fc.assert(property, { numRuns: 100 });
+    await fc.assert(property, { numRuns: caseCount({ short: 8, long: 100 }) });
   });
 }

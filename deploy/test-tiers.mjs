@@ -1,0 +1,92 @@
+// The test files of `npm test -- --long`. They are listed here so that `npm test` takes less than six minutes on two
+// cores. `.ci/run` runs both commands. Each feature of the broker must keep a test in `npm test`.
+//
+// An entry is a path below test/ without `.test.ts`. deploy/test.mjs fails if an entry has no file.
+
+/** Files that run in both commands: with a sample of their cases in `npm test`. See test/support/case-count.ts. */
+export const sampledTests = [
+  'crash/kill',
+  'crash/plug',
+  'fuzz/parsers',
+  'fuzz/sessions',
+  'storage/database/damage',
+  'storage/level-files/keys-out-of-order',
+];
+
+/** Files that `npm test` leaves out. */
+export const longTests = [
+  // The conformance suite, repeated on other kinds of queues.
+  'clustered/conformance',
+  'conformance/stand-ins/late',
+  'conformance/stand-ins/moved',
+
+  // Many starts of a real process, full disks, and hundreds of megabytes of messages.
+  'crash/backlog',
+  'crash/damage',
+  'crash/damaged-tables',
+  'crash/disk-full',
+  'crash/repaired',
+  'limits/backlog',
+  'limits/large-messages',
+  'limits/memory-alarm',
+  'limits/misbehaving',
+  'limits/slow-clients',
+  'storage/messages/kill',
+
+  // Images, packages and benchmarks.
+  'bench/bench',
+  'deploy/debian',
+  'deploy/image',
+  'deploy/npm-scripts',
+  'pack/pack',
+  'perf/perf',
+
+  // Many lives of simulated clusters, and many walks through the model.
+  'cluster/replication/planted',
+  'cluster/replication/walks',
+  'sim/brokers',
+  'sim/links',
+  'sim/metadata',
+  'sim/replication-lives',
+
+  // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
+  'conformance/mqtt/scripts',
+  'management/every-route',
+  'mqtt/failures/interruptions',
+  'stomp/failures/interruptions',
+  'tls/grpc-tls',
+
+  // Clusters of real processes.
+  'alarms/blocked-joins',
+  'cli/reach/processes',
+  'clustered/administration',
+  'clustered/certificate-warnings',
+  'clustered/cluster',
+  'clustered/damaged-replicas',
+  'clustered/down-queues',
+  'clustered/events-and-traces',
+  'clustered/logins',
+  'clustered/lost-writes',
+  'clustered/maintenance-mode',
+  'clustered/management-objects',
+  'clustered/members',
+  'clustered/membership',
+  'clustered/messages',
+  'clustered/previews',
+  'clustered/queues-that-end',
+  'clustered/replicated',
+  'clustered/scale-down',
+  'clustered/web-sessions',
+  'discovery/stateful-set',
+  'fixtures/data-formats',
+  'http-consume/cluster',
+  'http-publish/kill',
+  'management/explain/explain-cluster',
+  'management/inspection/cluster',
+  'mqtt/exactly-once/kill',
+  'mqtt/operations',
+  'mqtt/retained-cluster',
+  'mqtt/session-cluster',
+  'stomp/cluster',
+  'stomp/operations',
+];
