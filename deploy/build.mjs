@@ -1,60 +1,23 @@
-// Builds dist/. tsc compiles every file, for the tests and the type declarations. esbuild bundles the result into
-// dist/lib, which is the code that runs and is published. Code that is loaded on demand gets its own chunks. Vite bundles
-// the web UI into dist/lib/ui and the example page into dist/lib/examples. The build also writes the declarations of the
-// embedding API, the licences of the bundled packages, and a time stamp for setup.mjs.
+// Builds dist/. tsc compiles every file, for the tests and the type declarations. bundle.mjs bundles the result into
+// dist/lib. Vite bundles the web UI into dist/lib/ui and the example page into dist/lib/examples. The build also writes
+// the declarations of the embedding API, the licences of the bundled packages, and a time stamp for setup.mjs.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { build } from 'esbuild';
 import * as vite from 'vite';
+import { bundle } from './bundle.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
 const uiSources = join(root, 'node/management/ui');
-const entryPoints = { index: 'node/index.js', main: 'node/main.js', warrenctl: 'node/cli/warrenctl.js' };
-
-// Modules that bundled packages import but Warren does not need:
-// - The Raft library imports one constant from a file that would load a whole framework.
-// - grpc-js loads the description of a service that Warren does not offer.
-// - fastify imports schema compilers, request injection and an empty logger.
-const leftOutPackages =
-  /^(@grpc\/proto-loader|@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request|abstract-logging)$/;
-const leftOut = {
-  name: 'left-out',
-  setup(build) {
-    build.onLoad({ filter: /non-ported[\\/]raft-controller\.js$/ }, () => ({
-      contents: 'module.exports = { emptyRaftData: null };',
-      loader: 'js',
-    }));
-    build.onLoad({ filter: /port-prefill\.js$/ }, () => ({ contents: '', loader: 'js' }));
-    build.onResolve({ filter: leftOutPackages }, ({ path }) => ({ path, namespace: 'left-out' }));
-    build.onLoad({ filter: /.*/, namespace: 'left-out' }, ({ path }) => ({
-      contents: `module.exports = { loadSync() { throw new Error('${path} is not part of this package'); } };`,
-    }));
-  },
-};
-
-// `import` evaluates all exports of a built-in module. Since Node.js 22, those of node:http load a WebSocket client,
-// which takes several megabytes. `require` does not evaluate them.
-const requiredHttp = {
-  name: 'required-http',
-  setup(build) {
-    build.onResolve({ filter: /^node:http$/ }, ({ path, kind }) =>
-      kind === 'import-statement' ? { path, namespace: 'required' } : null,
-    );
-    build.onLoad({ filter: /.*/, namespace: 'required' }, ({ path }) => ({
-      contents: `module.exports = require('${path}');`,
-    }));
-  },
-};
 
 const startedAt = new Date();
 rmSync(dist, { recursive: true, force: true });
 compile();
 copyProto();
-noteLicences(packagesOf([...(await bundle()), ...(await bundleUi()), ...(await bundleExamples())]));
+noteLicences(packagesOf([...(await bundle(root)), ...(await bundleUi()), ...(await bundleExamples())]));
 cpSync(join(root, 'node/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
 await writeDoc('docs/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
@@ -82,30 +45,6 @@ function copyProto() {
   for (const name of readdirSync(join(root, 'proto/peer'))) {
     if (name.endsWith('.proto')) cpSync(join(root, 'proto/peer', name), join(dist, 'proto/peer', name));
   }
-}
-
-// Bundles without shortening names, so that stack traces stay readable. Returns the paths of the sources.
-async function bundle() {
-  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const { metafile } = await build({
-    entryPoints: Object.entries(entryPoints).map(([out, file]) => ({ in: join(dist, file), out })),
-    outdir: join(dist, 'lib'),
-    bundle: true,
-    splitting: true,
-    chunkNames: 'chunk-[hash]',
-    platform: 'node',
-    format: 'esm',
-    target: 'node20',
-    external: Object.keys(dependencies),
-    legalComments: 'eof',
-    logLevel: 'warning',
-    metafile: true,
-    banner: {
-      js: "import { createRequire as bundleRequire } from 'node:module'; const require = bundleRequire(import.meta.url);",
-    },
-    plugins: [leftOut, requiredHttp],
-  });
-  return Object.keys(metafile.inputs);
 }
 
 // Writes the files that node/management/routes/ui.ts serves. Returns the paths of the sources.

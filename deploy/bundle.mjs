@@ -1,0 +1,108 @@
+// Bundles the output of tsc into dist/lib, which is the code that runs and is published. Code that is loaded on demand
+// gets its own chunks.
+//
+// Whitespace is removed, because V8 keeps the text of all loaded code in memory. Names are not shortened, so that stack
+// traces stay readable.
+import { readFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { build } from 'esbuild';
+
+const entryPoints = { index: 'dist/node/index.js', main: 'dist/node/main.js', warrenctl: 'dist/node/cli/warrenctl.js' };
+/** Every node loads this module and its imports. */
+const core = 'dist/node/node.js';
+
+// Modules that bundled packages import but Warren does not need:
+// - The Raft library imports one constant from a file that would load a whole framework.
+// - grpc-js loads the description of a service that Warren does not offer.
+// - fastify imports schema compilers, request injection and an empty logger.
+const leftOutPackages =
+  /^(@grpc\/proto-loader|@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request|abstract-logging)$/;
+const leftOut = {
+  name: 'left-out',
+  setup(build) {
+    build.onLoad({ filter: /non-ported[\\/]raft-controller\.js$/ }, () => ({
+      contents: 'module.exports = { emptyRaftData: null };',
+      loader: 'js',
+    }));
+    build.onLoad({ filter: /port-prefill\.js$/ }, () => ({ contents: '', loader: 'js' }));
+    build.onResolve({ filter: leftOutPackages }, ({ path }) => ({ path, namespace: 'left-out' }));
+    build.onLoad({ filter: /.*/, namespace: 'left-out' }, ({ path }) => ({
+      contents: `module.exports = { loadSync() { throw new Error('${path} is not part of this package'); } };`,
+    }));
+  },
+};
+
+// `import` evaluates all exports of a built-in module. Since Node.js 22, those of node:http load a WebSocket client,
+// which takes several megabytes. `require` does not evaluate them.
+const requiredHttp = {
+  name: 'required-http',
+  setup(build) {
+    build.onResolve({ filter: /^node:http$/ }, ({ path, kind }) =>
+      kind === 'import-statement' ? { path, namespace: 'required' } : null,
+    );
+    build.onLoad({ filter: /.*/, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = require('${path}');`,
+    }));
+  },
+};
+
+/** Writes dist/lib, and returns the paths of the sources. */
+export async function bundle(root) {
+  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const options = {
+    absWorkingDir: root,
+    entryPoints,
+    outdir: 'dist/lib',
+    bundle: true,
+    splitting: true,
+    chunkNames: 'chunk-[hash]',
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+    external: Object.keys(dependencies),
+    minifyWhitespace: true,
+    lineLimit: 120,
+    legalComments: 'eof',
+    logLevel: 'warning',
+    metafile: true,
+    banner: {
+      js: "import { createRequire as bundleRequire } from 'node:module'; const require = bundleRequire(import.meta.url);",
+    },
+    plugins: [leftOut, requiredHttp],
+  };
+  const { inputs } = (await build({ ...options, write: false, logLevel: 'error' })).metafile;
+  await build({ ...options, plugins: [...options.plugins, undividedCore(root, inputs)] });
+  return Object.keys(inputs);
+}
+
+// esbuild does not know that the core is already loaded when a node loads a module on demand. It would cut the core into
+// more than a hundred chunks, one for each combination of users, and each chunk slows down the start. With this plugin,
+// these modules import the whole core, so that it stays in one piece.
+function undividedCore(root, inputs) {
+  const isStatic = ({ kind }) => kind !== 'dynamic-import';
+  const excluded = new Set([
+    ...reachable(inputs, [entryPoints.main, entryPoints.index], isStatic), // the import would be circular
+    ...reachable(inputs, [entryPoints.warrenctl], () => true), // warrenctl does not need the core
+  ]);
+  const onDemand = Object.values(inputs)
+    .flatMap(({ imports }) => imports)
+    .filter((edge) => !isStatic(edge) && !excluded.has(edge.path));
+  const files = new Set(onDemand.map(({ path }) => resolve(root, path)));
+  const statement = `import ${JSON.stringify(join(root, core))};`;
+  return {
+    name: 'undivided-core',
+    setup(build) {
+      build.onLoad({ filter: /\.js$/ }, ({ path }) =>
+        files.has(path) ? { contents: `${readFileSync(path, 'utf8')}\n${statement}` } : null,
+      );
+    },
+  };
+}
+
+function reachable(inputs, starts, isFollowed) {
+  const found = new Set(starts);
+  for (const path of found) {
+    for (const edge of inputs[path]?.imports ?? []) if (isFollowed(edge)) found.add(edge.path);
+  }
+  return found;
+}
