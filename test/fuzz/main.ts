@@ -4,7 +4,7 @@
  *   node dist/test/fuzz/main.js [--target NAME] [--cases N | --times N] [--seconds S] [--seed S] [--first N] [--hex HEX]
  *
  * Without `--target`, it runs all parsers. The targets whose names end in `sessions` start a node. `--times`
- * multiplies the number of cases that each target has in `npm test`. `--seconds` limits the whole run: each target gets
+ * multiplies the number of cases that each target has in the long tests. `--seconds` limits the whole run: each target gets
  * an equal share of the remaining time. `--hex` replays one input. With `node --expose-gc`, it prints the memory in use
  * after each target. The last line has the totals.
  */
