@@ -47,8 +47,10 @@ for (const isPersistent of [true, false]) {
 
   test(`a ${kind} message that exceeds the window stays on disk until the messages before it are taken`, () => {
     const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
-    const bodies = ['first', 'x'.repeat(2 * WINDOW), 'last'];
+    const bodies = ['first', 'x'.repeat(2 * WINDOW)];
     for (const body of bodies) bench.publish(body, { isPersistent });
+    bench.settle();
+    bench.queue.touch(); // any activity starts reading ahead
     bench.settle();
     assert.ok(bench.queue.status().memoryBytes < WINDOW);
     assert.equal(bench.queue.counters.diskReads, 0);

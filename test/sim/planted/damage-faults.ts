@@ -34,6 +34,20 @@ export const DAMAGE_FAULTS: readonly PlantedFault[] = [
     by: { lives: 'damage' },
   },
   {
+    name: 'a replica that can be elected deletes no damaged records (rule 45)',
+    file: 'cluster/replicas/damaged-copies.js',
+    from: "leader === '' || isElectable",
+    to: "leader === ''",
+    by: { test: 'cluster/replicas/damaged-copies.test.js' },
+  },
+  {
+    name: 'deleting damaged records opens a sync (rule 45)',
+    file: REPLICA,
+    from: 'this.wanted ??= new PositionSet();',
+    to: ';',
+    by: { test: 'cluster/replicas/damaged-copies.test.js' },
+  },
+  {
     name: 'no vote goes to a log that lacks what a linked voter has applied (rule 17)',
     file: 'cluster/drivers/metadata-driver.js',
     from: 'this.votes.admits(message, this.group)',
