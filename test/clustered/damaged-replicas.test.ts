@@ -9,7 +9,12 @@ import { flipText, intoTables } from '../support/storage/table-files.ts';
 import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster, type LocalNode, publish, take } from './support/local-cluster.ts';
 
-const MESSAGES = 600;
+const MESSAGES = 1400;
+/**
+ * Damage costs a whole record of up to 262 of these messages, and each replica divides them differently. At this distance,
+ * two damaged records have no message in common.
+ */
+const DISTANCE = 550;
 
 const textOf = (queue: string, index: number): string => `${queue} ${index} `;
 const bodiesOf = (queue: string): string[] =>
@@ -61,8 +66,8 @@ test('replicas with damaged records fetch them from each other, and their nodes 
   });
 
   // Both queues are damaged before either is read, because a repair rewrites the tables.
-  for (const [i, node] of nodes.entries()) flipText(folderOf(node), textOf('read', 150 + 200 * i));
-  for (const [i, node] of nodes.slice(0, 2).entries()) flipText(folderOf(node), textOf('two', 150 + 300 * i));
+  for (const [i, node] of nodes.entries()) flipText(folderOf(node), textOf('read', 150 + DISTANCE * i));
+  for (const [i, node] of nodes.slice(0, 2).entries()) flipText(folderOf(node), textOf('two', 150 + DISTANCE * i));
 
   await context.test('a consumer gets all messages although each of three replicas is damaged elsewhere', async () => {
     await consume('read');
