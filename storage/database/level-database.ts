@@ -74,8 +74,8 @@ export class LevelDatabase implements KeyValueDatabase {
   }
 
   /** Returns the database for a call that reads tables, or may start a compaction. @throws DamageError */
-  private checked(): Bytes {
-    this.sizes.check(performance.now());
+  private checked(isWrite = false): Bytes {
+    this.sizes.check(performance.now(), isWrite);
     return this.level;
   }
 
@@ -88,7 +88,7 @@ export class LevelDatabase implements KeyValueDatabase {
 
   private async writeNative(batch: WriteBatch, isSync: boolean): Promise<void> {
     if (this.level.status !== 'open') throw new Error(`${this.path} is ${this.level.status}, nothing can be written`);
-    const level = this.checked();
+    const level = this.checked(true);
     const native = this.spare ?? NativeBatch.of(level.batch());
     this.spare = null;
     const { bytes } = batch;

@@ -3,7 +3,7 @@
  * beyond the end of a file ends the process with SIGBUS, without a message (decision 0039).
  *
  * The check runs before reads and writes, so an idle database costs nothing. It is synchronous, which keeps the order
- * of these calls, and is limited to about 1 % of the time.
+ * of these calls.
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,6 +20,11 @@ export interface LiveTable {
 const TABLES_PER_CHECK = 128;
 /** Pause after a check: this time, and a millisecond for each file. */
 const PAUSE_MS = 20;
+/**
+ * Additional pause before a write checks the sizes. Listing the tables waits for a lock that busy writes often hold, and a
+ * write reaches tables only through a compaction.
+ */
+const WRITE_PAUSE_MS = 1000;
 
 /** @param listing LevelDB's property `leveldb.sstables`, which has a line ` number:bytes[keys]` for each table */
 export function tablesOf(databasePath: string, listing: string): LiveTable[] {
@@ -33,7 +38,7 @@ export class TableSizes {
   private readonly list: () => LiveTable[];
   /** The tables that the current round has not checked yet. */
   private unchecked: LiveTable[] = [];
-  private dueAtMs = 0;
+  private dueAtMs = Number.NEGATIVE_INFINITY;
   private damage: DamageError | null = null;
 
   constructor(list: () => LiveTable[]) {
@@ -41,8 +46,8 @@ export class TableSizes {
   }
 
   /** @throws DamageError that names the file, in this call and all later ones */
-  check(nowMs: number): void {
-    if (this.damage === null && nowMs >= this.dueAtMs) {
+  check(nowMs: number, isWrite = false): void {
+    if (this.damage === null && nowMs >= this.dueAtMs + (isWrite ? WRITE_PAUSE_MS : 0)) {
       if (this.unchecked.length === 0) this.unchecked = this.list();
       const tables = this.unchecked.splice(-TABLES_PER_CHECK);
       this.dueAtMs = nowMs + PAUSE_MS + tables.length;

@@ -30,6 +30,19 @@ test('a large database is checked in rounds with pauses, and a deleted table is 
   assert.throws(() => sizes.check(201), damage);
 });
 
+test('writes list the tables once a second, and reads every 20 ms', () => {
+  const listingsIn3Seconds = (isWrite: boolean): number => {
+    let count = 0;
+    const sizes = new TableSizes(() => {
+      count++;
+      return [];
+    });
+    for (let nowMs = 0; nowMs < 3000; nowMs++) sizes.check(nowMs, isWrite);
+    return count;
+  };
+  assert.deepEqual([true, false].map(listingsIn3Seconds), [3, 150]);
+});
+
 test('a table that the system cannot read is named', async () => {
   const path = temporaryFolder('unreadable'); // a directory can be opened, but not read
   writeFileSync(join(path, 'a name that gives the directory a size on every file system'), '');
