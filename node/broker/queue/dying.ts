@@ -5,7 +5,8 @@
  *   bury -> waiting -> (content is read from disk) -> published -> confirmed and removed
  *
  * The number in flight is limited. Messages that clients reject wait here for room; expiry and length limits check
- * `isFull` first. `revive` reads the content of a message that is requeued at the tail.
+ * `isFull` first. Dead letters are published in the order of their deaths, also if some must be read from disk.
+ * `revive` reads the content of a message that is requeued at the tail.
  */
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -35,6 +36,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   /** By position. */
   private readonly items = new LazyMap<number, QueuedMessage>();
   private readonly waiting = new RingQueue<QueuedMessage>();
+  /** Dead letters that wait for their own content, or for that of an earlier one. Created at first use. */
+  private unpublished: RingQueue<QueuedMessage> | null = null;
   /**
    * Messages that are not committed yet. They are dead-lettered only after their commit, because a publish that is
    * repeated after a failover would otherwise be dead-lettered twice.
@@ -95,9 +98,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.uncommitted = items.filter(isUncommitted);
     for (const item of items) {
       if (isUncommitted(item)) continue;
-      const reason = this.reasons.get(item.position) ?? 'rejected';
-      this.reasons.delete(item.position);
-      this.enter(item, reason);
+      this.enter(item, this.takeReason(item));
     }
     this.owner.onDyingRoom(); // waiting messages continue at the end of the turn
   }
@@ -121,24 +122,33 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.begunCount++;
     this.begunThisTurn++;
     this.begunBytes += item.bodyBytes;
-    if (item.message === null) {
-      this.reasons.set(item.position, reason);
-      this.owner.fetchContent(item);
-    } else {
+    if (item.message !== null && (this.unpublished === null || this.unpublished.length === 0)) {
       this.publish(item, reason);
+      return;
     }
+    this.reasons.set(item.position, reason);
+    this.unpublished ??= new RingQueue();
+    this.unpublished.push(item);
+    if (item.message === null) this.owner.fetchContent(item);
   }
 
   onContent(item: QueuedMessage): void {
-    const reason = this.reasons.get(item.position);
-    if (reason === undefined) return;
-    this.reasons.delete(item.position);
-    if (reason !== null) {
-      this.publish(item, reason);
-    } else {
+    if (this.reasons.get(item.position) === null) {
+      this.reasons.delete(item.position);
       this.forget(item);
       this.owner.onRevived(item);
+      return;
     }
+    for (let next = this.unpublished?.peek(); next?.message; next = this.unpublished?.peek()) {
+      this.unpublished!.shift();
+      this.publish(next, this.takeReason(next));
+    }
+  }
+
+  private takeReason({ position }: QueuedMessage): DeathReason {
+    const reason = this.reasons.get(position) ?? 'rejected';
+    this.reasons.delete(position);
+    return reason;
   }
 
   onDeadLettered(token: number): void {
@@ -175,6 +185,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   clear(): void {
     this.items.clear();
     this.waiting.clear();
+    this.unpublished = null;
     this.uncommitted = [];
     this.reasons.clear();
     this.totalBytes = 0;
@@ -188,9 +199,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     this.isBeginning = true;
     while (this.waiting.length > 0 && this.hasRoom) {
       const item = this.waiting.shift()!;
-      const reason = this.reasons.get(item.position) ?? 'rejected';
-      this.reasons.delete(item.position);
-      this.begin(item, reason);
+      this.begin(item, this.takeReason(item));
     }
     this.isBeginning = false;
   }

@@ -59,6 +59,27 @@ for (const isPersistent of [true, false]) {
   });
 }
 
+test('a dead letter in memory does not overtake one that is being read from disk', () => {
+  const bench = new TestBench({ arguments: DLX, limits: { windowBytesMax: 10_000 } });
+  const { consumer, holder } = bench.subscribe();
+  const bodies = numbers(0, 100);
+  for (const body of bodies) {
+    bench.publish(body, { isPersistent: true });
+    bench.settle();
+  }
+  // The first deliveries fill the window, so the later ones are only on disk.
+  for (const { epoch, position } of [...consumer.deliveries].reverse()) {
+    bench.queue.settle(holder, epoch, position, SettleOutcome.reject);
+  }
+  bench.settle();
+  assert.ok(bench.queue.counters.diskReads > 0);
+  assert.deepEqual(
+    bench.deadLetters.deaths.map(({ body }) => body),
+    bodies.reverse(),
+  );
+  assert.equal(bench.queue.status().unsettled, 0);
+});
+
 for (const type of ['classic', 'quorum'] as const) {
   test(`a dead letter is marked as a possible duplicate after a repeated publish, but not after a requeue: ${type}`, () => {
     const bench = new TestBench({ definition: { type }, arguments: DLX });
