@@ -143,19 +143,19 @@ test('selected messages are copied to an exchange and moved to a queue', async (
 test('dead letters show their history and return to their origin; other messages stay', async () => {
   await declare('dead');
   await publish('dead', 'forged', { 'x-death': [null, { queue: {} }] });
-  await declare('work', numbered(2), deadLettersTo('dead'));
-  await api.ok('POST', '/api/queues/%2F/work/get', { count: 2, ackmode: 'reject_requeue_false', encoding: 'auto' });
+  await declare('jobs', numbered(2), deadLettersTo('dead'));
+  await api.ok('POST', '/api/queues/%2F/jobs/get', { count: 2, ackmode: 'reject_requeue_false', encoding: 'auto' });
   await eventually(['forged', 'm0', 'm1'], () => stored('dead'));
   await browse('dead');
   await click('forged');
   await see('[null,{"queue":{}}]');
   await click('m0');
-  await see(/Rejected in work at /);
+  await see(/Rejected in jobs at /);
   await click('Return to origin…');
   await see('1 message without an existing queue of origin will stay here');
   await click('Return 2 messages');
   await see('Finished');
-  assert.deepEqual([await stored('work'), await stored('dead')], [['m0', 'm1'], ['forged']]);
+  assert.deepEqual([await stored('jobs'), await stored('dead')], [['m0', 'm1'], ['forged']]);
 });
 
 test('a slow move shows its progress, also after a reload, and can be cancelled', async () => {

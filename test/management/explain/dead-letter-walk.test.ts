@@ -19,14 +19,14 @@ test('explain route names the queues that the message reaches when it is rejecte
     [{ deadLetterExchange: 'amq.headers' }, ['own']],
     [{ deadLetterExchange: 'missing' }, []],
   ] as const) {
-    await channel.assertQueue('work', rule);
-    await channel.bindQueue('work', 'amq.fanout', '');
+    await channel.assertQueue('jobs', rule);
+    await channel.bindQueue('jobs', 'amq.fanout', '');
     const query = `routing_key=own&headers=${JSON.stringify(headers)}`;
     const explained = await api.ok('GET', `/api/explain/route/%2F/amq.fanout?${query}`);
     const message = { routing_key: 'own', properties: { headers }, payload: '', payload_encoding: 'string' };
     await api.ok('POST', '/api/exchanges/%2F/amq.fanout/publish', message);
-    await api.ok('POST', '/api/queues/%2F/work/get', { count: 1, ackmode: 'reject_requeue_false', encoding: 'auto' });
-    await channel.deleteQueue('work');
+    await api.ok('POST', '/api/queues/%2F/jobs/get', { count: 1, ackmode: 'reject_requeue_false', encoding: 'auto' });
+    await channel.deleteQueue('jobs');
     const reached = [];
     for (const name of targets) if ((await channel.purgeQueue(name)).messageCount > 0) reached.push(name);
     assert.deepEqual([explained.dead_letters[0].queues, reached], [expected, expected]);

@@ -70,17 +70,17 @@ test('each action changes the selected messages only', async (context) => {
 
 test('a dead letter returns to its own queue only, with its former routing key if the user may use it', async (context) => {
   const { api, channel } = await start(context, 1);
-  await channel.assertQueue('work', { deadLetterExchange: '', deadLetterRoutingKey: 'from' });
-  for (const name of ['work', 'to']) await channel.bindQueue(name, 'amq.direct', 'job');
+  await channel.assertQueue('jobs', { deadLetterExchange: '', deadLetterRoutingKey: 'from' });
+  for (const name of ['jobs', 'to']) await channel.bindQueue(name, 'amq.direct', 'job');
   for (const [client, address] of [
     [api, 'amq.direct job'],
-    [await addUser(api, 'al', 'from', 'work'), ' work'],
+    [await addUser(api, 'al', 'from', 'jobs'), ' jobs'],
   ] as const) {
     channel.publish('amq.direct', 'job', Buffer.from('failed'), { messageId: 'm' });
     await channel.waitForConfirms();
-    await api.ok('POST', '/api/queues/%2F/work/get', { count: 1, ackmode: 'reject_requeue_false', encoding: 'auto' });
+    await api.ok('POST', '/api/queues/%2F/jobs/get', { count: 1, ackmode: 'reject_requeue_false', encoding: 'auto' });
     const status = await transfer(client, 'move', 'from', { target: { origin: true } });
-    const { fields, properties } = (await drain(channel, 'work'))[0]!;
+    const { fields, properties } = (await drain(channel, 'jobs'))[0]!;
     assert.deepEqual([`${fields.exchange} ${fields.routingKey}`, properties.messageId], [address, 'm']);
     assert.deepEqual(
       [status.unroutable, await peekTexts(api, 'from'), await drainTexts(channel, 'to')],
