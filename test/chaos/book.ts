@@ -65,7 +65,7 @@ export class Book {
   /** The queue with the longest pause. */
   pausedQueue = '';
   private readonly entries: Entry[] = [];
-  /** Returns the times of faults that nobody has injected, such as lost links. It is called at the end. */
+  /** Returns the times at which the nodes lost a link or changed a leader. `checkEnd` calls this function. */
   unplannedFaults: () => readonly number[] = () => [];
   private readonly nowMs: () => number;
   /** `queue` is set if only that queue is affected. */

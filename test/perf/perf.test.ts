@@ -282,7 +282,9 @@ test('perf imports the codec but nothing of the broker, and a server does not lo
       ([, path]) => path!,
     );
     const outside = imports.filter((path) => /^(\.\.\/)+(proto|node|storage|cluster|cli|[a-z]+)\//.test(path));
-    const allowed = outside.filter((path) => /\/proto\/|^\.\.\/cli\/commander\.ts$|^\.\.\/(client|base)\//.test(path));
+    const allowed = outside.filter((path) =>
+      /\/proto\/|^\.\.\/(cli\/commander\.ts$|base\/standard-output\.ts$|client\/)/.test(path),
+    );
     assert.deepEqual(outside, allowed, name);
   }
   const main = readFileSync(join(repositoryRoot, 'node/main.ts'), 'utf8');
