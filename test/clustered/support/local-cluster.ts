@@ -5,13 +5,14 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
 import { repositoryRoot } from '../../support/repository-root.ts';
+import { eventually } from '../../support/wait-for.ts';
 
 export interface LocalNode {
   readonly nodeName: string;
@@ -53,6 +54,7 @@ export class LocalCluster {
   async start(...flags: readonly string[]): Promise<readonly LocalNode[]> {
     const readyFile = join(this.folder, 'ready.json');
     rmSync(readyFile, { force: true });
+    const isNew = !existsSync(join(this.folder, 'data'));
     const script = join(repositoryRoot, 'deploy/cluster.mjs');
     const child = spawn(
       process.execPath,
@@ -73,6 +75,8 @@ export class LocalCluster {
       once(child, 'exit').then(() => assert.fail(`the cluster ended: ${this.said}`)),
     ]);
     const { nodes } = JSON.parse(readFileSync(readyFile, 'utf8')) as { nodes: readonly LocalNode[] };
+    const areAllUp = !flags.includes('--demo'); // the demo stops a node
+    if (isNew && areAllUp && this.options.length === 0) await Promise.all(nodes.map(untilFeaturesEnabled));
     return nodes;
   }
 
@@ -88,6 +92,11 @@ export class LocalCluster {
     child.kill('SIGTERM');
     await once(child, 'exit');
   }
+}
+
+/** A new cluster serves clients a moment before it enables its features, such as persistent MQTT sessions. */
+async function untilFeaturesEnabled(node: LocalNode): Promise<void> {
+  await eventually(false, async () => (await control(node, 'list_feature_flags', 'state')).includes('disabled'));
 }
 
 export async function clientOf(
