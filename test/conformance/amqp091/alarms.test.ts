@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
-import { startBroker } from '../../support/broker/broker.ts';
+import { startBroker, type TestScope } from '../../support/broker/broker.ts';
 import { CAPABILITIES } from '../../support/raw-client/connect.ts';
 import { eventually } from '../../support/wait-for.ts';
 
@@ -21,7 +21,7 @@ describe('alarms', () => {
     formerPublisher.publishTo(queue, 'before');
     await eventually({ messages: 1, consumers: 0 }, () => consumer.inspect(queue));
 
-    await broker.admin.setMemoryAlarm(true);
+    await raiseAlarm(t);
     publisher.publishTo(queue, 'held');
     const blocked = await publisher.connection.expect(0, 'connection.blocked');
     assert.equal(blocked.text('reason'), 'low on memory');
@@ -46,7 +46,7 @@ describe('alarms', () => {
   test('[150] clients are notified of each alarm; afterwards the connection closes normally', async (t) => {
     const publisher = await broker.channel(t);
     const queue = await publisher.declareQueue({ exclusive: true });
-    await broker.admin.setMemoryAlarm(true);
+    await raiseAlarm(t);
     publisher.publishTo(queue, 'held');
     await publisher.connection.expect(0, 'connection.blocked');
     await broker.admin.setMemoryAlarm(false);
@@ -54,3 +54,11 @@ describe('alarms', () => {
     await publisher.connection.close();
   });
 });
+
+/** Raises the memory alarm, and returns when all connections know about it. */
+async function raiseAlarm(scope: TestScope): Promise<void> {
+  await broker.admin.setMemoryAlarm(true);
+  // One process of RabbitMQ notifies the connections in the background. A new connection must register with that
+  // process before it can open a channel.
+  if (broker.kind === 'rabbit') await broker.channel(scope);
+}

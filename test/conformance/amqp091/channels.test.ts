@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker } from '../../support/broker/broker.ts';
 import { type RawChannel, uniqueName } from '../../support/raw-client/channel.ts';
+import { untilRequeuedOnRabbit } from './requeue.ts';
 
 const NOT_OPEN = "CHANNEL_ERROR - expected 'channel.open'";
 
@@ -88,6 +89,7 @@ describe('channels', { concurrency: true }, () => {
     assert.equal((await channel.mustGet(queue)).deliveryTag, 2);
     await channel.close();
     await channel.reopen();
+    await untilRequeuedOnRabbit(broker, channel, queue, 2);
     assert.equal((await channel.mustGet(queue)).deliveryTag, 1);
   });
 

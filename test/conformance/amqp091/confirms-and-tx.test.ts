@@ -5,6 +5,7 @@ import { startBroker } from '../../support/broker/broker.ts';
 import { type RawChannel, uniqueName } from '../../support/raw-client/channel.ts';
 import { FrameType, frame } from '../../support/raw-client/connection.ts';
 import { encodeContentHeader, encodeMethod } from '../../support/raw-client/method-codec.ts';
+import { untilRequeuedOnRabbit } from './requeue.ts';
 
 const broker = await startBroker();
 after(() => broker.stop());
@@ -157,6 +158,7 @@ describe('transactions', { concurrency: true }, () => {
     channel.reject((await channel.mustGet(queue)).deliveryTag, { requeue: false });
     await channel.close();
     await channel.reopen();
+    await untilRequeuedOnRabbit(broker, channel, queue, 2);
     assert.deepEqual(await channel.drain(queue), ['a', 'b']);
   });
 

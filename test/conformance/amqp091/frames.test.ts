@@ -158,13 +158,19 @@ describe('frames', { concurrency: true }, () => {
     // The count shows both the interval and the time-out, and a busy machine does not change it. Only RabbitMQ can lose
     // heartbeats there, because it has one timer for sending and one for checking.
     const count = connection.heartbeats.size;
-    const { min, max } = broker.expected({ warren: { min: 4, max: 6 }, rabbit: { min: 2, max: 8 } });
+    const { min, max } = broker.expected({ warren: { min: 4, max: 6 }, rabbit: { min: 1, max: 8 } });
     assert.ok(count >= min && count <= max, `${count} heartbeats before the end, expected ${min} to ${max}`);
   });
 
   test('[42] a client that sends heartbeats stays connected', async (t) => {
-    const connection = await broker.connect(t, { heartbeat: 1 });
-    for (let beats = 0; beats < 8; beats += 1) {
+    // Both cases last longer than the time-out. RabbitMQ sends only one heartbeat per interval, so it gets a longer
+    // interval: with 1 s, a short stall of this process would end the connection.
+    const { heartbeat, count } = broker.expected({
+      warren: { heartbeat: 1, count: 8 },
+      rabbit: { heartbeat: 3, count: 4 },
+    });
+    const connection = await broker.connect(t, { heartbeat });
+    for (let beats = 0; beats < count; beats += 1) {
       await connection.heartbeats.take('a heartbeat', DEFAULT_WAIT_MS);
       connection.sendHeartbeat();
     }

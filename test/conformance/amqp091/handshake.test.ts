@@ -123,8 +123,7 @@ describe('handshake', { concurrency: true }, () => {
     test(`[10] ${name}, without authentication_failure_close: the socket is closed after 3 s without a message`, async (t) => {
       const connection = await broker.dial(t);
       await start(connection);
-      sendPlain(connection, { user, password, capabilities: {} });
-      await expectDroppedAfter3Seconds(connection);
+      await expectDroppedAfter3Seconds(connection, () => sendPlain(connection, { user, password, capabilities: {} }));
     });
   }
 
@@ -135,8 +134,7 @@ describe('handshake', { concurrency: true }, () => {
     test(`[11] ${name}: no frame, the socket is closed after 3 s`, async (t) => {
       const connection = await broker.dial(t);
       await start(connection);
-      sendStartOk(connection, mechanism, response);
-      await expectDroppedAfter3Seconds(connection);
+      await expectDroppedAfter3Seconds(connection, () => sendStartOk(connection, mechanism, response));
     });
   }
 
@@ -183,8 +181,7 @@ describe('handshake', { concurrency: true }, () => {
       const connection = await broker.dial(t);
       await start(connection);
       sendPlain(connection);
-      await tune(connection, { channelMax });
-      await expectDroppedAfter3Seconds(connection);
+      await expectDroppedAfter3Seconds(connection, () => tune(connection, { channelMax }));
     });
   }
 
@@ -193,8 +190,7 @@ describe('handshake', { concurrency: true }, () => {
       const connection = await broker.dial(t);
       await start(connection);
       sendPlain(connection);
-      await tune(connection, { frameMax });
-      await expectDroppedAfter3Seconds(connection);
+      await expectDroppedAfter3Seconds(connection, () => tune(connection, { frameMax }));
     });
   }
 
@@ -244,8 +240,10 @@ describe('handshake', { concurrency: true }, () => {
   });
 });
 
-async function expectDroppedAfter3Seconds(connection: RawConnection): Promise<void> {
+/** The clock starts before `ask` sends anything, so that a stall of this process cannot shorten the measured time. */
+async function expectDroppedAfter3Seconds(connection: RawConnection, ask: () => unknown): Promise<void> {
   const askedAt = performance.now();
+  await ask();
   await connection.expectDropped();
   const waitedMs = performance.now() - askedAt;
   assert.ok(waitedMs > 2000, `the socket closed after ${waitedMs} ms, expected about 3,000`);

@@ -71,6 +71,7 @@ describe('large bodies', () => {
       publisher.publish({ exchange, body: body(number) });
       await expectBodies(now, [number]);
     }
+    await publisher.inspect(queues[1]); // a delivery from the first queue says nothing about the second one
     const got: number[] = [];
     for (const number of numbers) {
       const message = await now.get(queues[1], { noAck: true });

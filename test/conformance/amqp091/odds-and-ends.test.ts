@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { startBroker } from '../../support/broker/broker.ts';
 import { uniqueName } from '../../support/raw-client/channel.ts';
+import { untilRequeuedOnRabbit } from './requeue.ts';
 
 const broker = await startBroker();
 after(() => broker.stop());
@@ -60,6 +61,7 @@ describe('odds and ends', { concurrency: true }, () => {
       404,
       "NOT_FOUND - no queue 'missing' in vhost '/'",
     );
+    await untilRequeuedOnRabbit(broker, channel, queue, 1);
     assert.deepEqual(await channel.drain(queue), ['work']);
   });
 
@@ -102,6 +104,7 @@ describe('odds and ends', { concurrency: true }, () => {
       await channel.inspect(queue);
       await holder.mustGet(queue);
       await holder.close();
+      await untilRequeuedOnRabbit(broker, channel, queue, 1);
       assert.equal((await channel.mustGet(queue, { noAck: true })).flag('redelivered'), true);
       await holder.reopen();
     }

@@ -257,6 +257,7 @@ describe('connections closed by an administrative change', { concurrency: true }
     await broker.admin.addUser(leaving, PASSWORD);
     await broker.admin.setPermissions(leaving, '/', { configure: '.*', write: '.*', read: '.*' });
     const connection = await broker.connect(t, { user: leaving, password: PASSWORD });
+    await untilCounted('connection', leaving);
     await broker.admin.deleteUser(leaving);
     await connection.expectClose(320, `CONNECTION_FORCED - user '${leaving}' is deleted`, null);
   });
@@ -279,7 +280,10 @@ function accessRefused(resource: string, name: string): string {
   return `ACCESS_REFUSED - access to ${resource} '${name}' in vhost '/' refused for user '${user}'`;
 }
 
-/** Waits until the first connection or channel of a user counts towards the limits. RabbitMQ counts in the background. */
+/**
+ * Waits until the broker has recorded the first connection or channel of a user. RabbitMQ does that in the background,
+ * and uses the records for limits and for closing the connections of a deleted user.
+ */
 async function untilCounted(kind: 'connection' | 'channel', name: string): Promise<void> {
   const { admin } = broker;
   if (!(admin instanceof RabbitControl)) return;

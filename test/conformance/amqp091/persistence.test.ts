@@ -100,7 +100,8 @@ test('[154] messages that were deleted, purged or acked before a restart do not 
   await channel.call('queue.delete', { queue: deleted });
   await channel.call('queue.purge', { queue: purged });
   channel.ack((await channel.mustGet(acked)).deliveryTag);
-  await channel.inspect(acked);
+  // basic.get stays behind the ack. On RabbitMQ, a passive declaration can overtake it.
+  assert.equal(await channel.get(acked), null);
   await broker.restart();
   const later = await broker.channel(t);
   await expectNoQueue(later, deleted);

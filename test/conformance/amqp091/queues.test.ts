@@ -7,8 +7,10 @@ import { startBroker } from '../../support/broker/broker.ts';
 import { type RawChannel, uniqueName } from '../../support/raw-client/channel.ts';
 import { CAPABILITIES } from '../../support/raw-client/connect.ts';
 import { typed } from '../../support/raw-client/table.ts';
+import { WAIT_MS_MAX } from '../../support/wait-for.ts';
 
 const GENERATED = /^amq\.gen-[A-Za-z0-9_-]{22}$/;
+const EXPIRES_MS = 1500;
 
 const broker = await startBroker();
 after(() => broker.stop());
@@ -303,14 +305,9 @@ describe('queues', { concurrency: true }, () => {
 
   test('[75] a queue with x-expires is deleted if it is unused; a consumer counts as use', async (t) => {
     const channel = await broker.channel(t);
-    const used = uniqueName('used');
-    channel.send('queue.declare', { queue: used, arguments: { 'x-expires': 1500 } });
-    // Sent without waiting for declare-ok, because an answer may take long on a busy machine.
-    channel.send('basic.consume', { queue: used });
-    await channel.expect('queue.declare-ok');
-    await channel.expect('basic.consume-ok');
-    const unused = await channel.declareQueue({ arguments: { 'x-expires': 1500 } });
-    await waitForUnroutable(channel, unused);
+    const used = await consumeExpiringQueue(channel);
+    const unused = await channel.declareQueue({ arguments: { 'x-expires': EXPIRES_MS } });
+    await waitForUnroutable(await channel.connection.openChannel(), unused);
     assert.deepEqual(await channel.inspect(used), { messages: 0, consumers: 1 });
   });
 
@@ -374,9 +371,29 @@ function locked(queue: string): string {
   );
 }
 
+/**
+ * Declares a queue with x-expires and consumes from it. If the machine stalls between the two methods, the queue
+ * expires correctly, and another one is declared. @returns the name of the queue
+ */
+async function consumeExpiringQueue(channel: RawChannel): Promise<string> {
+  for (let attempt = 1; ; attempt += 1) {
+    const queue = uniqueName('used');
+    const declaredAt = performance.now();
+    channel.send('queue.declare', { queue, arguments: { 'x-expires': EXPIRES_MS } });
+    channel.send('basic.consume', { queue });
+    await channel.expect('queue.declare-ok');
+    const answer = await channel.connection.next(channel.number);
+    if (answer.name === 'basic.consume-ok') return queue;
+    const hasExpired = performance.now() - declaredAt >= EXPIRES_MS && answer.fields['replyCode'] === 404;
+    assert.ok(hasExpired && attempt < 5, `expected basic.consume-ok, got ${answer}`);
+    channel.send('channel.close-ok');
+    await channel.reopen();
+  }
+}
+
 /** Polls until the queue no longer exists. It is deleted a moment after its last use has ended. */
 async function expectGone(channel: RawChannel, queue: string): Promise<void> {
-  const giveUpAt = performance.now() + 10_000;
+  const giveUpAt = performance.now() + WAIT_MS_MAX;
   for (;;) {
     channel.send('queue.declare', { queue, passive: true });
     const answer = await channel.connection.next(channel.number);
@@ -389,17 +406,17 @@ async function expectGone(channel: RawChannel, queue: string): Promise<void> {
   }
 }
 
-/** Publishes until the broker returns the message as unroutable. Publishing does not count as use. */
+/**
+ * Publishes until the broker returns the message as unroutable. Publishing does not count as use. Leaves unread answers
+ * on the channel.
+ */
 async function waitForUnroutable(channel: RawChannel, queue: string): Promise<void> {
-  const giveUpAt = performance.now() + 10_000;
+  const giveUpAt = performance.now() + WAIT_MS_MAX;
   for (;;) {
     channel.publish({ routingKey: queue, mandatory: true });
     channel.send('channel.flow', { active: true });
     const answer = await channel.connection.next(channel.number);
-    if (answer.name === 'basic.return') {
-      await channel.expect('channel.flow-ok');
-      return;
-    }
+    if (answer.name === 'basic.return') return;
     assert.ok(performance.now() < giveUpAt, `queue ${queue} is still there`);
   }
 }
