@@ -8,14 +8,14 @@ import { test } from 'node:test';
 import { control, LocalCluster } from '../clustered/support/local-cluster.ts';
 import { eventually } from '../support/wait-for.ts';
 import { amqpApplication, httpApplication, mqttApplication, stompApplication } from './support/protocol-clients.ts';
-import { launchChromium } from './support/ui.ts';
+import { launchChromium, PATIENT_CLUSTER } from './support/ui.ts';
 
 const STEP = 40;
 
 test('every protocol receives every message of all protocols while one of three nodes is killed', async (context) => {
   const browser = await launchChromium();
   context.after(() => browser.close());
-  const nodes = await new LocalCluster(context).start();
+  const nodes = await new LocalCluster(context).start(...PATIENT_CLUSTER);
   const victim = nodes[0]!;
   await control(victim, 'set_policy', 'replicated', '.*', '{"ha-mode":"all","ha-sync-mode":"automatic"}');
   const clients = Object.entries({

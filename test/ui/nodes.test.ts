@@ -1,5 +1,6 @@
 /** The pages of a node, the cluster and the log, also while nodes fail. The tests share one cluster. */
 import assert from 'node:assert/strict';
+import { createServer } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { userWithTag } from '../management/administration/steps.ts';
 import { amqpClient, valuesOf } from '../management/objects/support.ts';
@@ -145,6 +146,7 @@ async function clusterPage(context: TestContext, { page, api, open, nodes: [a, b
 
 async function failures(context: TestContext, { page, open, cluster, nodes: [a, b] }: Ui): Promise<void> {
   const resources = page.getByRole('region', { name: 'Resources' });
+  let isPortTaken = false;
 
   await context.test('the open page of a node follows its failure and its return', async () => {
     await open(`#/nodes/${b.nodeName}`);
@@ -157,13 +159,15 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
     await page.getByRole('region', { name: 'Replication' }).getByRole('link', { name: 'q1' }).waitFor();
     assert.equal(await resources.count(), 0);
 
+    // While the node is down, the system may give its port to another process. The node then gets a new one.
+    isPortTaken = !(await canListen(b.ports.management));
     cluster.startEnded();
     await resources.waitFor();
     await page.getByRole('list', { name: 'Events' }).getByText(`${b.nodeName} came back`).waitFor();
     await page.getByText('No data from').waitFor({ state: 'detached' });
   });
 
-  await context.test('the restarted node has its previous HTTP port', async () => {
+  await context.test('the restarted node has its previous HTTP port', { skip: isPortTaken }, async () => {
     // A node answers other members before it opens its listeners.
     const overview = () => new ApiClient(b.ports.management).ok('GET', '/api/overview');
     await eventually(b.nodeName, () => overview().then(({ node }) => node, String));
@@ -177,4 +181,11 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
       assert.match(await resources.innerText(), /\d MiB of/);
     },
   );
+}
+
+function canListen(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer().once('error', () => resolve(false));
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+  });
 }

@@ -39,7 +39,7 @@ export interface Ui extends UiBrowser {
 export const GUEST: Credentials = { user: 'guest', password: 'guest' };
 const TIMEOUT_MS = 30_000;
 /** With the default time-outs, a pause on a busy machine would look like a failed node, replica or disk. */
-const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_max'].map(
+export const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_max'].map(
   (key) => `--set=cluster.${key}=10000`,
 );
 /** A script for the browser that keeps the unanswered requests of a page in `window.unanswered`. */
