@@ -113,6 +113,7 @@ export class Dispatcher {
     if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.returning.isBusy)
       return false;
     const { scheduler, contents } = this;
+    if (this.waitsForOtherHolders()) return true;
     this.isDispatching = true; // a sink may call this queue again
     let count = 0;
     for (; count < DELIVERIES_PER_TURN_MAX; count++) {
@@ -128,6 +129,15 @@ export class Dispatcher {
     this.handOverMs = 0;
     if (count === DELIVERIES_PER_TURN_MAX) this.queue.wake();
     return count < DELIVERIES_PER_TURN_MAX;
+  }
+
+  /**
+   * The consumer of an MQTT session's queue relies on the order of positions (rule Q8). A former connection may still
+   * hold earlier messages, even if it is not the active consumer.
+   */
+  private waitsForOtherHolders(): boolean {
+    const active = this.scheduler.activeConsumer;
+    return active !== null && this.contents.settings.waitsForCommit && this.unsettled.count > active.unsettledCount;
   }
 
   private deliver(consumer: QueueConsumer, item: QueuedMessage): void {

@@ -278,11 +278,11 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (outcome === SettleOutcome.accept) {
       this.counters.ack++;
       this.contents.finish(item);
-    } else if (outcome === SettleOutcome.requeue) {
-      this.contents.giveBack(item, this.returns.requeuesToTail);
-      this.contents.eviction.limitReturned();
-    } else {
+    } else if (outcome === SettleOutcome.reject) {
       this.contents.die(item, 'rejected');
+    } else {
+      this.contents.giveBack(item, outcome === SettleOutcome.requeue && this.returns.requeuesToTail);
+      this.contents.eviction.limitReturned();
     }
   }
 

@@ -89,10 +89,15 @@ export interface ConsumerSink {
   onCancelled(holder: HolderId, reason: CancelReason): void;
   /** Called when a delivery has exceeded the ack timeout. All unsettled messages of the holder were requeued. */
   onAckTimeout(holder: HolderId, timeoutMs: number): void;
+  /** Called before the subscription is repeated on a new link or to a new leader (rule 35). */
+  onResubscribing?(holder: HolderId): void;
 }
 
-/** accept: remove the message. requeue: make it ready again. reject: dead-letter or drop it. */
-export const SettleOutcome = { accept: 0, requeue: 1, reject: 2 } as const;
+/**
+ * accept: remove the message. requeue: make it ready again. reject: dead-letter or drop it. restore: make it ready at its
+ * original position, also in a quorum queue. Only the leader's node uses `restore`, for a delivery that did not arrive.
+ */
+export const SettleOutcome = { accept: 0, requeue: 1, reject: 2, restore: 3 } as const;
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome];
 
 export interface QueueCounts {

@@ -133,6 +133,7 @@ export class RemoteHolders {
   repeat(requests: QueueRequests): void {
     this.settles.forgetReturned();
     for (const [id, holder] of this.holders) {
+      holder.sink?.onResubscribing?.(id);
       if (holder.request === null) requests.attach(this.queue.id, id, holder.list(this.settles.of(id)));
       else this.sendSubscribe(id, holder, this.resubscriber(id));
     }

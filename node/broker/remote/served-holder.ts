@@ -136,7 +136,7 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   }
 
   giveBack(others: readonly HeldMessage[]): void {
-    for (const { epoch, position } of others) this.queue.settle(this.localId, epoch, position, SettleOutcome.requeue);
+    for (const { epoch, position } of others) this.queue.settle(this.localId, epoch, position, SettleOutcome.restore);
   }
 }
 

@@ -456,7 +456,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   }
 }
 
-const SETTLE_OUTCOMES = Object.values(SettleOutcome);
+const SETTLE_OUTCOMES = [SettleOutcome.accept, SettleOutcome.requeue, SettleOutcome.reject];
 
 function settleOutcomeOf(value: number): SettleOutcome {
   for (const outcome of SETTLE_OUTCOMES) if (outcome === value) return outcome;

@@ -125,7 +125,7 @@ test('a claim withdrawn during the lookup is requeued, and a new delivery stays 
   opening.peer.onAttach(1, 70, held(8));
   opening.onOpen = () => opening.deliver(9);
   opening.found();
-  assert.deepEqual(opening.calls, ['claim 1 5', 'claim 1 8', 'open', 'settle 1 1 5 1']);
+  assert.deepEqual(opening.calls, ['claim 1 5', 'claim 1 8', 'open', 'settle 1 1 5 3']);
 });
 
 test('a get that waits for the queue to open is dropped when its link ends', () => {

@@ -25,6 +25,7 @@ export class Client implements ConsumerSink, QueueReplySink {
   readonly deliveries: Delivery[] = [];
   readonly replies: QueueReply[] = [];
   readonly cancels: string[] = [];
+  resubscriptions = 0;
   private readonly publisher: Publisher;
   private token = 0;
 
@@ -66,6 +67,10 @@ export class Client implements ConsumerSink, QueueReplySink {
 
   onCancelled(_holder: number, reason: string): void {
     this.cancels.push(reason);
+  }
+
+  onResubscribing(): void {
+    this.resubscriptions++;
   }
 
   onAckTimeout(): void {

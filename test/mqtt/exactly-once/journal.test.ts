@@ -4,10 +4,12 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { journalName } from '../../../cluster/metadata/apply-mqtt-session.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import type { JournalRow } from '../../../node/protocols/mqtt/exactly-once/journal.ts';
 import { JournalLog } from '../../../node/protocols/mqtt/exactly-once/journal-log.ts';
 import { discardJournal, replyTo } from '../../../node/protocols/mqtt/exactly-once/journal-queue.ts';
 import { RecordKind, recordMessage } from '../../../node/protocols/mqtt/exactly-once/journal-records.ts';
 import { ExactlyOnceStates } from '../../../node/protocols/mqtt/exactly-once/states.ts';
+import { TwoBrokers } from '../../broker/support/two-brokers.ts';
 import { RecordingSink, World } from '../../broker/support/world.ts';
 import { messageOf } from '../../support/queues/test-bench.ts';
 import { connectionWith } from './model.ts';
@@ -68,6 +70,35 @@ test('a journal does not open while another connection consumes it or holds one 
   assert.equal((await bench.open()).rows, null);
   log.close();
   assert.deepEqual((await bench.open()).rows, []);
+});
+
+// If the older of two rows with one slot became the newer one, the other message would count as forwarded (rule Q2).
+test('rows keep their order and stamps when their connection ends while the link to the leader is broken', async () => {
+  const two = new TwoBrokers();
+  for (const { metadata } of [two.a, two.b]) {
+    metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
+  }
+  await two.a.broker.internalQueues.declare('/', journalName('client'));
+  const open = async () => {
+    const log = new JournalLog(two.b.broker, two.b.broker.internalQueues.find('/', journalName('client'))!);
+    let rows: readonly JournalRow[] | null | undefined;
+    void log.open(two.b.identity(), assert.fail).then((found) => (rows = found));
+    for (; rows === undefined; await nextTurn()) two.settle();
+    return { log, rows };
+  };
+  const { log } = await open();
+  let stamp = -1;
+  log.put(1, [7], (given) => (stamp = given));
+  log.put(3, [8], () => {});
+  two.settle();
+  two.cut();
+  log.forget(3);
+  log.put(2, [7], () => {});
+  log.close();
+  two.connect();
+  two.settle();
+  const rows = (await open()).rows!;
+  assert.deepEqual([rows.map(({ key }) => key), rows[0]?.stamp], [[1, 2], stamp]);
 });
 
 test('a late record of a former connection is ignored, even if its successor has not seen it', async () => {

@@ -1,12 +1,13 @@
 /**
  * QoS 2 deliveries to a client (rules Q5 to Q9). In the random walks there are only four packet ids, messages expire
- * while the client is away, crashes lose settles, and a new leader delivers messages again.
+ * while the client is away, crashes lose settles, and a new leader ignores settles and delivers messages again.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Queue } from '../../../node/broker/queue/queue.ts';
 import { Outgoing } from '../../../node/protocols/mqtt/exactly-once/outgoing.ts';
 import { SETTLED_MAX, SourceHistory } from '../../../node/protocols/mqtt/exactly-once/source-history.ts';
+import type { QueuedDelivery } from '../../../node/protocols/mqtt/interfaces/exactly-once.ts';
 import { FakeQueue } from '../../broker/support/fake-queue.ts';
 import { queueDefinition } from '../../broker/support/world.ts';
 import { connectionWith, Model, numbersBelow } from './model.ts';
@@ -15,7 +16,9 @@ const MESSAGES = 40;
 const PACKET_IDS = 4;
 
 const newQueue = (): Queue => new FakeQueue(queueDefinition('q'), null);
-const deliveryOf = (queue: Queue, position: number) => ({ queue, holder: 1, epoch: 1, position, isShared: false });
+function deliveryOf(queue: Queue, position: number, term = { isOver: false }): QueuedDelivery {
+  return { queue, holder: 1, epoch: 1, position, isShared: false, term };
+}
 
 class Walk extends Model {
   /** What the client has passed on to its application. */
@@ -26,18 +29,23 @@ class Walk extends Model {
   private readonly queue = newQueue();
   private readonly toQueue = this.channel();
   private readonly live = new Set(numbersBelow(MESSAGES));
-  private undelivered = [...this.live];
+  /** The queue has these messages ready, and ignores their settles. */
+  private ready = [...this.live];
+  /** They wait in the connection. */
+  private delivered: QueuedDelivery[] = [];
+  private term = { isOver: false };
   /** The connection's packet ids, with the position of their message. */
   private readonly ids = new Map<number, number | 'released'>();
   private outgoing = this.connect();
 
   run(): void {
     const { queue, toQueue, random } = this;
-    queue.settle = (_holder, _epoch, position) => toQueue.push(() => this.live.delete(position));
+    queue.settle = (_holder, _epoch, position) =>
+      toQueue.push(() => this.ready.includes(position) || this.live.delete(position));
     queue.barrier = (sink, token) => toQueue.push(() => sink.onQueueReply(queue, token, { type: 'stored' }));
-    for (this.deliver(); this.step(); this.deliver()) {
+    for (this.deliver(); this.step() || this.ready.length + this.delivered.length > 0; this.deliver()) {
       if (this.isPersistent && random.below(40) === 0) this.reconnect();
-      if (random.below(60) === 0) this.undelivered = [...this.live];
+      if (random.below(60) === 0) this.resubscribe();
     }
     assert.deepEqual([...this.live], []);
     assert.ok(this.rows.length <= 4 * PACKET_IDS, 'only the rows of the last messages remain');
@@ -60,15 +68,26 @@ class Walk extends Model {
       this.live.delete(first);
       this.expired.add(first);
     }
-    this.undelivered = [...this.live];
+    this.resubscribe();
+    this.delivered = [];
     this.ids.clear();
     this.outgoing = this.connect();
     this.outgoing.start();
   }
 
+  /** The leader has requeued everything that the connection holds. */
+  private resubscribe(): void {
+    this.term.isOver = true;
+    this.term = { isOver: false };
+    this.ready = [...this.live];
+  }
+
   private deliver(): void {
-    for (; this.undelivered.length > 0; this.undelivered.shift()) {
-      const delivery = deliveryOf(this.queue, this.undelivered[0]!);
+    const count = this.random.below(8) === 0 ? this.random.below(2 * PACKET_IDS) : 0;
+    for (const position of this.ready.splice(0, count))
+      this.delivered.push(deliveryOf(this.queue, position, this.term));
+    for (; this.delivered.length > 0; this.delivered.shift()) {
+      const delivery = this.delivered[0]!;
       if (this.outgoing.wasReceived(delivery)) continue;
       const packetId = (delivery.position % PACKET_IDS) + 1;
       if (this.ids.has(packetId)) return;

@@ -16,7 +16,7 @@ import { SettleOutcome } from '../../../broker/queue/queue.ts';
 import type { Ending } from '../../endings.ts';
 import type { MqttClient } from '../connection/client.ts';
 import { CHANNEL_NUMBER } from '../context.ts';
-import type { QueuedDelivery } from '../interfaces/exactly-once.ts';
+import type { QueuedDelivery, Term } from '../interfaces/exactly-once.ts';
 import type { MessageSource, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { isFailure } from '../reason-codes.ts';
 import { type Envelope, retainedEnvelope } from './envelopes.ts';
@@ -28,6 +28,7 @@ import { RetainedReplay } from './retained-replay.ts';
 interface Delivery {
   /** Null for a retained message. */
   readonly consumer: QueueConsumer | null;
+  readonly term: Term | null;
   readonly epoch: number;
   readonly position: number;
   readonly message: Message;
@@ -129,7 +130,7 @@ export class Deliveries implements Ending {
       consumer.settle(epoch, position, SettleOutcome.accept);
       return;
     }
-    const delivery = { consumer, epoch, position, message, envelope, isRedelivered };
+    const delivery = { consumer, term: consumer.term, epoch, position, message, envelope, isRedelivered };
     // The queue for QoS 0 has no prefetch, so its messages must not wait behind those of other queues.
     const isNext = this.waiting.length === 0 || consumer.source.kind === 'qos0';
     if (state === 'running' && isNext && this.trySend(delivery)) return;
@@ -141,7 +142,7 @@ export class Deliveries implements Ending {
   sendRetained(messages: readonly Message[], subscription: SubscriptionRequest): Promise<void> {
     for (const message of messages) {
       const envelope = retainedEnvelope(this.client.context, message, subscription);
-      this.waiting.push({ consumer: null, epoch: 0, position: 0, message, envelope, isRedelivered: false });
+      this.waiting.push({ consumer: null, term: null, epoch: 0, position: 0, message, envelope, isRedelivered: false });
     }
     return new Promise((resolve) => {
       this.onNoneWaiting = resolve;
@@ -273,10 +274,10 @@ export class Deliveries implements Ending {
   }
 }
 
-function queuedDelivery({ consumer, epoch, position }: Delivery): QueuedDelivery | null {
-  if (consumer === null) return null;
+function queuedDelivery({ consumer, term, epoch, position }: Delivery): QueuedDelivery | null {
+  if (consumer === null || term === null) return null;
   const { queue, holder, source } = consumer;
-  return { queue, holder, epoch, position, isShared: source.kind === 'shared' };
+  return { queue, holder, epoch, position, isShared: source.kind === 'shared', term };
 }
 
 function isUnsettledCopy(flight: Flight, { consumer, epoch, position }: Delivery): boolean {

@@ -3,10 +3,11 @@
  * disconnected if the queue is deleted or stays unavailable.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
-import type { HolderId } from '../../../broker/queue/queue.ts';
+import type { CancelReason, HolderId } from '../../../broker/queue/queue.ts';
 import { QueueSubscription } from '../../queue-subscription.ts';
 import type { MqttClient } from '../connection/client.ts';
 import { CHANNEL_NUMBER } from '../context.ts';
+import type { Term } from '../interfaces/exactly-once.ts';
 import type { MessageSource } from '../interfaces/sessions.ts';
 import { Envelopes } from './envelopes.ts';
 import { LagGuard } from './lag-guard.ts';
@@ -16,6 +17,7 @@ export class QueueConsumer extends QueueSubscription {
   readonly envelopes: Envelopes;
   /** Deliveries that are in flight or wait to be sent. */
   heldCount = 0;
+  term: Term = { isOver: false };
   private readonly client: MqttClient;
   /** Only the queue for QoS 0 has one. */
   private readonly lagGuard: LagGuard | null;
@@ -43,6 +45,16 @@ export class QueueConsumer extends QueueSubscription {
   onDelivery(_holder: HolderId, epoch: number, position: number, message: Message, isRedelivered: boolean): void {
     if (this.isEnded || this.lagGuard?.discards(message)) return;
     this.client.deliveries.onDelivery(this, epoch, position, message, isRedelivered);
+  }
+
+  onResubscribing(): void {
+    this.term.isOver = true;
+    this.term = { isOver: false };
+  }
+
+  override onCancelled(holder: HolderId, reason: CancelReason): void {
+    this.onResubscribing();
+    super.onCancelled(holder, reason);
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {

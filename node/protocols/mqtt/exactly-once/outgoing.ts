@@ -44,7 +44,7 @@ export class Outgoing {
   private readonly journal: Journal | null;
   /** By packet id, until PUBCOMP. */
   private readonly exchanges = new Map<number, Exchange>();
-  /** Exchanges of earlier connections whose message may still be in the session's queue. The next one is last. */
+  /** Exchanges of earlier connections or terms whose message may still be in the session's queue. The next is last. */
   private readonly expected: Exchange[] = [];
   /** Completed exchanges whose journal row has not been updated yet. */
   private readonly completed = new Set<Exchange>();
@@ -148,11 +148,17 @@ export class Outgoing {
   private takeOut(exchange: Exchange, delivery: QueuedDelivery): void {
     settle(delivery);
     this.history.onSettled(delivery);
-    if (this.journal !== null && !exchange.isOutOfQueue) this.watch(exchange, delivery.queue);
+    if (this.journal !== null && !exchange.isOutOfQueue) this.watch(exchange, delivery);
   }
 
-  private watch(exchange: Exchange, queue: Queue): void {
-    this.settles.whenStored(queue, () => {
+  /** @param proof the delivery of the exchange's message, or of a later one. It proves nothing after its term (rule Q9) */
+  private watch(exchange: Exchange, proof: QueuedDelivery): void {
+    this.settles.whenStored(proof.queue, () => {
+      if (proof.term.isOver) {
+        const index = this.expected.findLastIndex(({ position }) => position > exchange.position);
+        this.expected.splice(index + 1, 0, exchange);
+        return;
+      }
       exchange.isOutOfQueue = true;
       this.completed.delete(exchange);
       if (exchange.stage === Stage.completed) this.journal?.forget(exchange.key);
@@ -169,20 +175,23 @@ export class Outgoing {
       if (isSame && next.stage === Stage.sent) break; // `maySend` continues it
       this.expected.pop();
       if (isSame) this.takeOut(next, delivery);
-      else this.onMissing(next, queue);
+      else this.onMissing(next, delivery);
       isReceived ||= isSame;
     }
     return isReceived;
   }
 
   /** Handles an exchange whose message was settled or has expired. The client may still have its packet id. */
-  private onMissing(exchange: Exchange, queue: Queue): void {
+  private onMissing(exchange: Exchange, later: QueuedDelivery): void {
+    const { queueId, epoch, position } = exchange;
+    // Its settle may not be committed yet, so a new leader may deliver it.
+    if (queueId === later.queue.id) this.history.onSettled({ ...later, epoch, position });
     if (exchange.stage === Stage.sent) {
       exchange.stage = Stage.released;
       this.write(exchange, () => {});
       this.client.sendPubrel(exchange.packetId);
     }
-    this.watch(exchange, queue);
+    this.watch(exchange, later);
   }
 }
 

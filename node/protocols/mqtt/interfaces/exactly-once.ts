@@ -43,6 +43,14 @@ export interface ExactlyOnceClient {
   fail(text: string): void;
 }
 
+/**
+ * The time during which a consumer uses one link to one leader. After its end, the queue may have requeued the
+ * consumer's messages, and then ignores their settles.
+ */
+export interface Term {
+  isOver: boolean;
+}
+
 /** The place of a delivered message in its queue. */
 export interface QueuedDelivery {
   readonly queue: Queue;
@@ -50,6 +58,8 @@ export interface QueuedDelivery {
   readonly epoch: number;
   readonly position: number;
   readonly isShared: boolean;
+  /** The term in which the queue has delivered it. */
+  readonly term: Readonly<Term>;
 }
 
 export interface ExactlyOnceState {
