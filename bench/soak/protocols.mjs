@@ -43,7 +43,7 @@ export class Protocols {
 
   async start(world) {
     const rates = { perSecond: perSecond * world.rate, keyedPerSecond: keyedPerSecond * world.rate };
-    this.#load = new ProtocolLoad({ nodes: [this.#node], ...rates, patienceMs });
+    this.#load = new ProtocolLoad({ nodes: [this.#node], ...rates, patienceMs, stayMs: Infinity });
     await this.#load.start();
     const { api } = new ConsumeClient(this.#node.ports.management, visitQueue);
     await api.ok('PUT', `/api/queues/%2F/${visitQueue}`, { durable: true, arguments: { 'x-max-length': 10 } });

@@ -24,7 +24,8 @@ const UNSURE_MS = 3000;
  * queue has had this many further ones, which is twice the prefetch of the consumers.
  */
 export const ACKS_IN_FLIGHT = 100;
-const TOLD_MAX = 20;
+/** For each kind of flaw in each queue, so that a frequent one does not hide the others. */
+const TOLD_MAX = 5;
 
 interface Entry {
   readonly queue: string;
@@ -59,6 +60,7 @@ export class Book {
   /** Time of the last confirm and the last delivery of each queue. */
   readonly confirmedAtMs = new Map<string, number>();
   readonly deliveredAtMs = new Map<string, number>();
+  private readonly toldCounts = new Map<string, number>();
   private readonly answeredAtMs = new Map<string, number>();
   private longestMs = 0;
   private longestClientMs = 0;
@@ -110,19 +112,23 @@ export class Book {
     this.deliveredAtMs.set(source, this.nowMs());
     const entry = this.entries[number];
     if (entry === undefined || !isWhole) {
-      this.tell('unknown', `message ${number} from ${source}: ${isWhole ? 'nobody published it' : 'another body'}`);
+      this.tell(
+        'unknown',
+        source,
+        `message ${number} from ${source}: ${isWhole ? 'nobody published it' : 'another body'}`,
+      );
       return;
     }
-    const name = `message ${number} of ${entry.publisher} to ${entry.queue}`;
-    if (entry.queue !== source) this.tell('unknown', `${name} came from ${source}`);
+    const name = nameOf(number, entry);
+    if (entry.queue !== source) this.tell('unknown', source, `${name} came from ${source}`);
     entry.deliveries++;
     if (entry.deliveries > 1) this.count('delivered again');
     if (entry.ackIndex !== null) this.noteRepetition(name, entry, entry.ackIndex);
     if (isRedelivered) return;
-    if (++entry.firsts > 1) this.tell('delivered twice', name);
+    if (++entry.firsts > 1) this.tell('delivered twice', source, name);
     const key = `${entry.publisher} ${entry.queue}`;
     const last = this.lastFirst.get(key) ?? -1;
-    if (number < last) this.tell('out of order', `${name} after message ${last}`);
+    if (number < last) this.tell('out of order', source, `${name} after message ${last}`);
     else this.lastFirst.set(key, number);
   }
 
@@ -141,7 +147,7 @@ export class Book {
   }
 
   onWrongAnswer(text: string): void {
-    this.tell('wrong answer', text);
+    this.tell('wrong answer', '', text);
   }
 
   /** @returns a function that ends the fault */
@@ -154,12 +160,12 @@ export class Book {
   /** Checks the result. Call it when all queues are empty. */
   checkEnd(): void {
     for (const [number, entry] of this.entries.entries()) {
-      if (isWaiting(entry)) this.tell('lost', `message ${number} of ${entry.publisher} to ${entry.queue}`);
+      if (isWaiting(entry)) this.tell('lost', entry.queue, nameOf(number, entry));
     }
     for (const atMs of this.unplannedFaults()) this.faults.push({ fromMs: atMs, toMs: atMs, queue: null });
     for (const repetition of this.repetitions.splice(0)) {
       if (this.isExplained(repetition)) this.count('delivered after an ack during a fault');
-      else this.tell('delivered after its ack', repetition.text);
+      else this.tell('delivered after its ack', repetition.queue, repetition.text);
     }
   }
 
@@ -206,12 +212,20 @@ export class Book {
     );
   }
 
-  private tell(flaw: Flaw, text: string): void {
+  private tell(flaw: Flaw, queue: string, text: string): void {
     this.flaws.set(flaw, (this.flaws.get(flaw) ?? 0) + 1);
-    if (this.told.length < TOLD_MAX) this.told.push(`${flaw}: ${text}`);
+    const count = (this.toldCounts.get(`${flaw} ${queue}`) ?? 0) + 1;
+    this.toldCounts.set(`${flaw} ${queue}`, count);
+    if (count <= TOLD_MAX) this.told.push(`${flaw}: ${text}`);
   }
 }
 
 function isWaiting({ confirmedAtMs, deliveries }: Entry): boolean {
   return confirmedAtMs !== null && deliveries === 0;
+}
+
+/** Includes the time of day of the publish, with which a reader finds the fault and the lines in the logs. */
+function nameOf(number: number, { publisher, queue, publishedAtMs }: Entry): string {
+  const time = new Date(performance.timeOrigin + publishedAtMs).toISOString().slice(11, 23);
+  return `message ${number} of ${publisher} to ${queue} (published at ${time})`;
 }

@@ -13,7 +13,7 @@ export const diskFaults: readonly Fault[] = [
     outage: 'all nodes are killed',
     run: async (world) => {
       const node = world.random.pick(world.nodes);
-      await untilComplete(node);
+      await untilComplete(world, node);
       await Promise.all(world.nodes.map((one) => one.end('SIGKILL')));
       const lost = loseWrites(world, join(node.dataFolder, 'messages'));
       for (const one of shuffled(world.random, world.nodes)) one.start();

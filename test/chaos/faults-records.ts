@@ -26,9 +26,9 @@ export const recordFaults: readonly Fault[] = [
       const texts = Array.from({ length: COUNT }, (_, i) => `record ${tag} ${i} `);
       const bodies = texts.map((text) => text.padEnd(BODY_BYTES, '.'));
       await patiently(READY_MS, () => publish(node, bodies));
-      await untilComplete(node);
+      await untilComplete(world, node);
       const said = await damage(node, world.random.pick(texts));
-      await untilComplete(node);
+      await untilComplete(world, node);
       await keepOnlyOn(node);
       await patiently(READY_MS, () => withChannel(node.url, (channel) => expectBodies(channel, bodies)));
       await patiently(READY_MS, () => withChannel(node.url, (channel) => channel.deleteQueue(QUEUE)));

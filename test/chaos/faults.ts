@@ -237,7 +237,7 @@ const membership: readonly Fault[] = [
     run: async (world) => {
       const node = world.random.pick(world.nodes);
       const other = world.nodes.find((one) => one !== node)!;
-      await untilComplete(other);
+      await untilComplete(world, other);
       await node.end('SIGKILL');
       await pause(world);
       await replaceDisk(node, other);
@@ -254,7 +254,7 @@ const membership: readonly Fault[] = [
       cpSync(node.dataFolder, copy, { recursive: true });
       await startAll([node]);
       await pause(world, 1000);
-      await untilComplete(other);
+      await untilComplete(world, other);
       await node.end('SIGKILL');
       rmSync(node.dataFolder, { recursive: true });
       cpSync(copy, node.dataFolder, { recursive: true });
@@ -275,7 +275,7 @@ const membership: readonly Fault[] = [
     run: async (world) => {
       const node = world.random.pick(world.nodes);
       const other = world.nodes.find((one) => one !== node)!;
-      await untilComplete(other);
+      await untilComplete(world, other);
       await node.end('SIGKILL');
       const where = flipByte(world, node.dataFolder);
       const { size } = statSync(node.logFile);

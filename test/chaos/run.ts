@@ -63,6 +63,7 @@ const SPARES = 2;
 /** The rate of each other protocol, as a share of that of an AMQP queue. */
 const PROTOCOL_RATE_SHARE = 0.25;
 const PROTOCOL_PATIENCE_MS = 4000;
+const PROTOCOL_STAY_MS = 5000;
 
 export async function run(options: RunOptions): Promise<Outcome> {
   const folder = mkdtempSync(join(tmpdir(), 'warren-chaos-'));
@@ -150,7 +151,13 @@ class Run {
     const ports = await freeProtocolPorts(); // the same for all nodes, because each one has its own address
     const nodes = this.world.nodes.map((node) => node.serveProtocols(ports));
     const perSecond = this.options.perSecond * PROTOCOL_RATE_SHARE;
-    return new ProtocolLoad({ nodes, perSecond, keyedPerSecond: perSecond, patienceMs: PROTOCOL_PATIENCE_MS });
+    return new ProtocolLoad({
+      nodes,
+      perSecond,
+      keyedPerSecond: perSecond,
+      patienceMs: PROTOCOL_PATIENCE_MS,
+      stayMs: PROTOCOL_STAY_MS,
+    });
   }
 
   /** Runs every fault once, in random order. */

@@ -84,11 +84,26 @@ export function between(world: World, side: readonly number[]): readonly (readon
  * Waits until all replicas are in sync. Call it before a fault destroys data, because only one disk of each queue may
  * fail. The last fault, or a busy machine, may have left replicas behind.
  */
-export function untilComplete(node: ChaosNode): Promise<void> {
+export function untilComplete(world: World, node: ChaosNode): Promise<void> {
   return patiently(READY_MS, async () => {
     const states = await node.control('list_queues', 'name', 'state');
-    if (/unsynchronised|syncing|down/.test(states)) throw new Error(`replicas lack messages: ${states}`);
+    if (!/unsynchronised|syncing|down/.test(states)) return;
+    for (const replica of world.nodes) await recoverMessages(replica);
+    throw new Error(`replicas lack messages: ${states}`);
   });
+}
+
+/**
+ * Does what the warning of a node tells its operator. A replica that starts more than 3 s after the only other one keeps
+ * the messages that the new leader lacks, and does not follow it (replication rules 42 and 43).
+ */
+async function recoverMessages(node: ChaosNode): Promise<void> {
+  const warnings = [...node.log.matchAll(/that the leader lacks, of (.*?): recover_messages/g)];
+  const queues = new Set(
+    warnings.flatMap(([, text]) => [...text!.matchAll(/'([^']+)' in vhost/g)].map(([, name]) => name!)),
+  );
+  // The command fails for a queue of an earlier warning, which is resolved.
+  for (const queue of queues) await node.control('recover_messages', queue).catch(() => {});
 }
 
 /**

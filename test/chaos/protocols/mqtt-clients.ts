@@ -19,6 +19,8 @@ export interface MqttJob extends Job {
   readonly listener: 'mqtt' | 'webMqtt';
   readonly version: 4 | 5;
   readonly qos: 1 | 2;
+  /** With QoS 2, the average time after which a client drops a working connection. Infinity: never. */
+  readonly stayMs: number;
 }
 
 abstract class MqttClient extends RoamingClient<MqttJob> {
@@ -46,7 +48,9 @@ abstract class MqttClient extends RoamingClient<MqttJob> {
       this.hasSession = this.isPersistent;
       await this.resume(client);
       let pingAtMs = 0;
+      const leaveAtMs = this.job.qos === 2 ? performance.now() + this.job.stayMs * (0.5 + Math.random()) : Infinity;
       await this.repeat(client, () => {
+        if (performance.now() > leaveAtMs) throw new Error('it has moved by itself');
         for (const packet of client.unread.splice(0)) {
           if (packet.cmd === 'disconnect') throw new Error(`DISCONNECT ${JSON.stringify(packet.properties)}`);
           this.onPacket(client, packet);

@@ -42,6 +42,8 @@ const QUEUES = [...MQTT.map(({ queue }) => queue), ...DECLARED];
 export interface ProtocolLoadOptions extends Pick<Job, 'nodes' | 'perSecond' | 'patienceMs'> {
   /** Messages per second with an Idempotency-Key. */
   readonly keyedPerSecond: number;
+  /** See `MqttJob`. A client that moves is often not on the node that leads its queue. */
+  readonly stayMs: number;
 }
 
 export class ProtocolLoad {
@@ -61,7 +63,7 @@ export class ProtocolLoad {
       const body = queue.startsWith('quorum.') ? QUORUM_QUEUE : { durable: true };
       await patiently(WAIT_MS_MAX, () => api.ok('PUT', `/api/queues/%2F/${queue}`, body));
     }
-    const job = (queue: string, first: number): Job => ({ ...this.options, book: this.book, queue, first });
+    const job = (queue: string, first: number) => ({ ...this.options, book: this.book, queue, first });
     const subscribers = MQTT.map((plan, i) => new MqttSubscriber({ ...job(plan.queue, i + 1), ...plan }));
     this.consumers = [
       ...subscribers,
