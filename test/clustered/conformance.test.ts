@@ -4,7 +4,7 @@
  */
 import { after, before } from 'node:test';
 import { runSuite } from '../conformance/stand-ins/suite.ts';
-import { control, LocalCluster } from './support/local-cluster.ts';
+import { control, LocalCluster, PATIENT_CLUSTER } from './support/local-cluster.ts';
 
 const policy = { 'ha-mode': 'all', 'queue-leader-locator': 'balanced' };
 
@@ -13,7 +13,7 @@ let stop = async (): Promise<void> => {};
 
 before(async () => {
   const cluster = new LocalCluster({ after: (cleanUp) => (stop = cleanUp) });
-  const [, node] = await cluster.start();
+  const [, node] = await cluster.start(...PATIENT_CLUSTER);
   await control(node!, 'set_policy', 'all', '.*', JSON.stringify(policy));
   environment = {
     WARREN_TEST_TARGET: `127.0.0.1:${node!.ports.amqp}`,

@@ -5,10 +5,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { control, LocalCluster } from '../clustered/support/local-cluster.ts';
+import { control, LocalCluster, PATIENT_CLUSTER } from '../clustered/support/local-cluster.ts';
 import { eventually } from '../support/wait-for.ts';
 import { amqpApplication, httpApplication, mqttApplication, stompApplication } from './support/protocol-clients.ts';
-import { launchChromium, PATIENT_CLUSTER } from './support/ui.ts';
+import { launchChromium } from './support/ui.ts';
 
 const STEP = 40;
 

@@ -14,6 +14,11 @@ import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { eventually } from '../../support/wait-for.ts';
 
+/** With the default time-outs, a pause on a busy machine would look like a failed node, replica or disk. */
+export const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_max'].map(
+  (key) => `--set=cluster.${key}=10000`,
+);
+
 export interface LocalNode {
   readonly nodeName: string;
   readonly pid: number;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { LocalCluster, type LocalNode } from '../../clustered/support/local-cluster.ts';
+import { LocalCluster, type LocalNode, PATIENT_CLUSTER } from '../../clustered/support/local-cluster.ts';
 import { ApiClient } from '../../management/support/api.ts';
 import { nextFrame } from './screenshots.ts';
 
@@ -38,10 +38,6 @@ export interface Ui extends UiBrowser {
 
 export const GUEST: Credentials = { user: 'guest', password: 'guest' };
 const TIMEOUT_MS = 30_000;
-/** With the default time-outs, a pause on a busy machine would look like a failed node, replica or disk. */
-export const PATIENT_CLUSTER = ['node_timeout', 'replica_lag_max', 'disk_stall_max'].map(
-  (key) => `--set=cluster.${key}=10000`,
-);
 /** A script for the browser that keeps the unanswered requests of a page in `window.unanswered`. */
 const TRACK_REQUESTS = `{
   const original = fetch;
