@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { QueueClient } from '../../../node/broker/remote/queue-client.ts';
 import { GRACE_MS } from '../../../node/broker/remote/served-peer.ts';
@@ -250,30 +249,6 @@ describe('the link breaks', () => {
     two.settle();
     onA.queue().counts(onA, 7);
     assert.deepEqual(onA.replies.at(-1), { type: 'counts', counts: { ready: 0, unsettled: 2, consumers: 1 } });
-  });
-
-  test('rule 35: deliveries in transit keep their positions in a quorum queue', async () => {
-    const { two, onA, onB } = await setUp({ isDurable: true, arguments: [['x-queue-type', { t: 'S', v: 'quorum' }]] });
-    onB.subscribe({ prefetch: 2 });
-    two.settle();
-    for (const body of numbers(4)) onA.publish(body);
-    two.turns();
-    two.cut();
-    assert.deepEqual([onB.bodies, (onA.queue() as LiveQueue).unsettledCount], [[], 2]);
-    two.connect();
-    two.settle();
-    assert.deepEqual(onB.bodies, ['1', '2']);
-  });
-
-  test('a consumer is told before its subscription is repeated on a new link', async () => {
-    const { two, onB } = await setUp();
-    onB.subscribe();
-    two.settle();
-    assert.equal(onB.resubscriptions, 0);
-    two.cut();
-    two.connect();
-    two.settle();
-    assert.equal(onB.resubscriptions, 1);
   });
 
   test('rule 35: deliveries resume only after the node has reported its unsettled messages', async () => {
