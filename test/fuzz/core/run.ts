@@ -10,7 +10,7 @@ import { mutated } from './mutate.ts';
 import { randomOf } from './random.ts';
 import { REFUSED, type Target } from './target.ts';
 
-const BATCH_CASES = 100;
+const BATCH_CASES = 1000;
 const BATCH_MS_MAX = 100_000;
 const SHRINK_TRIES_MAX = 3000;
 const SHRINK_MS_MAX = 45_000;
@@ -66,6 +66,7 @@ class Run {
   private number = 0;
   private end = 0;
   private input: Buffer = Buffer.alloc(0);
+  private isAsynchronous = false;
   private pending: Promise<number> | null = null;
 
   constructor(target: Target, seed: number) {
@@ -78,8 +79,12 @@ class Run {
     this.end = end;
     try {
       while (this.number < this.end) {
-        withinTime(() => this.untilPending());
-        if (this.pending !== null) this.note(await this.pending);
+        // The time limit needs a thread for each call, which costs far more than one case.
+        if (this.isAsynchronous) this.untilPending();
+        else withinTime(() => this.untilPending());
+        if (this.pending === null) continue;
+        this.isAsynchronous = true;
+        this.note(await this.pending);
         this.pending = null;
       }
     } catch (error) {
