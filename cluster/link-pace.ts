@@ -13,7 +13,8 @@ import type { PeerNetwork } from './peer-network.ts';
 export const LARGE_BYTES = 240 * 1024;
 /** If this much waits for its round, all senders on the link pause, not only those of large frames. */
 export const PACED_BYTES_MAX = 256 * 1024 * 1024;
-const ROUND_BYTES_MIN = 256 * 1024;
+/** One large frame. Each further one would delay small messages. */
+const ROUND_BYTES_MIN = LARGE_BYTES;
 
 export interface PacedFrames {
   /** Sends one frame and returns its size, or 0 if there is none. */

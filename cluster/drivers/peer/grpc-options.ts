@@ -6,10 +6,11 @@
 import { STREAM_MESSAGE_BYTES_MAX } from './outbox.ts';
 
 /**
- * The bytes that may be in transit on one connection: enough for 1 GB/s with a round trip of 1 ms. The server of grpc-js
- * has no option for it, so `PeerServer.admit` sets it.
+ * The bytes that may be in transit on one connection. About half of them arrive per round trip, which is 1 GB/s at 1 ms.
+ * With less, small messages wait several round trips behind large ones. With more, they wait at a busy receiver. The
+ * server of grpc-js has no option for it, so `PeerServer.admit` sets it.
  */
-export const WINDOW_BYTES = 1024 * 1024;
+export const WINDOW_BYTES = 2 * 1024 * 1024;
 
 export const commonOptions = {
   // Larger frames are sent in parts. So an unauthenticated connection can't make this node buffer more than this.
