@@ -6,10 +6,11 @@
  * in a growing backlog. So doubling is allowed only while the expected pause is short. V8 shrinks the generation again
  * when idle.
  *
- * Messages that wait for the disk are the exception. They live for tens of milliseconds, and a small young generation
- * would copy each of them twice. While many are waiting, the generation grows eightfold until it has at least 16 MiB.
+ * Below 16 MiB, pauses are always short enough, and the load decides. A quiet node keeps the small generation, which
+ * saves memory. It grows to 16 MiB in one step when collections become frequent, or when many messages wait for the
+ * disk: these live for tens of milliseconds, and a small generation would copy each of them twice.
  *
- * In: the duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only setting of the
+ * In: the time and duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only setting of the
  * young generation that can be changed at run time.
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
@@ -26,7 +27,13 @@ const PAUSE_MS_MAX = 8;
 const FADING = 0.98;
 /** A small young generation grows quickly while at least this many bytes of messages wait for the disk. */
 const MUCH_UNWRITTEN_BYTES = 256 * 1024;
-/** Size of a young generation that is large enough for the unwritten messages. */
+/**
+ * The node is busy if this many collections took place within `BUSY_MS`. Loading the code of the management API causes
+ * fewer.
+ */
+const BUSY_COLLECTIONS = 40;
+const BUSY_MS = 4000;
+/** Smallest young generation of a busy node. */
 const ROOMY_BYTES = 16 * 1024 * 1024;
 const GROWTH_TO_ROOMY = 8;
 /**
@@ -41,16 +48,23 @@ export type CollectionEntry = PerformanceEntry & { readonly detail: { readonly k
 /** Decides the factor by which the young generation may grow. */
 export class GrowthRule {
   private longestMs = 0;
+  /** Start times of the latest collections, the oldest first. */
+  private readonly startsMs: number[] = [];
 
-  /** Records the pause of one collection. */
-  onCollection(pauseMs: number): void {
+  /** Records one collection. */
+  onCollection(startMs: number, pauseMs: number): void {
     this.longestMs = Math.max(pauseMs, this.longestMs * FADING);
+    if (this.startsMs.push(startMs) > BUSY_COLLECTIONS) this.startsMs.shift();
   }
 
   /** Returns the growth factor for the current size and the unwritten messages. 1 means no growth. */
-  factor(youngBytes: number, unwrittenBytes: number): number {
+  factor(youngBytes: number, unwrittenBytes: number, nowMs: number): number {
+    if (youngBytes < ROOMY_BYTES) {
+      const isBusy = this.startsMs.length === BUSY_COLLECTIONS && nowMs - this.startsMs[0]! <= BUSY_MS;
+      if (!isBusy && unwrittenBytes < MUCH_UNWRITTEN_BYTES) return 1;
+      return Math.min(GROWTH_TO_ROOMY, Math.ceil(ROOMY_BYTES / youngBytes));
+    }
     const factorMax = Math.max(1, Math.round(YOUNG_BYTES_MAX / youngBytes));
-    if (youngBytes < ROOMY_BYTES && unwrittenBytes >= MUCH_UNWRITTEN_BYTES) return Math.min(GROWTH_TO_ROOMY, factorMax);
     return Math.min(this.longestMs * 2 <= PAUSE_MS_MAX ? 2 : 1, factorMax);
   }
 }
@@ -63,15 +77,15 @@ export function setGrowthFactor(factor: number): void {
 /** Starts the tuning. It affects the whole process, so an embedded broker must not call it. */
 export function keepCollectionsShort(unwrittenBytes: () => number): void {
   const rule = new GrowthRule();
-  let factor = DEFAULT_GROWTH;
+  let factor = 1;
   setGrowthFactor(factor);
   const observer = new PerformanceObserver((list) => {
     for (const entry of list.getEntries()) {
       const { kind } = (entry as CollectionEntry).detail;
-      if (kind === constants.NODE_PERFORMANCE_GC_MINOR) rule.onCollection(entry.duration);
+      if (kind === constants.NODE_PERFORMANCE_GC_MINOR) rule.onCollection(entry.startTime, entry.duration);
     }
     const before = factor;
-    factor = rule.factor(youngBytes(), unwrittenBytes());
+    factor = rule.factor(youngBytes(), unwrittenBytes(), performance.now());
     if (factor !== before) setGrowthFactor(factor);
   });
   observer.observe({ entryTypes: ['gc'] });

@@ -8,11 +8,11 @@ import { GrowthRule } from '../../node/host/young-generation.ts';
 
 const MIB = 2 ** 20;
 
-test('the young generation doubles only while recent collections were short', () => {
+test('a young generation of 16 MiB doubles only while recent collections were short', () => {
   const rule = new GrowthRule();
   const factorAfter = (pauseMs: number): number => {
-    rule.onCollection(pauseMs);
-    return rule.factor(MIB, 0);
+    rule.onCollection(0, pauseMs);
+    return rule.factor(16 * MIB, 0, 0);
   };
   assert.deepEqual([0.5, 4, 4.1, 0.5].map(factorAfter), [2, 2, 1, 1]);
   factorAfter(16);
@@ -21,17 +21,32 @@ test('the young generation doubles only while recent collections were short', ()
   assert.equal(count, 69); // after two halvings, 16 ms count as 4
 });
 
-test('a small young generation grows eightfold while messages wait for the disk, regardless of pauses', () => {
+test('a small young generation grows to 16 MiB while messages wait for the disk, regardless of pauses', () => {
   const rule = new GrowthRule();
-  rule.onCollection(16);
-  assert.equal(rule.factor(4 * MIB, MIB), 8);
-  assert.equal(rule.factor(16 * MIB, MIB), 1);
-  assert.equal(rule.factor(4 * MIB, 1000), 1);
+  rule.onCollection(0, 16);
+  const factors = [2, 4, 8, 16].map((mebibytes) => rule.factor(mebibytes * MIB, MIB, 0));
+  assert.deepEqual(factors, [8, 4, 2, 1]);
+  assert.equal(rule.factor(4 * MIB, 1000, 0), 1);
+});
+
+test('a small young generation grows to 16 MiB only while collections are frequent, regardless of pauses', () => {
+  const cases = [
+    { count: 40, everyMs: 10, quietMs: 0, factor: 8 },
+    { count: 39, everyMs: 10, quietMs: 0, factor: 1 },
+    { count: 400, everyMs: 100, quietMs: 0, factor: 8 },
+    { count: 400, everyMs: 200, quietMs: 0, factor: 1 },
+    { count: 400, everyMs: 10, quietMs: 4000, factor: 1 },
+  ];
+  for (const { count, everyMs, quietMs, factor } of cases) {
+    const rule = new GrowthRule();
+    for (let i = 1; i <= count; i++) rule.onCollection(i * everyMs, 16);
+    assert.equal(rule.factor(2 * MIB, 0, count * everyMs + quietMs), factor, `${count} every ${everyMs} ms`);
+  }
 });
 
 test('the young generation does not grow beyond 32 MiB', () => {
-  const factors = [8, 16, 32, 128].map((mebibytes) => new GrowthRule().factor(mebibytes * MIB, MIB));
-  assert.deepEqual(factors, [4, 2, 1, 1]);
+  const factors = [16, 32, 128].map((mebibytes) => new GrowthRule().factor(mebibytes * MIB, MIB, 0));
+  assert.deepEqual(factors, [2, 1, 1]);
 });
 
 test('V8 follows changes of the growth factor at run time', () => {
