@@ -2,13 +2,14 @@
  * Keeps the memory and disk alarms that block publishers, and notifies listeners (behaviour 150). Several sources can
  * raise the alarm of one resource. The alarm ends when all sources have cleared it.
  */
+import { ChurnSet } from '../../proto/base/churn-set.ts';
 import type { AlarmBoard, AlarmListener } from './front-end.ts';
 
 export type AlarmedResource = 'memory' | 'disk';
 
 export class BrokerAlarmBoard implements AlarmBoard {
   private readonly sources: Readonly<Record<AlarmedResource, Set<string>>> = { memory: new Set(), disk: new Set() };
-  private readonly listeners = new Set<AlarmListener>();
+  private readonly listeners = new ChurnSet<AlarmListener>();
   private current: string | null = null;
   private isCritical = false;
 

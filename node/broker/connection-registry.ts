@@ -3,6 +3,7 @@
  * when their user or vhost is deleted (behaviour 149).
  */
 
+import { ChurnSet } from '../../proto/base/churn-set.ts';
 import type { Churn } from './churn.ts';
 import { ClientEvents } from './client-events.ts';
 import {
@@ -17,9 +18,9 @@ import { DEFAULT_PROTOCOL } from './meters/broker-meters.ts';
 import { addCounters, type CounterSums, sumsOf } from './meters/counter-sums.ts';
 
 export class BrokerConnectionRegistry implements ConnectionRegistry {
-  private readonly connections = new Set<ClientConnection>();
-  private readonly byVhost = new Map<string, Set<ClientConnection>>();
-  private readonly byUser = new Map<string, Set<ClientConnection>>();
+  private readonly connections = new ChurnSet<ClientConnection>();
+  private readonly byVhost = new Map<string, ChurnSet<ClientConnection>>();
+  private readonly byUser = new Map<string, ChurnSet<ClientConnection>>();
   /** Connections whose credentials have an expiry time. */
   private readonly expiring = new Set<ClientConnection>();
   private readonly churn: Churn;
@@ -110,17 +111,17 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
 }
 
 /** Closes the connections. Iterates over a copy, because closing a connection can remove it from the set. */
-function closeAll(connections: ReadonlySet<ClientConnection> | undefined, text: string): void {
+function closeAll(connections: Iterable<ClientConnection> | undefined, text: string): void {
   for (const connection of [...(connections ?? [])]) connection.close(text);
 }
 
-function addTo(index: Map<string, Set<ClientConnection>>, key: string, connection: ClientConnection): void {
+function addTo(index: Map<string, ChurnSet<ClientConnection>>, key: string, connection: ClientConnection): void {
   const members = index.get(key);
-  if (members === undefined) index.set(key, new Set([connection]));
+  if (members === undefined) index.set(key, new ChurnSet<ClientConnection>().add(connection));
   else members.add(connection);
 }
 
-function removeFrom(index: Map<string, Set<ClientConnection>>, key: string, connection: ClientConnection): void {
+function removeFrom(index: Map<string, ChurnSet<ClientConnection>>, key: string, connection: ClientConnection): void {
   const members = index.get(key);
   if (members === undefined) return;
   members.delete(connection);

@@ -3,6 +3,8 @@
  * limit, the oldest one is closed instead of the new one. A normal client logs in quickly, so slow clients cannot lock
  * it out.
  */
+import { ChurnSet } from '../../proto/base/churn-set.ts';
+
 export interface PendingHandshake {
   /** Closes the socket to make room for a new connection. */
   giveUp(): void;
@@ -13,7 +15,7 @@ export const HANDSHAKES_MAX = 4096;
 export class Handshakes {
   private readonly max: number;
   private readonly onCrowd: (max: number) => void;
-  private readonly pending = new Set<PendingHandshake>();
+  private readonly pending = new ChurnSet<PendingHandshake>();
   private isCrowded = false;
 
   /**
