@@ -113,8 +113,8 @@ export class ConnectionLifecycle {
     }
     if (this.state !== 'running') return;
     this.setState('draining');
-    this.setTimer(CLOSE_TIMEOUT_MS, () => void this.finishClose());
-    if (!this.connection.channelSet.isBusy) void this.finishClose();
+    if (this.connection.channelSet.isBusy) this.setTimer(CLOSE_TIMEOUT_MS, () => void this.finishClose());
+    else void this.finishClose();
   }
 
   onChannelIdle(): void {
