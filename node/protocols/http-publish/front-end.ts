@@ -7,10 +7,12 @@
  *   client.ts       session and publisher of the connection's user
  *   request/        URL, body formats and fields
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { httpPublishSettingsOf } from '../../config/settings/http-publish.ts';
 import type { Acceptor } from '../accept/acceptor.ts';
+import { HttpInput } from '../input/http-input.ts';
+import { MergingRequest } from '../input/merging-request.ts';
 import type { HttpService, ServiceParts } from '../ports/service.ts';
 import type { TimerHandle } from '../timers.ts';
 import { Arrivals } from './arrivals.ts';
@@ -19,7 +21,6 @@ import { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { badRequest, HttpRefusal } from './http-refusal.ts';
 import { peerOf } from './peer.ts';
-import { MergingRequest } from './request/merging-request.ts';
 import { Stats } from './stats.ts';
 
 /** Limit of the request line and all headers together. */
@@ -29,7 +30,7 @@ const CHECK_MS = 250;
 
 export class HttpPublishFrontEnd implements HttpService {
   private readonly context: HttpPublishContext;
-  private readonly http: Server;
+  private readonly input: HttpInput;
   private readonly connections = new Map<Duplex, HttpConnection>();
   /** Null while there are no connections. */
   private timer: TimerHandle | null = null;
@@ -44,16 +45,17 @@ export class HttpPublishFrontEnd implements HttpService {
       },
     });
     // The connections have their own deadlines, and write every answer themselves.
-    this.http = createServer({
+    const http = createServer({
       IncomingMessage: MergingRequest,
       maxHeaderSize: HEADER_BYTES_MAX,
       keepAliveTimeout: 0,
       requireHostHeader: false,
     });
-    this.http.on('request', (request, response) => this.onRequest(request, response, false));
-    this.http.on('checkContinue', (request, response) => this.onRequest(request, response, true));
-    this.http.on('checkExpectation', (request, response) => this.onRequest(request, response, false));
-    this.http.on('clientError', (error, socket) => this.onClientError(error, socket));
+    http.on('request', (request, response) => this.onRequest(request, response, false));
+    http.on('checkContinue', (request, response) => this.onRequest(request, response, true));
+    http.on('checkExpectation', (request, response) => this.onRequest(request, response, false));
+    http.on('clientError', (error, socket) => this.onClientError(error, socket));
+    this.input = new HttpInput(http, node.broker.clock);
   }
 
   readonly accept: Acceptor = (accepted) => {
@@ -67,8 +69,7 @@ export class HttpPublishFrontEnd implements HttpService {
     });
     this.context.arrivals.onConnection();
     this.timer ??= this.context.node.timers.after(CHECK_MS, this.check);
-    this.http.emit('connection', socket);
-    socket.resume();
+    this.input.serve(socket);
   };
 
   stop(): void {
