@@ -54,8 +54,12 @@ function isOriginAllowed(origin: string, host: string, allowed: readonly string[
   return name !== null && name === hostNameOf(`http://${host}`);
 }
 
+/** Does not use `URL.canParse`: in optimised code, Node.js 20 accepts texts with it that `new URL` refuses. */
 function hostNameOf(url: string): string | null {
-  if (!URL.canParse(url)) return null;
-  const { hostname } = new URL(url);
-  return hostname === '127.0.0.1' || hostname === '[::1]' ? 'localhost' : hostname;
+  try {
+    const { hostname } = new URL(url);
+    return hostname === '127.0.0.1' || hostname === '[::1]' ? 'localhost' : hostname;
+  } catch {
+    return null; // expected: not a URL
+  }
 }
