@@ -2,15 +2,12 @@
  * A port for HTTP or HTTPS. It accepts connections like an AMQP listener, including the PROXY protocol and TLS, and
  * passes them to an HTTP server of Node.js that does not listen itself.
  */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
-import { SystemClock } from '../../proto/base/clock.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted, AcceptSteps } from '../protocols/accept/acceptor.ts';
 import { Handshakes } from '../protocols/handshakes.ts';
-import { HttpInput } from '../protocols/input/http-input.ts';
-import { MergingRequest } from '../protocols/input/merging-request.ts';
 import { Listener, type ListenerAddress } from '../protocols/listener.ts';
 import { HEADER_BYTES_MAX, HttpConnection, type HttpContext } from './http/connection.ts';
 import { HttpRoom } from './http/room.ts';
@@ -27,7 +24,7 @@ export interface HttpListenerParts extends Pick<AcceptContext, 'timers' | 'log'>
 export class HttpListener {
   private readonly parts: HttpListenerParts;
   private readonly context: HttpContext;
-  private readonly input: HttpInput;
+  private readonly server: Server;
   private readonly connections = new Map<Duplex, HttpConnection>();
   private listener: Listener | null = null;
 
@@ -36,11 +33,7 @@ export class HttpListener {
     this.parts = parts;
     const handshakes = new Handshakes(Infinity, () => {}); // `HttpRoom` limits the connections
     this.context = { timers, log, handshakes, room: new HttpRoom(descriptors, () => this.evict()) };
-    const server = createServer({
-      IncomingMessage: MergingRequest,
-      maxHeaderSize: HEADER_BYTES_MAX,
-      keepAliveTimeout: options.idleMs,
-    });
+    const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX, keepAliveTimeout: options.idleMs });
     server.maxRequestsPerSocket = options.requestsMax;
     server.on('request', (request, response) => this.onRequest(request, response));
     // "100 Continue" is sent after the login, when the body is read.
@@ -50,7 +43,7 @@ export class HttpListener {
       // Close only a client that does not read. A connection is also silent while the node works on a long request.
       if (this.connections.get(socket)?.isStalled === true) socket.destroy();
     });
-    this.input = new HttpInput(server, new SystemClock());
+    this.server = server;
   }
 
   /** Opens the port and returns its number. @throws ListenFault */
@@ -75,7 +68,8 @@ export class HttpListener {
       this.connections.delete(socket);
       connection.giveUp();
     });
-    this.input.serve(socket);
+    this.server.emit('connection', socket);
+    socket.resume();
   }
 
   private onRequest(request: IncomingMessage, response: ServerResponse): void {

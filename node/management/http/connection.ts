@@ -125,8 +125,8 @@ function isTls(socket: Accepted['socket']): socket is TLSSocket {
 }
 
 /**
- * Discards the unread part of a body, one chunk per turn of the event loop, so that it takes little of the time that
- * all connections share.
+ * Discards the unread part of a body, one chunk per turn of the event loop. Node.js would read up to 2 MiB per turn from
+ * each connection, which delays all other clients.
  */
 function discardRest(request: IncomingMessage): void {
   if (request.complete) return;
