@@ -1,10 +1,10 @@
 /** The pages of a node, the cluster and the log, also while nodes fail. The tests share one cluster. */
 import assert from 'node:assert/strict';
-import { createServer } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { userWithTag } from '../management/administration/steps.ts';
 import { amqpClient, valuesOf } from '../management/objects/support.ts';
 import { ApiClient } from '../management/support/api.ts';
+import { isFree } from '../support/broker/ports.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi, type Ui } from './support/ui.ts';
 
@@ -160,7 +160,7 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
     assert.equal(await resources.count(), 0);
 
     // While the node is down, the system may give its port to another process. The node then gets a new one.
-    isPortTaken = !(await canListen(b.ports.management));
+    isPortTaken = !(await isFree(b.ports.management));
     cluster.startEnded();
     await resources.waitFor();
     await page.getByRole('list', { name: 'Events' }).getByText(`${b.nodeName} came back`).waitFor();
@@ -181,11 +181,4 @@ async function failures(context: TestContext, { page, open, cluster, nodes: [a, 
       assert.match(await resources.innerText(), /\d MiB of/);
     },
   );
-}
-
-function canListen(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer().once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
-  });
 }
