@@ -119,16 +119,16 @@ export class Book {
       );
       return;
     }
-    const name = nameOf(number, entry);
-    if (entry.queue !== source) this.tell('unknown', source, `${name} came from ${source}`);
+    const name = (): string => nameOf(number, entry);
+    if (entry.queue !== source) this.tell('unknown', source, `${name()} came from ${source}`);
     entry.deliveries++;
     if (entry.deliveries > 1) this.count('delivered again');
-    if (entry.ackIndex !== null) this.noteRepetition(name, entry, entry.ackIndex);
+    if (entry.ackIndex !== null) this.noteRepetition(name(), entry, entry.ackIndex);
     if (isRedelivered) return;
-    if (++entry.firsts > 1) this.tell('delivered twice', source, name);
+    if (++entry.firsts > 1) this.tell('delivered twice', source, name());
     const key = `${entry.publisher} ${entry.queue}`;
     const last = this.lastFirst.get(key) ?? -1;
-    if (number < last) this.tell('out of order', source, `${name} after message ${last}`);
+    if (number < last) this.tell('out of order', source, `${name()} after message ${last}`);
     else this.lastFirst.set(key, number);
   }
 
