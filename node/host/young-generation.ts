@@ -10,8 +10,8 @@
  * saves memory. It grows to 16 MiB in one step when collections become frequent, or when many messages wait for the
  * disk: these live for tens of milliseconds, and a small generation would copy each of them twice.
  *
- * In: the time and duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only setting of the
- * young generation that can be changed at run time.
+ * In: the time and duration of collections, and the size of unwritten messages. Out: V8's growth factor, the only
+ * setting of the young generation that can be changed at run time.
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
