@@ -3,10 +3,10 @@
 // clients on the queue's node and on other nodes, in alternating rounds. Prints medians as a Markdown table
 // on standard output, and progress on standard error.
 import { spawnSync } from 'node:child_process';
-import { parseArgs } from 'node:util';
 import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
+import { readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/cluster.mjs [options]
@@ -17,21 +17,14 @@ const usage = `node bench/cluster.mjs [options]
   --brokers A,B   rabbitmq, warren (both, if installed)
   --real-time     runs the nodes at real-time priority; needs root. A node in an endless loop then blocks the machine`;
 
-const { values: options } = parseArgs({
-  options: {
-    nodes: { type: 'string', default: '3' },
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '4' },
-    only: { type: 'string', default: '' },
-    brokers: { type: 'string', default: 'rabbitmq,warren' },
-    'real-time': { type: 'boolean', default: false },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  nodes: { type: 'string', default: '3' },
+  rounds: { type: 'string', default: '3' },
+  seconds: { type: 'string', default: '4' },
+  only: { type: 'string', default: '' },
+  brokers: { type: 'string', default: 'rabbitmq,warren' },
+  'real-time': { type: 'boolean', default: false },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 const warmupSeconds = 2;
 const drainSeconds = 20;

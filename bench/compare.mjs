@@ -4,11 +4,11 @@
 // speed, so the brokers are started several times. The scenarios are those of bench/README.md.
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { root, WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
+import { exitWithUsage, readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 import { steadyScenarios } from './table/scenarios.mjs';
 
@@ -40,27 +40,22 @@ for (const { key, options } of steadyScenarios) {
 }
 scenarios.M = { start: startCluster, load: `${scenarios.C.load} --queue-prefix mirrored`, figures: perMessage };
 
-const { values } = parseArgs({
-  options: {
-    against: { type: 'string' },
-    'against-node': { type: 'string' },
-    only: { type: 'string' },
-    starts: { type: 'string', default: '3' },
-    warmup: { type: 'string', default: '3' },
-    rounds: { type: 'string', default: '6' },
-    seconds: { type: 'string', default: '1' },
-    together: { type: 'boolean', default: false },
-  },
+const values = readOptions(usage, {
+  against: { type: 'string' },
+  'against-node': { type: 'string' },
+  only: { type: 'string' },
+  starts: { type: 'string', default: '3' },
+  warmup: { type: 'string', default: '3' },
+  rounds: { type: 'string', default: '6' },
+  seconds: { type: 'string', default: '1' },
+  together: { type: 'boolean', default: false },
 });
 const otherNode = values['against-node'];
 const keys = (values.only ?? (otherNode === undefined ? 'A,C,P,K,M' : 'A,C,P,J10k')).split(',');
 const isValid =
   keys.every((key) => key in scenarios) &&
   ['starts', 'warmup', 'rounds', 'seconds'].every((name) => Number(values[name]) > 0);
-if ((values.against ?? otherNode) === undefined || !isValid) {
-  console.error(usage);
-  process.exit(64);
-}
+if ((values.against ?? otherNode) === undefined || !isValid) exitWithUsage(usage);
 
 const sides = [
   { checkout: resolve(values.against ?? root), executable: otherNode ?? process.execPath },

@@ -1,17 +1,16 @@
-// Measures how long a dry run, an import and an export of definitions block the event loop of a node:
-// `node bench/definitions.mjs [--queues 10000] [--bindings]`, after `npm run build`. The node runs in this process,
-// with a data directory, and curl is the client. Prints a Markdown table.
+// Measures how long a dry run, an import and an export of definitions block the event loop of a node, after
+// `npm run build`. The node runs in this process, with a data directory, and curl is the client. Prints a Markdown table.
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs, promisify } from 'node:util';
+import { promisify } from 'node:util';
 import { startNode } from '../dist/node/index.js';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
+import { readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const { values: options } = parseArgs({
-  options: { queues: { type: 'string', default: '10000' }, bindings: { type: 'boolean' } },
-});
+const usage = 'node bench/definitions.mjs [--queues 10000] [--bindings]';
+const options = readOptions(usage, { queues: { type: 'string', default: '10000' }, bindings: { type: 'boolean' } });
 const names = Array.from({ length: Number(options.queues) }, (_, index) => `orders.${index}`);
 const queues = names.map((name) => ({
   name,

@@ -8,10 +8,10 @@
 //   back      a node returns to a queue that was used without it, while publishers continue
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { backlogQueue, LoadGenerator } from './support/load.mjs';
+import { readOptions } from './support/options.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/failover.mjs [options]
@@ -22,21 +22,14 @@ const usage = `node bench/failover.mjs [options]
   --missed N      scenario back: messages that are published while the node is down (1000000)
   --brokers A,B   rabbitmq, warren (both, if installed)`;
 
-const { values: options } = parseArgs({
-  options: {
-    only: { type: 'string', default: 'killed,balanced,silent,back' },
-    rounds: { type: 'string', default: '5' },
-    rate: { type: 'string', default: '2000' },
-    backlog: { type: 'string', default: '0' },
-    missed: { type: 'string', default: '1000000' },
-    brokers: { type: 'string', default: 'rabbitmq,warren' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  only: { type: 'string', default: 'killed,balanced,silent,back' },
+  rounds: { type: 'string', default: '5' },
+  rate: { type: 'string', default: '2000' },
+  backlog: { type: 'string', default: '0' },
+  missed: { type: 'string', default: '1000000' },
+  brokers: { type: 'string', default: 'rabbitmq,warren' },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 const nodeCount = 3;
 /** The node on which the queue is declared. It leads the queue, and the clients use the other two nodes. */

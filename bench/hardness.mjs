@@ -3,33 +3,30 @@
 // prints what the misbehaving client was told. The result is a Markdown table. The exit code is 1 if the
 // witness was disconnected or the broker died.
 //
-//   node bench/hardness.mjs [--only NAME,...] [--seconds 3] [--real-time]
-//                           [--uri amqp://... [--pid PID] [--mqtt-port PORT]]
-//                           [--program FILE] [--profile FOLDER] [--node-flags '...'] [--list]
-//
 // `--real-time` (root, Linux) gives broker and witness real-time priority, so that other programs hardly affect the
 // figures. The misbehaving client has the next highest priority (nice -15).
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { runAlarms } from './hardness/alarms.mjs';
 import { runningBroker, startBroker } from './hardness/broker.mjs';
 import { MemoryWatch, processorTime, startOffender, startWitness } from './hardness/children.mjs';
 import { offenders } from './hardness/offenders.mjs';
 import { describeMachine, markdownTable } from './support/figures.mjs';
+import { readOptions } from './support/options.mjs';
 
-const { values: options } = parseArgs({
-  options: {
-    only: { type: 'string' },
-    seconds: { type: 'string', default: '3' },
-    'real-time': { type: 'boolean', default: false },
-    uri: { type: 'string' },
-    pid: { type: 'string' },
-    'mqtt-port': { type: 'string' },
-    program: { type: 'string' },
-    profile: { type: 'string' },
-    'node-flags': { type: 'string', default: '' },
-    list: { type: 'boolean', default: false },
-  },
+const usage = `node bench/hardness.mjs [--only NAME,...] [--seconds 3] [--real-time]
+                        [--uri amqp://... [--pid PID] [--mqtt-port PORT]]
+                        [--program FILE] [--profile FOLDER] [--node-flags '...'] [--list]`;
+const options = readOptions(usage, {
+  only: { type: 'string' },
+  seconds: { type: 'string', default: '3' },
+  'real-time': { type: 'boolean', default: false },
+  uri: { type: 'string' },
+  pid: { type: 'string' },
+  'mqtt-port': { type: 'string' },
+  program: { type: 'string' },
+  profile: { type: 'string' },
+  'node-flags': { type: 'string', default: '' },
+  list: { type: 'boolean', default: false },
 });
 /** Time for the broker to clean up after the misbehaving client has ended. */
 const afterMs = 1500;

@@ -3,11 +3,11 @@
 // The exit code is 1 if a request failed, or if the queue does not have the confirmed messages.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { connect } from 'amqplib';
 import { processorTime } from './hardness/children.mjs';
 import { WarrenNode } from './support/broker-node.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { exitWithUsage, readOptions } from './support/options.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
@@ -21,16 +21,13 @@ const usage = `node bench/http-publish.mjs [options]
   --connections N  open connections (256)
   --size BYTES     size of the message body (256)`;
 
-const { values: options } = parseArgs({
-  options: {
-    only: { type: 'string', default: 'form,raw,keyed' },
-    rounds: { type: 'string', default: '3' },
-    warmup: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '10' },
-    connections: { type: 'string', default: '256' },
-    size: { type: 'string', default: '256' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  only: { type: 'string', default: 'form,raw,keyed' },
+  rounds: { type: 'string', default: '3' },
+  warmup: { type: 'string', default: '5' },
+  seconds: { type: 'string', default: '10' },
+  connections: { type: 'string', default: '256' },
+  size: { type: 'string', default: '256' },
 });
 const body = 'x'.repeat(Number(options.size));
 const form = { type: 'application/x-www-form-urlencoded', query: '', body: `delivery_mode=2&body=${body}` };
@@ -40,10 +37,7 @@ const scenarios = {
   keyed: { ...form, title: 'form with Idempotency-Key', isKeyed: true },
 };
 const names = options.only.split(',');
-if (options.help || names.some((name) => scenarios[name] === undefined)) {
-  console.log(usage);
-  process.exit(options.help ? 0 : 64);
-}
+if (names.some((name) => scenarios[name] === undefined)) exitWithUsage(usage);
 
 const workshop = new Workshop();
 try {

@@ -1,20 +1,20 @@
 // Measures the memory of an idle node that has every plugin, every login backend, TLS and OpenTelemetry enabled: after
 // its start, and after one request to the management API and one scrape. Needs Linux and the program openssl.
-//
-//   node bench/idle-memory.mjs [--node EXECUTABLE] [--seconds 30]
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { availablePlugins } from '../dist/node/plugins/catalogue.js';
 import { WarrenNode } from './support/broker-node.mjs';
 import { makeCertificate } from './support/certificate.mjs';
 import { markdownTable, number } from './support/figures.mjs';
+import { readOptions } from './support/options.mjs';
 import { findFreePort } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const { values: options } = parseArgs({
-  options: { node: { type: 'string', default: process.execPath }, seconds: { type: 'string', default: '30' } },
+const usage = 'node bench/idle-memory.mjs [--node EXECUTABLE] [--seconds 30]';
+const options = readOptions(usage, {
+  node: { type: 'string', default: process.execPath },
+  seconds: { type: 'string', default: '30' },
 });
 WarrenNode.executable = options.node;
 const [managementPort, prometheusPort, unusedPort] = [await findFreePort(), await findFreePort(), await findFreePort()];

@@ -9,13 +9,13 @@ import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { connect } from 'amqplib';
 import { WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { DelayingRelay } from './support/delaying-relay.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
+import { readOptions } from './support/options.mjs';
 import { findFreePort } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
@@ -33,15 +33,11 @@ if (isMainThread) await main();
 else await serveLargeMessages(workerData);
 
 async function main() {
-  const { values: options } = parseArgs({
-    options: {
-      rtt: { type: 'string', default: '2,30' },
-      megabytes: { type: 'string', default: '40' },
-      warren: { type: 'string' },
-      help: { type: 'boolean' },
-    },
+  const options = readOptions(usage, {
+    rtt: { type: 'string', default: '2,30' },
+    megabytes: { type: 'string', default: '40' },
+    warren: { type: 'string' },
   });
-  if (options.help) return console.log(usage);
   if (options.warren !== undefined) WarrenNode.checkout = resolve(options.warren);
   const times = options.rtt.split(',').map(Number);
   const workshop = new Workshop();

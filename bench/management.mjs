@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs';
 import { Agent, get } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { connect } from 'amqplib';
 import { WarrenNode } from './support/broker-node.mjs';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { readOptions } from './support/options.mjs';
 import { findFreePort } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
@@ -20,19 +20,12 @@ const usage = `node bench/management.mjs [options]
   --dashboards N  simulated dashboards (100)
   --seconds N     length of each measurement of processor time (15)`;
 
-const { values: options } = parseArgs({
-  options: {
-    queues: { type: 'string', default: '10000' },
-    repeats: { type: 'string', default: '10' },
-    dashboards: { type: 'string', default: '100' },
-    seconds: { type: 'string', default: '15' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  queues: { type: 'string', default: '10000' },
+  repeats: { type: 'string', default: '10' },
+  dashboards: { type: 'string', default: '100' },
+  seconds: { type: 'string', default: '15' },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 const refreshMs = 5000;
 /**

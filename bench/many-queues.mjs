@@ -6,11 +6,11 @@
 // be delivered. Prints a Markdown table on standard output, and progress on standard error.
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { clusterKinds } from './support/clusters.mjs';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { Ledger, NumberedClient } from './support/numbered.mjs';
+import { readOptions } from './support/options.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/many-queues.mjs [options]
@@ -19,19 +19,12 @@ const usage = `node bench/many-queues.mjs [options]
   --connections N connections that check whether the queues are available (20)
   --only A,B      killed, in-turn, rolling (all)`;
 
-const { values: options } = parseArgs({
-  options: {
-    queues: { type: 'string', default: '10000' },
-    messages: { type: 'string', default: '2' },
-    connections: { type: 'string', default: '20' },
-    only: { type: 'string', default: 'killed,in-turn,rolling' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  queues: { type: 'string', default: '10000' },
+  messages: { type: 'string', default: '2' },
+  connections: { type: 'string', default: '20' },
+  only: { type: 'string', default: 'killed,in-turn,rolling' },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 const nodeCount = 3;
 const prefix = 'many';

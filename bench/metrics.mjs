@@ -1,21 +1,19 @@
-// Measures the cost of Prometheus scrapes and of OpenTelemetry spans: `node bench/metrics.mjs [--queues N]
-// [--messages N]`, after `npm run build`. Prints two Markdown tables. The broker runs in a child process of this
-// script, which reports its processor time and the longest delay of its event loop.
+// Measures the cost of Prometheus scrapes and of OpenTelemetry spans, after `npm run build`. Prints two Markdown tables.
+// The broker runs in a child process of this script, which reports its processor time and the longest delay of its
+// event loop.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { parseArgs } from 'node:util';
 import { connect } from 'amqplib';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { readOptions } from './support/options.mjs';
 
-const { values: options } = parseArgs({
-  options: {
-    queues: { type: 'string', default: '10000' },
-    messages: { type: 'string', default: '100000' },
-    serve: { type: 'string' },
-  },
+const options = readOptions('node bench/metrics.mjs [--queues 10000] [--messages 100000]', {
+  queues: { type: 'string', default: '10000' },
+  messages: { type: 'string', default: '100000' },
+  serve: { type: 'string' },
 });
 const [scrapeRuns, messagesInFlight] = [7, 500];
 

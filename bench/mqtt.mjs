@@ -4,12 +4,12 @@
 // run on Warren failed, or lost, repeated or reordered a message.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { mqttBrokers } from './mqtt/brokers.mjs';
 import { scenarios } from './mqtt/scenarios.mjs';
 import { root } from './support/broker-node.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { figuresOf } from './support/load.mjs';
+import { exitWithUsage, readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/mqtt.mjs [options]
@@ -22,17 +22,14 @@ const usage = `node bench/mqtt.mjs [options]
   --seconds S     measured seconds per run (3)`;
 const titles = { node: 'One node', cluster: 'Through another node of a cluster' };
 
-const { values } = parseArgs({
-  options: {
-    only: { type: 'string', default: '' },
-    on: { type: 'string', default: Object.keys(titles).join() },
-    brokers: { type: 'string', default: Object.keys(mqttBrokers).join() },
-    set: { type: 'string', multiple: true, default: [] },
-    rounds: { type: 'string', default: '3' },
-    warmup: { type: 'string', default: '1' },
-    seconds: { type: 'string', default: '3' },
-    help: { type: 'boolean', default: false },
-  },
+const values = readOptions(usage, {
+  only: { type: 'string', default: '' },
+  on: { type: 'string', default: Object.keys(titles).join() },
+  brokers: { type: 'string', default: Object.keys(mqttBrokers).join() },
+  set: { type: 'string', multiple: true, default: [] },
+  rounds: { type: 'string', default: '3' },
+  warmup: { type: 'string', default: '1' },
+  seconds: { type: 'string', default: '3' },
 });
 const chosen = scenarios.filter(({ name }) => new RegExp(values.only).test(name));
 const isValid =
@@ -40,10 +37,7 @@ const isValid =
   values.on.split(',').every((layout) => layout in titles) &&
   values.brokers.split(',').every((name) => name in mqttBrokers) &&
   ['rounds', 'warmup', 'seconds'].every((name) => Number(values[name]) > 0);
-if (values.help || !isValid) {
-  console.error(usage);
-  process.exit(values.help ? 0 : 64);
-}
+if (!isValid) exitWithUsage(usage);
 
 const toolFolder = join(root, 'bench/mqttbench');
 execFileSync('make', ['-s', '-C', toolFolder], { stdio: 'inherit' });

@@ -1,29 +1,23 @@
 // Compares a durable queue with one copy in a cluster with the same queue on a node without a cluster:
 // `node bench/one-copy.mjs`, after `npm run build`. The load is scenario C, and its clients use the queue's
 // node. Prints medians as a Markdown table on standard output, and progress on standard error.
-import { parseArgs } from 'node:util';
 import { WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
+import { exitWithUsage, readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/one-copy.mjs [options]
   --rounds N      runs of the standalone node and of the cluster (5)
   --seconds S     measured seconds per run (4)`;
 
-const { values: options } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '4' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  rounds: { type: 'string', default: '5' },
+  seconds: { type: 'string', default: '4' },
 });
 const [rounds, seconds] = [options.rounds, options.seconds].map(Number);
-if (options.help || ![rounds, seconds].every((value) => Number.isInteger(value) && value >= 1)) {
-  console.log(usage);
-  process.exit(options.help ? 0 : 64);
-}
+if (![rounds, seconds].every((value) => Number.isInteger(value) && value >= 1)) exitWithUsage(usage);
 
 const warmupSeconds = 2;
 const stored = ['--size', 1024, '--ack-every', 50, '--prefetch', 500, '--durable', '--persistent'];

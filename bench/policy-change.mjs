@@ -4,12 +4,12 @@
 // the queue is emptied, and every message must have arrived exactly once. Prints a Markdown table on standard
 // output, and progress on standard error.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { clusterKinds } from './support/clusters.mjs';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { readMemory } from './support/memory.mjs';
 import { Ledger, NumberedClient } from './support/numbered.mjs';
+import { readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/policy-change.mjs [options]
@@ -17,18 +17,11 @@ const usage = `node bench/policy-change.mjs [options]
   --size N        bytes per message (100)
   --rate N        messages published and consumed per second during the change (2000)`;
 
-const { values: options } = parseArgs({
-  options: {
-    messages: { type: 'string', default: '1000000' },
-    size: { type: 'string', default: '100' },
-    rate: { type: 'string', default: '2000' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  messages: { type: 'string', default: '1000000' },
+  size: { type: 'string', default: '100' },
+  rate: { type: 'string', default: '2000' },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 const nodeCount = 3;
 const queue = 'long0';

@@ -4,11 +4,11 @@
 // more than three times worse than in the previous step.
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { sweeps } from './scale/sweeps.mjs';
 import { brokerKinds, WarrenNode } from './support/broker-node.mjs';
 import { describeCheckout, describeMachine, markdownTable, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
+import { readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const cliffFactor = 3;
@@ -21,22 +21,15 @@ const usage = `node bench/scale.mjs [options]
   --warren FOLDER    a built checkout to measure instead of this one
   --json FILE        writes all results to this file`;
 
-const { values: options } = parseArgs({
-  options: {
-    only: { type: 'string' },
-    'up-to': { type: 'string', default: 'Infinity' },
-    seconds: { type: 'string', default: '3' },
-    brokers: { type: 'string', default: 'warren' },
-    load: { type: 'string' },
-    warren: { type: 'string', default: WarrenNode.checkout },
-    json: { type: 'string' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  only: { type: 'string' },
+  'up-to': { type: 'string', default: 'Infinity' },
+  seconds: { type: 'string', default: '3' },
+  brokers: { type: 'string', default: 'warren' },
+  load: { type: 'string' },
+  warren: { type: 'string', default: WarrenNode.checkout },
+  json: { type: 'string' },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 WarrenNode.checkout = resolve(options.warren);
 const seconds = positive('seconds');

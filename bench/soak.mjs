@@ -1,7 +1,4 @@
-// Runs mixed work for half an hour, to check that nothing grows and nothing is lost:
-//
-//   node bench/soak.mjs [--minutes 30] [--rate 1] [--protocols] [--keep FOLDER] [--out FILE]
-//   node bench/soak.mjs --uri amqp://guest:guest@127.0.0.1:5672 [--pid PID] [--data-dir FOLDER]
+// Runs mixed work for half an hour, to check that nothing grows and nothing is lost.
 //
 // It starts `bin/warren` (after `npm run build`) with a temporary directory, or uses a running broker. For a
 // running broker, --pid and --data-dir enable the figures for memory and disk. At rate 1 it uses about 40 %
@@ -32,7 +29,6 @@
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { runningBroker, startBroker } from './soak/broker.mjs';
 import { World } from './soak/client.mjs';
@@ -41,6 +37,7 @@ import * as loads from './soak/loads.mjs';
 import { diskOf, heapOf, inUseOf, memoryOf, percentile, processorSeconds } from './soak/sampler.mjs';
 import { number, summarise } from './soak/summary.mjs';
 import { Findings } from './soak/track.mjs';
+import { readOptions } from './support/options.mjs';
 
 const tickMs = 10;
 const sampleMs = 10_000;
@@ -66,19 +63,19 @@ const columns = [
   'found',
 ];
 
-const { values: options } = parseArgs({
-  options: {
-    minutes: { type: 'string', default: '30' },
-    rate: { type: 'string', default: '1' },
-    protocols: { type: 'boolean', default: false },
-    uri: { type: 'string' },
-    pid: { type: 'string' },
-    'data-dir': { type: 'string' },
-    keep: { type: 'string' },
-    out: { type: 'string' },
-    program: { type: 'string' },
-    warrenctl: { type: 'string' },
-  },
+const usage = `node bench/soak.mjs [--minutes 30] [--rate 1] [--protocols] [--keep FOLDER] [--out FILE]
+node bench/soak.mjs --uri amqp://guest:guest@127.0.0.1:5672 [--pid PID] [--data-dir FOLDER]`;
+const options = readOptions(usage, {
+  minutes: { type: 'string', default: '30' },
+  rate: { type: 'string', default: '1' },
+  protocols: { type: 'boolean', default: false },
+  uri: { type: 'string' },
+  pid: { type: 'string' },
+  'data-dir': { type: 'string' },
+  keep: { type: 'string' },
+  out: { type: 'string' },
+  program: { type: 'string' },
+  warrenctl: { type: 'string' },
 });
 const minutes = Number(options.minutes);
 const rate = Number(options.rate);

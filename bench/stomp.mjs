@@ -3,10 +3,10 @@
 // is 1 if a run on Warren failed, or lost, repeated or reordered a message.
 //
 // The last column is the processor use of the generator. Near 100 %, the generator limits Warren's rate.
-import { parseArgs } from 'node:util';
 import { runLoad } from './stomp/load.mjs';
 import { RabbitNode, WarrenNode } from './support/broker-node.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { exitWithUsage, readOptions } from './support/options.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
@@ -39,26 +39,20 @@ const scenarios = [
   { name: 'WebSocket auto 64B', size: 64, isWebSocket: true },
 ];
 
-const { values } = parseArgs({
-  options: {
-    only: { type: 'string', default: '' },
-    brokers: { type: 'string', default: Object.keys(kinds).join() },
-    backlog: { type: 'string', default: '2000' },
-    rounds: { type: 'string', default: '3' },
-    warmup: { type: 'string', default: '1' },
-    seconds: { type: 'string', default: '3' },
-    help: { type: 'boolean', default: false },
-  },
+const values = readOptions(usage, {
+  only: { type: 'string', default: '' },
+  brokers: { type: 'string', default: Object.keys(kinds).join() },
+  backlog: { type: 'string', default: '2000' },
+  rounds: { type: 'string', default: '3' },
+  warmup: { type: 'string', default: '1' },
+  seconds: { type: 'string', default: '3' },
 });
 const chosen = scenarios.filter(({ name }) => new RegExp(values.only).test(name));
 const isValid =
   chosen.length > 0 &&
   values.brokers.split(',').every((name) => name in kinds) &&
   ['backlog', 'rounds', 'warmup', 'seconds'].every((name) => Number(values[name]) > 0);
-if (values.help || !isValid) {
-  console.error(usage);
-  process.exit(values.help ? 0 : 64);
-}
+if (!isValid) exitWithUsage(usage);
 
 const workshop = new Workshop();
 const brokers = [];

@@ -3,10 +3,10 @@
 // output, and progress on standard error.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { brokerKinds, WarrenNode } from './support/broker-node.mjs';
 import { describeCheckout, describeMachine } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
+import { readOptions } from './support/options.mjs';
 import { Workshop } from './support/workshop.mjs';
 import { lifecycleScenarios } from './table/lifecycles.mjs';
 import { judgeRows, writeReport } from './table/report.mjs';
@@ -25,25 +25,18 @@ const usage = `node bench/table.mjs [options]
   --json FILE        everything that was measured, written after each scenario
   --resume           goes on with FILE: leaves out the scenarios that are in it, reports all`;
 
-const { values: options } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '5' },
-    'heavy-rounds': { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '6' },
-    scale: { type: 'string', default: '1' },
-    load: { type: 'string' },
-    warren: { type: 'string', default: WarrenNode.checkout },
-    only: { type: 'string' },
-    brokers: { type: 'string', default: 'rabbitmq,warren' },
-    json: { type: 'string' },
-    resume: { type: 'boolean', default: false },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  rounds: { type: 'string', default: '5' },
+  'heavy-rounds': { type: 'string', default: '3' },
+  seconds: { type: 'string', default: '6' },
+  scale: { type: 'string', default: '1' },
+  load: { type: 'string' },
+  warren: { type: 'string', default: WarrenNode.checkout },
+  only: { type: 'string' },
+  brokers: { type: 'string', default: 'rabbitmq,warren' },
+  json: { type: 'string' },
+  resume: { type: 'boolean', default: false },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 WarrenNode.checkout = resolve(options.warren);
 const rounds = positive('rounds');

@@ -1,10 +1,10 @@
 // Measures Warren and, if installed, RabbitMQ over TLS: the memory of an idle connection, then scenarios A and B in
 // alternating rounds. `node bench/tls.mjs`, after `npm run build`. Needs the program openssl.
-import { parseArgs } from 'node:util';
 import { brokerKinds } from './support/broker-node.mjs';
 import { makeCertificate } from './support/certificate.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
+import { exitWithUsage, readOptions } from './support/options.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 import { steadyScenarios } from './table/scenarios.mjs';
@@ -18,24 +18,18 @@ const usage = `node bench/tls.mjs [options]
   --brokers A,B    warren, rabbitmq (both, if installed)
   --load NAME      amqpbench or perf`;
 
-const { values: options } = parseArgs({
-  options: {
-    only: { type: 'string', default: 'idle,A,B' },
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '3' },
-    connections: { type: 'string', default: '4000' },
-    brokers: { type: 'string', default: 'rabbitmq,warren' },
-    load: { type: 'string' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  only: { type: 'string', default: 'idle,A,B' },
+  rounds: { type: 'string', default: '3' },
+  seconds: { type: 'string', default: '3' },
+  connections: { type: 'string', default: '4000' },
+  brokers: { type: 'string', default: 'rabbitmq,warren' },
+  load: { type: 'string' },
 });
 const wanted = options.only.split(',');
 const scenarios = steadyScenarios.filter(({ key }) => wanted.includes(key));
 const brokers = options.brokers.split(',').filter((name) => brokerKinds[name]?.missing() === null);
-if (options.help || brokers.length === 0 || scenarios.length !== wanted.filter((key) => key !== 'idle').length) {
-  console.log(usage);
-  process.exit(options.help ? 0 : 64);
-}
+if (brokers.length === 0 || scenarios.length !== wanted.filter((key) => key !== 'idle').length) exitWithUsage(usage);
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, options.load ?? null);

@@ -3,11 +3,11 @@
 // node of Warren and waits until it serves again. Also measures a cluster of RabbitMQ, if installed. Prints a
 // Markdown table on standard output, and progress on standard error.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { clusterKinds } from './support/clusters.mjs';
 import { bindQueues, declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { readMemory } from './support/memory.mjs';
+import { readOptions } from './support/options.mjs';
 import { killPid, Workshop } from './support/workshop.mjs';
 
 const usage = `node bench/topology.mjs [options]
@@ -17,20 +17,13 @@ const usage = `node bench/topology.mjs [options]
   --policy JSON   a policy for all queues, such as {"ha-mode":"all"} (none)
   --brokers A,B   rabbitmq, warren (both, if installed)`;
 
-const { values: options } = parseArgs({
-  options: {
-    queues: { type: 'string', default: '10000' },
-    bindings: { type: 'string', default: '10' },
-    connections: { type: 'string', default: '50' },
-    policy: { type: 'string', default: '' },
-    brokers: { type: 'string', default: 'rabbitmq,warren' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  queues: { type: 'string', default: '10000' },
+  bindings: { type: 'string', default: '10' },
+  connections: { type: 'string', default: '50' },
+  policy: { type: 'string', default: '' },
+  brokers: { type: 'string', default: 'rabbitmq,warren' },
 });
-if (options.help) {
-  console.log(usage);
-  process.exit(0);
-}
 
 const nodeCount = 3;
 const settleMs = 3000;

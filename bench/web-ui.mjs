@@ -2,11 +2,11 @@
 // Each broker is one node with its own UI and many empty durable queues. Every sample uses a new browser profile, so
 // nothing is cached. The page itself notes the times, in the first frame that has the content.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { launchChromium } from '../dist/test/ui/support/ui.js';
 import { brokerKinds } from './support/broker-node.mjs';
 import { declareQueues } from './support/declarer.mjs';
 import { describeMachine, markdownTable, median, number } from './support/figures.mjs';
+import { exitWithUsage, readOptions } from './support/options.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
@@ -15,19 +15,13 @@ const usage = `node bench/web-ui.mjs [options]
   --queues N      queues on the node (10000)
   --repeats N     repetitions of each measurement; the table shows medians (5)`;
 
-const { values: options } = parseArgs({
-  options: {
-    brokers: { type: 'string', default: 'warren,rabbitmq' },
-    queues: { type: 'string', default: '10000' },
-    repeats: { type: 'string', default: '5' },
-    help: { type: 'boolean' },
-  },
+const options = readOptions(usage, {
+  brokers: { type: 'string', default: 'warren,rabbitmq' },
+  queues: { type: 'string', default: '10000' },
+  repeats: { type: 'string', default: '5' },
 });
 const kinds = options.brokers.split(',').map((name) => brokerKinds[name]);
-if (options.help || kinds.includes(undefined)) {
-  console.log(usage);
-  process.exit(options.help ? 0 : 2);
-}
+if (kinds.includes(undefined)) exitWithUsage(usage);
 
 /**
  * The pause is longer than the time for which either broker caches a response, and longer than its statistics interval.

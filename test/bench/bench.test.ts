@@ -2,7 +2,7 @@
  * Smoke tests of the benchmarks, on Warren with the built-in load generator. The figures are not judged.
  */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -52,3 +52,16 @@ test('the scaling benchmark measures one step', async (context) => {
   assert.match(out, /\| 1 \| [\d.,]+ \|/);
   assert.match(json, /"ping_p99_us": [1-9]/);
 });
+
+for (const [option, status, stream, pattern] of [
+  ['--help', 0, 'stdout', /^node bench\/compare\.mjs --against/],
+  ['--round', 64, 'stderr', /^Unknown option '--round'.*\nnode bench\/compare\.mjs --against/],
+  ['--only=Z', 64, 'stderr', /^node bench\/compare\.mjs --against/],
+] as const) {
+  test(`a benchmark answers ${option} with its usage and exit code ${status}`, () => {
+    const args = [join(repositoryRoot, 'bench/compare.mjs'), '--against', repositoryRoot, option];
+    const result = spawnSync(process.execPath, args, { encoding: 'utf8' });
+    assert.equal(result.status, status);
+    assert.match(result[stream], pattern);
+  });
+}
