@@ -3,6 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PositionSet } from '../../proto/base/position-set.ts';
+import type { DropRequest } from '../../storage/replicas/replica-store.ts';
 import { ReplicationWorld } from './support/replication-world.ts';
 import type { SimNode } from './support/sim-node.ts';
 
@@ -178,4 +180,26 @@ test('if the policy accepts message loss, the best replica leads when no replica
   publish(world, 'q', 'two');
   world.runUntil(() => world.leadershipOf('q') !== alone && world.leadershipOf('q') !== null, 6000, 'the next leader');
   assert.ok(alone.watermark === 0, 'the former leader confirmed nothing without its lease');
+});
+
+test('a damaged replica cannot be elected again until its damaged records are deleted (rule 45)', () => {
+  const { world, nodes } = cluster(3);
+  const damaged = nodes[1]!;
+  world.declare('q', nodes);
+  world.runUntil(() => world.leadershipOf('q') !== null, 50, 'the leader');
+  publish(world, 'q', 'one');
+  world.run(100);
+  const isElectable = (): boolean => {
+    const { inSync, marked } = world.queueOf('q')!.replication!;
+    return inSync.includes(damaged.nodeId) && !marked.includes(damaged.nodeId);
+  };
+  const { driver, store } = world.replicationOf(damaged)!;
+  const drops: DropRequest[] = [];
+  Object.assign(store.logs.get(world.idOf('q'))!, { dropDamaged: (request: DropRequest) => drops.push(request) });
+  driver.repair(world.idOf('q'), 'a record is damaged');
+  world.runUntil(() => drops.length > 0, 1000, 'the start of the deletion');
+  world.run(5000);
+  assert.deepEqual([drops.length, drops[0]!.isWanted(), isElectable()], [1, true, false]);
+  drops[0]!.onDropped(new PositionSet());
+  world.runUntil(isElectable, 1000, 'the join');
 });

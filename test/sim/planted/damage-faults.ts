@@ -48,6 +48,13 @@ export const DAMAGE_FAULTS: readonly PlantedFault[] = [
     by: { test: 'cluster/replicas/damaged-copies.test.js' },
   },
   {
+    name: 'a replica does not join while it deletes damaged records (rule 45)',
+    file: 'cluster/replicas/replication-driver.js',
+    from: 'if (this.damaged.isDropping(copy))',
+    to: 'if (false)',
+    by: { test: 'sim/replication.test.js' },
+  },
+  {
     name: 'no vote goes to a log that lacks what a linked voter has applied (rule 17)',
     file: 'cluster/drivers/metadata-driver.js',
     from: 'this.votes.admits(message, this.group)',
