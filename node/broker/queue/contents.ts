@@ -124,24 +124,44 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   // Publishing
 
+  /**
+   * Adds a message. Do not split this function: V8 would inline its parts into the callers, and then lack the budget to
+   * inline the constructor of the item, which costs 5 % of the time of a fanout.
+   */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
+    const { eviction } = this;
+    const { maxPriority, messageTtlMs, overflow } = this.settings;
+    const { bodyBytes } = message;
     if (this.flow.isFull) this.pausePublisher(sink);
     if (message.isIdempotent) {
       this.repeats ??= new Repeats(this.queue, this.log);
       if (this.repeats.has(message)) return this.repeats.confirm(sink, token);
     }
-    if (
-      this.eviction.limits.isSet &&
-      this.settings.overflow !== 'drop-head' &&
-      this.eviction.wouldOverflow(message.bodyBytes)
-    ) {
-      return this.eviction.refuse(message);
+    if (eviction.limits.isSet && overflow !== 'drop-head' && eviction.wouldOverflow(bodyBytes)) {
+      return eviction.refuse(message);
     }
     if (message.isIdempotent) this.repeats?.add(message);
-    const item = this.enter(message);
-    if (this.eviction.limits.isSet && this.isAllReady) this.eviction.enforceLimits();
+
+    // The last lane is reserved for the parts of large bodies in replicated logs.
+    const lane =
+      maxPriority === 0 || message.priority <= 0 ? 0 : Math.min(message.priority, maxPriority, PART_LANE - 1);
+    const isPersistent = this.isStoring && (message.isPersistent || this.returns.persistsAll);
+    const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
+    const expiresAtMs = isMortal ? eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;
+    const position = this.takePosition(bodyBytes);
+    const { epoch, timeMs } = this;
+    const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
+    if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
+    this.take(item);
+    if (isPersistent) {
+      this.persistentCount++;
+      this.persistentBytes += bodyBytes;
+      this.queue.counters.diskWrites++;
+    }
+
+    if (eviction.limits.isSet && this.isAllReady) eviction.enforceLimits();
     if (this.uncommitted === null) {
-      if (!item.isPersistent || item.storeState === StoreState.settled) return PublishOutcome.accepted;
+      if (!isPersistent || item.storeState === StoreState.settled) return PublishOutcome.accepted;
     }
     this.awaiting.add(item, sink, token);
     return PublishOutcome.pending;
@@ -153,36 +173,6 @@ export class Contents implements QueueLogListener, DyingOwner {
    */
   private pausePublisher(sink: PublishSink): void {
     if (!this.flow.isHeldForDeaths || !this.context.deadLetters.isOwn(sink)) this.flow.pausePublisher(this.queue, sink);
-  }
-
-  private enter(message: Message): QueuedMessage {
-    const { maxPriority, messageTtlMs } = this.settings;
-    // The last lane is reserved for the parts of large bodies in replicated logs.
-    const lane =
-      maxPriority === 0 || message.priority <= 0 ? 0 : Math.min(message.priority, maxPriority, PART_LANE - 1);
-    const isPersistent = this.isStoring && (message.isPersistent || this.returns.persistsAll);
-    const bodyBytes = message.bodyBytes;
-    const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
-    const expiresAtMs = isMortal ? this.eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;
-    const position = this.takePosition(bodyBytes);
-    const item = new QueuedMessage(
-      this.epoch,
-      position,
-      message,
-      lane,
-      isPersistent,
-      bodyBytes,
-      this.timeMs,
-      expiresAtMs,
-    );
-    if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
-    this.take(item);
-    if (isPersistent) {
-      this.persistentCount++;
-      this.persistentBytes += bodyBytes;
-      this.queue.counters.diskWrites++;
-    }
-    return item;
   }
 
   /** Appends a message to its lane and to the log. */
