@@ -61,8 +61,13 @@ function play(scenario: string, first: number, count: number, secondsMax: number
   });
 }
 
+/** Each scenario gets an equal share of the remaining time, because its last life may end long after that share. */
 async function playRare(count: number): Promise<void> {
-  for (const scenario of RARE_SCENARIOS) await play(scenario, from, count, seconds / RARE_SCENARIOS.length);
+  const endsAtMs = performance.now() + seconds * 1000;
+  for (const [index, scenario] of RARE_SCENARIOS.entries()) {
+    const secondsLeft = (endsAtMs - performance.now()) / 1000;
+    await play(scenario, from, count, secondsLeft / (RARE_SCENARIOS.length - index));
+  }
 }
 
 const rare = Math.ceil(seeds / RARE_ONE_IN);
