@@ -126,7 +126,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /**
    * Adds a message. Do not split this function: V8 would inline its parts into the callers, and then lack the budget to
-   * inline the constructor of the item, which costs 5 % of the time of a fanout.
+   * inline the constructor of the item, which adds 5 % to the instructions of a fanout.
    */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     const { eviction } = this;
