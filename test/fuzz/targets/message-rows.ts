@@ -3,14 +3,11 @@
  *
  * Without `acceptDamage`, the store must serve exactly the confirmed messages or report the damage. With it, messages
  * may be missing, but none may be duplicated or have the wrong content.
- *
- * A queue that has lost all its rows cannot be told from one that never had messages (docs/durability.md).
  */
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { DamageError, type KeyValue } from '../../../storage/database/key-value.ts';
-import { Prefix, persistentHead } from '../../../storage/database/message-keys.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
@@ -139,7 +136,7 @@ async function start(pairs: readonly KeyValue[], acceptDamage: boolean): Promise
       const listener = new Listener();
       const items = await readToEnd(store.open(queue.id, 2, listener), listener, events);
       if (items === null) return saidDamage(events, acceptDamage);
-      requireRight(queue, items, acceptDamage || !hasRows(pairs, queue.id));
+      requireRight(queue, items, acceptDamage);
       served += items.length;
     }
     await store.close();
@@ -148,11 +145,6 @@ async function start(pairs: readonly KeyValue[], acceptDamage: boolean): Promise
     if (error instanceof DamageError) return null;
     throw error;
   }
-}
-
-function hasRows(pairs: readonly KeyValue[], queueId: number): boolean {
-  const heads = [Prefix.queue, Prefix.records].map((prefix) => persistentHead(prefix, queueId));
-  return pairs.some(({ key }) => heads.some((head) => head.equals(key.subarray(0, head.length))));
 }
 
 function saidDamage(events: Events, acceptDamage: boolean): null {
@@ -184,7 +176,7 @@ async function readToEnd(log: QueueLog, listener: Listener, events: Events): Pro
   }
 }
 
-function requireRight(queue: (typeof QUEUES)[number], items: readonly QueuedMessage[], mayLack: boolean): void {
+function requireRight(queue: (typeof QUEUES)[number], items: readonly QueuedMessage[], acceptDamage: boolean): void {
   for (const { position, message } of items) {
     assert.ok(message !== null && position < queue.messages, `queue ${queue.id} served position ${position}`);
     const expected = body(queue.id, position, queue.bodyBytes(position));
@@ -192,7 +184,7 @@ function requireRight(queue: (typeof QUEUES)[number], items: readonly QueuedMess
   }
   const positions = items.map(({ position }) => position);
   assert.equal(new Set(positions).size, positions.length, `queue ${queue.id} served a message twice`);
-  if (mayLack) return;
+  if (acceptDamage) return;
   const expected = Array.from({ length: queue.messages }, (_, i) => i).filter((i) => !queue.isConsumed(i));
   assert.deepEqual(
     positions,
