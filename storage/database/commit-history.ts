@@ -15,6 +15,7 @@ import {
   commitNumber,
   missingCommits,
   readCommit,
+  readCounted,
   runsText,
   writeCommitKey,
 } from './commit-record.ts';
@@ -43,6 +44,8 @@ export class CommitHistory {
   syncedThrough: number;
   /** True if the newest commit was synced. */
   isAfterSync = false;
+  /** The result of the census in the newest commit. */
+  counted = 0;
   /** Unsynced commits that no later sync is known to include, the oldest first. */
   private readonly unsure: number[] = [];
   private readonly weightBytesMax: number;
@@ -120,10 +123,12 @@ export async function loadCommits(kv: KeyValueDatabase, options: CommitHistoryOp
   /** Also contains commits whose trace is damaged. */
   const known: CommitRecord[] = [];
   const damaged = new WriteBatch();
+  let counted = 0;
   for (const { key, value } of pairs) {
     if (key.length === COMMIT_KEY_BYTES && isSealed(key, value)) {
       records.push(readCommit(key, value));
       known.push(records.at(-1)!);
+      counted = readCounted(value);
       continue;
     }
     if (key.length === COMMIT_KEY_BYTES)
@@ -139,7 +144,9 @@ export async function loadCommits(kv: KeyValueDatabase, options: CommitHistoryOp
   }
   const next = (records.at(-1)?.number ?? 0) + 1;
   const oldestKept = continuousFrom(records, next);
-  return new CommitHistory(records[0]?.number ?? oldestKept, oldestKept, next, writeBufferBytes);
+  const history = new CommitHistory(records[0]?.number ?? oldestKept, oldestKept, next, writeBufferBytes);
+  history.counted = counted;
+  return history;
 }
 
 /** Returns the oldest commit from which the history has no gap. The next commits delete the traces before it. */

@@ -2,19 +2,23 @@
  * The trace of a commit. Every commit writes one as the first key of its batch (`c | commit number`), so that
  * a lost commit is noticed.
  *
- *   value   [version u8][crc32 u32][after a sync u1, synced through u47][oldest kept u48]
+ *   value   [version u8][crc32 u32][after a sync u1, synced through u47][oldest kept u48][counted u32]
  *
  * - *synced through*: every commit up to this number was on disk when this commit began. If one of them is
  *   missing, the database is damaged.
  * - *oldest kept*: the traces from this number on were not deleted.
  * - *after a sync*: the previous commit was synced, and with it everything before it in the same write-ahead
  *   log.
+ * - *counted*: the number of rows that the owner of the database expects after this commit (see `Census`). Traces of
+ *   earlier releases end before this field, which means 0. Those releases ignore the field.
  */
 import { VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
 
 export const COMMIT_PREFIX = 0x63; // 'c'
 export const COMMIT_KEY_BYTES = 7;
-export const COMMIT_VALUE_BYTES = VALUE_HEADER_BYTES + 12;
+/** Offset of *counted*, and so the size of a trace without it. */
+export const COMMIT_VALUE_BYTES_MIN = VALUE_HEADER_BYTES + 12;
+export const COMMIT_VALUE_BYTES = COMMIT_VALUE_BYTES_MIN + 4;
 
 export interface CommitRecord {
   readonly number: number;
@@ -33,10 +37,12 @@ export function writeCommitKey(key: Buffer, number: number): void {
 export function writeCommitValue(
   value: Buffer,
   { syncedThrough, oldestKept, isAfterSync }: Omit<CommitRecord, 'number'>,
+  counted: number,
 ): void {
   value[0] = VALUE_VERSION;
   value.writeUIntLE(syncedThrough + (isAfterSync ? AFTER_SYNC : 0), VALUE_HEADER_BYTES, 6);
   value.writeUIntLE(oldestKept, VALUE_HEADER_BYTES + 6, 6);
+  value.writeUInt32LE(counted, COMMIT_VALUE_BYTES_MIN);
 }
 
 export function commitNumber(key: Buffer): number {
@@ -55,6 +61,11 @@ export function readCommit(key: Buffer, value: Buffer): CommitRecord {
     oldestKept: value.readUIntLE(VALUE_HEADER_BYTES + 6, 6),
     isAfterSync: synced >= AFTER_SYNC,
   };
+}
+
+/** @param value a value whose checksum was verified */
+export function readCounted(value: Buffer): number {
+  return value.length < COMMIT_VALUE_BYTES ? 0 : value.readUInt32LE(COMMIT_VALUE_BYTES_MIN);
 }
 
 /** A range of commit numbers. */

@@ -10,6 +10,7 @@ import {
   COMMIT_KEY_BYTES,
   COMMIT_PREFIX,
   COMMIT_VALUE_BYTES,
+  COMMIT_VALUE_BYTES_MIN,
   type CommitRecord,
   missingCommits,
   readCommit,
@@ -74,11 +75,12 @@ function commitsIn({ records, bad }: LogScan): readonly LoggedCommit[] {
 /** Returns the commit number, which is the first key of every batch that the node writes. Null for other batches. */
 function commitOf({ bytes, isWhole }: LogRecord): CommitRecord | null {
   const keyAt = BATCH_HEADER_BYTES + 2;
-  if (!isWhole || bytes.length < keyAt + COMMIT_KEY_BYTES + 1 + COMMIT_VALUE_BYTES) return null;
+  if (!isWhole || bytes.length < keyAt + COMMIT_KEY_BYTES + 1 + COMMIT_VALUE_BYTES_MIN) return null;
   if (bytes[BATCH_HEADER_BYTES] !== 1 || bytes[BATCH_HEADER_BYTES + 1] !== COMMIT_KEY_BYTES) return null;
   if (bytes[keyAt] !== COMMIT_PREFIX) return null;
   const valueAt = new VarintReader(bytes, keyAt + COMMIT_KEY_BYTES);
-  if (valueAt.number() !== COMMIT_VALUE_BYTES) return null;
-  const value = bytes.subarray(valueAt.offset, valueAt.offset + COMMIT_VALUE_BYTES);
+  const length = valueAt.number();
+  if (length !== COMMIT_VALUE_BYTES && length !== COMMIT_VALUE_BYTES_MIN) return null;
+  const value = bytes.subarray(valueAt.offset, valueAt.offset + length);
   return readCommit(bytes.subarray(keyAt, keyAt + COMMIT_KEY_BYTES), value);
 }

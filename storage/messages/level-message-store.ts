@@ -28,6 +28,7 @@ import { CleanStopWrite, type HandedOut, readCleanStop } from './clean-stop.ts';
 import { LevelQueueLog } from './level-queue-log.ts';
 import type { LogStore, Step } from './log-store.ts';
 import type { MessageStore, MessageStoreEvents, QueueLog, QueueLogListener } from './message-store.ts';
+import { QueueCensus } from './queue-census.ts';
 import { type QueueState, readPage, readQueueState } from './queue-record.ts';
 import { RecentBudget } from './recent-records.ts';
 import { readSequences, type StoredSequences } from './stored-sequences.ts';
@@ -106,6 +107,9 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     const before = info.length === 0 ? 0 : await readGeneration(kv, info[0]!, options);
     const states = options.acceptDamage ? await acceptLoss(kv, options) : await readStates(kv);
     if (!options.acceptDamage) await requireCounters(kv, states);
+    const census = new QueueCensus(states.keys());
+    census.require(database.counted, options);
+    database.census = census;
     const handedOut = await readCleanStop(kv, incarnation, options);
     const sequences = await readSequences(kv, options);
     const reclaimer = new Reclaimer(database, space, options.writeBufferBytes);

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { isSealed, sealValue } from '../../../storage/database/checksum.ts';
 import {
-  COMMIT_VALUE_BYTES,
+  COMMIT_VALUE_BYTES_MIN,
   type CommitRecord,
   missingCommits,
   readCommit,
@@ -130,8 +130,8 @@ function checkPage(value: Buffer): number {
 
 function checkCommits(bytes: Buffer): void {
   const records: CommitRecord[] = [];
-  for (let at = 0; at + 7 + COMMIT_VALUE_BYTES <= bytes.length; at += 7 + COMMIT_VALUE_BYTES) {
-    const value = bytes.subarray(at + 7, at + 7 + COMMIT_VALUE_BYTES);
+  for (let at = 0; at + 7 + COMMIT_VALUE_BYTES_MIN <= bytes.length; at += 7 + COMMIT_VALUE_BYTES_MIN) {
+    const value = bytes.subarray(at + 7, at + 7 + COMMIT_VALUE_BYTES_MIN);
     isSealed(bytes.subarray(at, at + 7), value);
     records.push(readCommit(bytes.subarray(at, at + 7), value));
   }

@@ -13,6 +13,7 @@ import { after, before, test } from 'node:test';
 import {
   COMMIT_KEY_BYTES,
   COMMIT_VALUE_BYTES,
+  COMMIT_VALUE_BYTES_MIN,
   writeCommitKey,
   writeCommitValue,
 } from '../../../storage/database/commit-record.ts';
@@ -34,12 +35,12 @@ after(async () => {
 });
 
 /** Returns a batch with only its commit number, as one fragment of a log. */
-function logged(number: number, isAfterSync: boolean, syncedThrough: number): Buffer {
+function logged(number: number, isAfterSync: boolean, syncedThrough: number, valueBytes: number): Buffer {
   const key = Buffer.alloc(COMMIT_KEY_BYTES);
   const value = Buffer.alloc(COMMIT_VALUE_BYTES);
   writeCommitKey(key, number);
-  writeCommitValue(value, { syncedThrough, oldestKept: 1, isAfterSync });
-  const batch = [Buffer.alloc(12), Buffer.of(1, key.length), key, Buffer.of(value.length), value];
+  writeCommitValue(value, { syncedThrough, oldestKept: 1, isAfterSync }, 0);
+  const batch = [Buffer.alloc(12), Buffer.of(1, key.length), key, Buffer.of(valueBytes), value.subarray(0, valueBytes)];
   const fragment = Buffer.concat([Buffer.alloc(7), ...batch]);
   fragment.writeUInt16LE(fragment.length - 7, 4);
   fragment[6] = 1;
@@ -51,12 +52,16 @@ function logged(number: number, isAfterSync: boolean, syncedThrough: number): Bu
  * Writes the logs that `text` describes. `7` is a commit, `7s` a commit which records that the previous one was synced,
  * and `7x` a damaged commit. `|` begins the next log.
  */
-async function written(text: string, syncedThrough: number): Promise<readonly string[]> {
+async function written(
+  text: string,
+  syncedThrough: number,
+  valueBytes = COMMIT_VALUE_BYTES,
+): Promise<readonly string[]> {
   const logs = text.split('|').map((log) => log.trim().split(' '));
   const paths = logs.map((_, i) => join(base, `${i}.log`));
   for (const [i, words] of logs.entries()) {
     const fragments = words.map((word) => {
-      const fragment = logged(Number.parseInt(word, 10), word.endsWith('s'), syncedThrough);
+      const fragment = logged(Number.parseInt(word, 10), word.endsWith('s'), syncedThrough, valueBytes);
       if (word.endsWith('x')) fragment[20]! ^= 1;
       return fragment;
     });
@@ -88,6 +93,11 @@ for (const { logs, syncedThrough = 0, lost } of CASES) {
     else assert.match(damage.join(), new RegExp(`: commits ${lost} were synced and are gone$`));
   });
 }
+
+test('a lost commit is found among traces without a count', async () => {
+  const damage = await checkLostCommits(await written('5 6 7x 8s 9', 0, COMMIT_VALUE_BYTES_MIN));
+  assert.match(damage.join(), /: commits 7 were synced and are gone$/);
+});
 
 class Rows implements CommitSource {
   isCommitDirty = false;

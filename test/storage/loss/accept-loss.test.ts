@@ -126,6 +126,17 @@ const CASES: readonly {
     left: [0, 1, ...ALL],
   },
   {
+    name: 'a queue of which no row is left',
+    damage: (kv) => {
+      for (let i = kv.size - 1; i >= 0; i--) {
+        if (new RegExp(`^(61|6d|73)${QUEUE_4}`).test(kv.keyAt(i).toString('hex'))) kv.lose(i);
+      }
+    },
+    refused: /the counters and all messages of 1 of 2 queues are gone/,
+    losses: [/the counters and all messages of 1 of 2 queues are gone/],
+    left: ALL,
+  },
+  {
     name: 'a damaged page of consumed positions',
     damage: (kv) => kv.flip(nth(kv, `73${QUEUE_4}`, 0), 9),
     refused: /settled ranges 73.* are damaged/,
