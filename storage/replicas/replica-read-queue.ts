@@ -60,9 +60,11 @@ export class ReplicaReadQueue {
     if (read === undefined || this.isReadUnderWay || read.change > this.writtenChanges || this.isStopped) return;
     this.isReadUnderWay = true;
     readLive(this.store.database, this.chains, read).then(
-      ({ last, found }) => {
+      ({ last, found, damage }) => {
         this.isReadUnderWay = false;
         this.reads.shift();
+        // If it cannot be repaired, the node continues until it needs that record.
+        if (damage !== null && !this.isStopped) this.listener.onDamaged(damage.message);
         if (!this.isStopped) this.listener.onRead(read.first, last, this.answerOf(found, last));
         this.startRead();
       },

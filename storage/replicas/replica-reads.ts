@@ -9,7 +9,7 @@ import { NO_PARTS } from '../../proto/entry/message.ts';
 import { isSealed, VALUE_HEADER_BYTES } from '../database/checksum.ts';
 import { DamageError, type KeyRange, type KeyValue, type KeyValueDatabase } from '../database/key-value.ts';
 import { POSITION_MAX } from '../database/message-keys.ts';
-import { firstKey, lastKey, readAll } from '../database/read-all.ts';
+import { firstKey, keyAfter, lastKey, readAll } from '../database/read-all.ts';
 import { partCount } from '../messages/body-parts.ts';
 import { entryOf } from '../messages/chain-entry.ts';
 import { type ReplicaChain, windowOf } from './replica-chain.ts';
@@ -31,9 +31,13 @@ function readRecords(
   });
 }
 
+function damageOf({ key }: KeyValue): DamagedRecord {
+  return new DamagedRecord(`record ${key.toString('hex')} is damaged`);
+}
+
 /** @throws DamagedRecord */
 function intact(pair: KeyValue): KeyValue {
-  if (!isSealed(pair.key, pair.value)) throw new DamagedRecord(`record ${pair.key.toString('hex')} is damaged`);
+  if (!isSealed(pair.key, pair.value)) throw damageOf(pair);
   return pair;
 }
 
@@ -45,7 +49,8 @@ async function recordBelow(db: Reads, chain: ReplicaChain, position: number): Pr
 }
 
 /**
- * Reads records in slices, beginning with the one that contains `first`, until `take` returns false.
+ * Reads records in slices, beginning with the one that contains `first`, until `take` returns false. `take` must check
+ * them.
  *
  * @param bytesMax approximate size of a slice
  * @returns whether the end was reached
@@ -62,9 +67,11 @@ async function eachRecord(
   for (;;) {
     const range = { from, until: records.end(), isReverse: false, countMax: SLICE_RECORDS, bytesMax };
     const { pairs, isEnd } = await readRecords(db, range);
-    for (const pair of pairs) if (!take(intact(pair))) return false;
+    for (const pair of pairs) if (!take(pair)) return false;
     if (isEnd) return true;
-    from = records.key(records.position(pairs.at(-1)!.key) + 1);
+    const next = keyAfter(pairs.at(-1)!.key);
+    if (next.compare(from) <= 0) throw damageOf(pairs.at(-1)!);
+    from = next;
   }
 }
 
@@ -75,7 +82,7 @@ export async function readWindows(db: Reads, chain: ReplicaChain): Promise<void>
   chain.windowsCutAt = chain.cutAt;
   if (chain.cutAt < Infinity) {
     const pairs: KeyValue[] = [];
-    await eachRecord(db, chain, chain.cutAt + 1, SLICE_BYTES, (pair) => pairs.push(pair) > 0);
+    await eachRecord(db, chain, chain.cutAt + 1, SLICE_BYTES, (pair) => pairs.push(intact(pair)) > 0);
     for (let i = 0; i < pairs.length; i++) {
       const next = i + 1 < pairs.length ? chain.records.position(pairs[i + 1]!.key) : Infinity;
       chain.windows.push(windowOf(chain, pairs[i]!, next));
@@ -98,7 +105,7 @@ export async function readCollectable(db: Reads, chain: ReplicaChain): Promise<v
   let seen = -1;
   let bytes = 0;
   const isEnd = await eachRecord(db, chain, uncollected.first(0), SLICE_BYTES, (pair) => {
-    if (chain.records.position(pair.key) > last) {
+    if (chain.records.position(intact(pair).key) > last) {
       seen = last;
       return false;
     }
@@ -140,26 +147,32 @@ export interface FoundEntry {
 /**
  * Reads live messages. They are in order of the chains, and complete only up to the returned `last`. The read
  * starts again if the log is truncated or messages are inserted meanwhile.
+ *
+ * A damaged record makes the read fail only if a requested message may be in it. Otherwise, it is returned as `damage`.
  */
 export async function readLive(
   db: Reads,
   chains: readonly ReplicaChain[],
   read: ReplicaRead,
-): Promise<{ last: number; found: readonly FoundEntry[] }> {
+): Promise<{ last: number; found: readonly FoundEntry[]; damage: DamagedRecord | null }> {
+  let damage: DamagedRecord | null = null;
   for (;;) {
     const version = versionOf(chains);
     const found: FoundEntry[] = [];
     let { last } = read;
     for (const chain of chains) {
       if (read.lane !== null && chain.lane !== read.lane) continue;
-      const { until, missing } = await gather(db, chain, read, last, found);
+      const { isSurveyed } = chain; // without the survey, missing messages are not noticed
+      const { until, missing, skipped } = await gather(db, chain, read, last, found);
       last = until;
+      if (skipped !== null && (missing >= 0 || !isSurveyed)) throw skipped;
+      damage ??= skipped;
       if (missing >= 0 && read.version === versionOf(chains)) {
         throw new DamagedRecord(`the record with position ${missing} of lane ${chain.lane} is gone`);
       }
     }
     for (const one of found) if (one.chain.ownParts.has(one.position)) await addTail(db, one);
-    if (version === versionOf(chains)) return { last, found };
+    if (version === versionOf(chains)) return { last, found, damage };
   }
 }
 
@@ -180,18 +193,22 @@ export function versionOf(chains: readonly ReplicaChain[]): number {
   return version;
 }
 
-/** @returns the position up to which the result is complete, and the first live message without a record, or -1 */
+/**
+ * @returns the position up to which the result is complete; the first live message without an intact record, or -1; and
+ *   the first damaged record
+ */
 async function gather(
   db: Reads,
   chain: ReplicaChain,
   { first, bytesMax, logLast }: ReplicaRead,
   last: number,
   found: FoundEntry[],
-): Promise<{ until: number; missing: number }> {
+): Promise<{ until: number; missing: number; skipped: DamagedRecord | null }> {
   let bytes = 0;
   let known = first - 1;
   let until = last;
   let missing = -1;
+  let skipped: DamagedRecord | null = null;
   /** Notes that no record has the positions after `known` and up to `end`. */
   const skipTo = (end: number): void => {
     if (missing >= 0 || !chain.isSurveyed) return;
@@ -201,6 +218,10 @@ async function gather(
     missing = chain.settled.gaps(known + 1, absentLast)[0]!;
   };
   await eachRecord(db, chain, first, Math.min(bytesMax, SLICE_BYTES), (pair) => {
+    if (!isSealed(pair.key, pair.value)) {
+      skipped ??= damageOf(pair);
+      return true;
+    }
     const reader = new RecordReader(pair.value);
     while (reader.next()) {
       const { position } = reader;
@@ -225,5 +246,5 @@ async function gather(
     return known < last;
   });
   skipTo(until);
-  return { until, missing };
+  return { until, missing, skipped };
 }

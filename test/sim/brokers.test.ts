@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adoption, brokers, cancels, damage, departures } from './broker-scenario.ts';
-import { ADOPTION_SEEDS, BROKER_SEEDS } from './seeds/brokers.ts';
+import { ADOPTION_SEEDS, BROKER_SEEDS, DAMAGE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
 const LIVES = 40;
@@ -78,7 +78,7 @@ test('consumers that cancel while messages arrive lose nothing, with and without
 });
 
 test('replicas with damaged records are repaired while other faults happen, and no message is lost', async () => {
-  const counts = await live(damage, fromOne(LIVES_WITH_DAMAGE));
+  const counts = await live(damage, [...DAMAGE_SEEDS.map(({ seed }) => seed), ...fromOne(LIVES_WITH_DAMAGE)]);
   const repairs = [...counts].filter(([what]) => what.includes('damaged records were deleted'));
   assert.ok(repairs.reduce((sum, [, count]) => sum + count, 0) > 0, String(repairs));
 });

@@ -17,3 +17,8 @@ export const BROKER_SEEDS: readonly { readonly seed: number; readonly found: str
 export const ADOPTION_SEEDS: typeof BROKER_SEEDS = [
   { seed: 2400328, found: 'messages that a replica fetched while its adopted log was surveyed counted as settled' },
 ];
+
+/** Seeds that have found a bug in the scenario `damage`. */
+export const DAMAGE_SEEDS: typeof BROKER_SEEDS = [
+  { seed: 2081300150, found: 'a damaged record of the leader kept the follower with its intact copy from catching up' },
+];

@@ -74,6 +74,27 @@ for (const how of ['flipped', 'lost'] as const) {
   });
 }
 
+// A follower must be able to fetch other messages. It may have the only intact copy of the damaged record.
+for (const { name, settled, first, last, read } of [
+  { name: 'a transient message before it', settled: null, first: 20, last: 20, read: [20] },
+  { name: 'a transient message after it', settled: null, first: 26, last: 26, read: [26] },
+  { name: 'a range in which its messages are settled', settled: [21, 25], first: 19, last: 26, read: [19, 20, 26] },
+] as const) {
+  test(`a damaged record is reported, but does not prevent reading ${name}`, async () => {
+    const disk = await filled();
+    for (const at of range(20, 26)) disk.log.append(publish(at, at > 20 && at < 26));
+    await disk.written();
+    disk.log.append(publish(27));
+    await disk.written();
+    if (settled !== null) disk.log.settle(settled[0], settled[1]);
+    damage(disk, 4, 'flipped');
+    disk.log.read(first, last, 1e9, null);
+    await until(() => disk.listener.damage.length > 0, 'the damage is reported');
+    assert.equal(disk.listener.failedReads, 0);
+    assert.deepEqual(await positionsOf(disk, first, last), read);
+  });
+}
+
 test('a truncation that needs a damaged record is written after that record was dropped', async () => {
   const disk = await filled();
   disk.log.settle(1, 2);
