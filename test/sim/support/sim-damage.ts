@@ -13,6 +13,7 @@ import type { SimNode } from './sim-node.ts';
 
 /** Fewer than the repairs after which a node gives up. */
 const FLIPS_MAX = 6;
+const OPERATOR_MS = 1000;
 
 export function damageRecords(world: BrokerWorld, random: Random, node: SimNode, untilMs: number): void {
   let flips = 0;
@@ -22,6 +23,20 @@ export function damageRecords(world: BrokerWorld, random: Random, node: SimNode,
     world.events.after(20 + random.below(500), next);
   };
   next();
+  discardDisputes(world, node);
+}
+
+/**
+ * Acts as the operator of rule 43. If the other member restarts during a repair, the logs cannot be compared, and the
+ * damaged replica keeps its surplus messages. No disk loses synced writes here, so none of them may have been confirmed.
+ */
+function discardDisputes(world: BrokerWorld, node: SimNode): void {
+  const disputes = world.brokerOf(node)?.driver.disputes;
+  for (const { queue } of disputes?.list() ?? []) {
+    world.tally('dispute discarded');
+    node.post(0, () => disputes?.discard(queue.id));
+  }
+  world.events.after(OPERATOR_MS, () => discardDisputes(world, node));
 }
 
 function flipOne(world: BrokerWorld, random: Random, node: SimNode): boolean {
