@@ -59,8 +59,6 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   private readonly connections = new Set<SimConnection>();
   private readonly promises = new Map<Promise<unknown>, BrokerPart>();
   private readonly leaderOf = new Map<string, string>();
-  /** By queue id: the broker that began to lead last. */
-  private readonly newestLeaders = new Map<number, BrokerPart>();
   private readonly newest = new Map<string, { readonly index: number; readonly definition: QueueDefinition | null }>();
   private readonly copyOfEntry = new WeakMap<object, Copy>();
   readonly texts: string[] = [];
@@ -162,8 +160,11 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
 
   onQueueLed(part: BrokerPart, queueId: number, epoch: number): void {
     this.tally('queue led');
-    this.noteNewLeader(queueId);
-    this.newestLeaders.set(queueId, part);
+    const plan = this.plans.find(({ name }) => this.definitionOf(name)?.id === queueId);
+    if (plan !== undefined) {
+      const { ledAtMs } = this.ledger;
+      ledAtMs.set(plan.name, [...(ledAtMs.get(plan.name) ?? []), this.nowMs]);
+    }
     this.texts.push(`${this.nowMs.toFixed(1)} ${part.process.machine.name} leads ${queueId} in epoch ${epoch}`);
     const key = `${queueId} ${epoch}`;
     const life = `${part.process.nodeId} ${part.process.incarnation}`;
@@ -174,15 +175,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
 
   onQueueDeposed(part: BrokerPart, queueId: number): void {
     this.tally('queue deposed');
-    // The change is complete only now if this node has served its clients after its successor began.
-    if (this.newestLeaders.get(queueId) !== part) this.noteNewLeader(queueId);
     this.texts.push(`${this.nowMs.toFixed(1)} ${part.process.machine.name} leads ${queueId} no more`);
-  }
-
-  private noteNewLeader(queueId: number): void {
-    const plan = this.plans.find(({ name }) => this.definitionOf(name)?.id === queueId);
-    const { ledAtMs } = this.ledger;
-    if (plan !== undefined) ledAtMs.set(plan.name, [...(ledAtMs.get(plan.name) ?? []), this.nowMs]);
   }
 
   override onChanges(part: MetadataPart, changes: readonly Change[], index: number): void {
