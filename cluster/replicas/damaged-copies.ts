@@ -1,7 +1,8 @@
 /**
  * Repairs replicas on this node that have damaged records.
  *
- *   found -> report-damage is applied: a new epoch, in which this replica cannot be elected
+ *   found -> a leader hands over the queue
+ *         -> report-damage is applied: a new epoch, in which this replica cannot be elected
  *         -> the damaged records are deleted -> the replica joins, and fetches their messages
  *
  * While no other replica is complete, nothing is deleted, and the replica keeps its role.
@@ -22,19 +23,29 @@ interface Damage {
   reportAtMs: number;
   /** The epoch in which the damaged records are being deleted, or -1. */
   droppingIn: number;
+  /** Whether a hand-over has begun. There is only one, because the report also replaces a leader. */
+  hasHandedOver: boolean;
+}
+
+/** What the repair needs from its node. */
+export interface RepairHost {
+  /** Requests a call of `copy.join` when there is a link to the leader. */
+  wantJoin(copy: QueueCopy): void;
+  /** Tries to hand over a queue that this node leads. Calls `done` afterwards, whether or not another node leads. */
+  handOver(copy: QueueCopy, done: () => void): void;
 }
 
 export class DamagedCopies {
   /** Number of times that damaged records were deleted since the start. */
   repairCount = 0;
   private readonly options: ReplicationOptions;
-  private readonly wantJoin: (copy: QueueCopy) => void;
+  private readonly host: RepairHost;
   private readonly damaged = new Map<QueueCopy, Damage>();
   private readonly repairs = new WeakMap<QueueCopy, number>();
 
-  constructor(options: ReplicationOptions, wantJoin: (copy: QueueCopy) => void) {
+  constructor(options: ReplicationOptions, host: RepairHost) {
     this.options = options;
-    this.wantJoin = wantJoin;
+    this.host = host;
   }
 
   /** Begins the repair of a replica. @returns false if it cannot be repaired */
@@ -45,7 +56,7 @@ export class DamagedCopies {
     const hasOthers = copy.queue.replication.replicas.length > 1 && !copy.replica.log.hasOwnParts;
     if (!hasOthers || repairs >= REPAIRS_MAX || !hasFeature(metadata.view, 'repaired_replicas')) return false;
     this.repairs.set(copy, repairs + 1);
-    this.damaged.set(copy, { reportAtMs: 0, droppingIn: -1 });
+    this.damaged.set(copy, { reportAtMs: 0, droppingIn: -1, hasHandedOver: false });
     events.warn(`${copy.name}: ${text}; this replica will fetch the messages from another one`);
     return true;
   }
@@ -81,7 +92,7 @@ export class DamagedCopies {
         this.damaged.delete(copy);
         this.repairCount++;
         this.options.events.warn(`${copy.name}: damaged records were deleted, ${lost.size} messages are fetched again`);
-        this.wantJoin(copy);
+        this.host.wantJoin(copy);
       },
     });
   }
@@ -93,19 +104,30 @@ export class DamagedCopies {
       if (nowMs < damage.reportAtMs || this.isDropping(copy)) continue;
       if (!canLeadInstead(metadata.view, copy.queue, node.nodeId)) continue;
       damage.reportAtMs = Number.POSITIVE_INFINITY;
-      const over = (): void => {
-        damage.reportAtMs = this.options.clock.monotonicMs() + AGAIN_MS; // the record shows whether it was applied
-      };
-      const { vhost, name, id, epoch, replication } = copy.queue;
-      const { version } = replication;
-      const command = {
-        type: 'report-damage',
-        queue: { vhost, name, id },
-        epoch,
-        version,
-        nodeId: node.nodeId,
-      } as const;
-      metadata.submit(command, false, { resolve: over, reject: over });
+      if (copy.mayHandOver && !damage.hasHandedOver) this.handOver(copy, damage);
+      else this.report(copy, damage);
     }
+  }
+
+  /**
+   * Gives up the leadership before the report. A leader that is replaced while it serves may deliver uncommitted
+   * messages, which its successor delivers again (rule 8).
+   */
+  private handOver(copy: QueueCopy, damage: Damage): void {
+    damage.hasHandedOver = true;
+    this.host.handOver(copy, () => {
+      damage.reportAtMs = 0;
+    });
+  }
+
+  private report(copy: QueueCopy, damage: Damage): void {
+    const { metadata, node, clock } = this.options;
+    const over = (): void => {
+      damage.reportAtMs = clock.monotonicMs() + AGAIN_MS; // the record shows whether it was applied
+    };
+    const { vhost, name, id, epoch, replication } = copy.queue;
+    const { version } = replication;
+    const command = { type: 'report-damage', queue: { vhost, name, id }, epoch, version, nodeId: node.nodeId } as const;
+    metadata.submit(command, false, { resolve: over, reject: over });
   }
 }

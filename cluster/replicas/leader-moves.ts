@@ -54,7 +54,11 @@ export class LeaderMoves implements FrameHandler {
     this.begin(all, done);
   }
 
-  private begin(queues: readonly Going[], done: (leftCount: number) => void): void {
+  /**
+   * Hands over these queues.
+   * @param done is called with the number of queues that were not handed over
+   */
+  begin(queues: readonly Going[], done: (leftCount: number) => void): void {
     const nowMs = this.nowMs();
     const handOver = new HandOver(this.options.metadata, queues, this.isStopping, nowMs, done);
     this.handOvers.push(handOver);

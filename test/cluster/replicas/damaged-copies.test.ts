@@ -1,4 +1,4 @@
-/** When a replica on node `a` deletes its damaged records, and in which state it is afterwards (rule 45). */
+/** When a replica on node `a` reports its damaged records and deletes them, and its state afterwards (rules 44, 45). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DamagedCopies } from '../../../cluster/replicas/damaged-copies.ts';
@@ -29,7 +29,10 @@ function following({ leader, inSync, marked }: Roles) {
   const copy = { name: 'q', queue, replica, follower: { epoch: 2 } } as unknown as QueueCopy;
   const view = { get: () => ({ featureLevel: 3 }) };
   const options = { node: { nodeId: 'a' }, metadata: { view }, events: { warn: () => {} } };
-  const damaged = new DamagedCopies(options as unknown as ReplicationOptions, (wanted) => joins.push(wanted));
+  const damaged = new DamagedCopies(options as unknown as ReplicationOptions, {
+    wantJoin: (wanted) => joins.push(wanted),
+    handOver: () => assert.fail('a follower has nothing to hand over'),
+  });
   assert.ok(damaged.add(copy, 'a record is damaged'));
   damaged.onFollowing(copy);
   return { damaged, copy, drops, joins };
@@ -57,4 +60,44 @@ test('a replica asks to join only after the deletion, with holes and an open syn
   lost.add(3, 5);
   drops[0]!.onDropped(lost);
   assert.deepEqual(state(), [false, 1, true, true]);
+});
+
+/** Returns a damaged leader, and the steps that it has taken. Its hand-over leaves the leadership where it is. */
+function leading(inSync: readonly string[], mayHandOver: boolean) {
+  const steps: string[] = [];
+  const handOvers: (() => void)[] = [];
+  const queue = { leader: 'a', epoch: 1, replication: { replicas: ['a', 'b'], inSync, marked: [] } };
+  const copy = { name: 'q', queue, replica: { log: {} }, mayHandOver } as unknown as QueueCopy;
+  const metadata = {
+    view: { get: () => ({ featureLevel: 3 }) },
+    submit: ({ type }: { type: string }) => steps.push(type),
+  };
+  const options = { node: { nodeId: 'a' }, metadata, events: { warn: () => {} } };
+  const damaged = new DamagedCopies(options as unknown as ReplicationOptions, {
+    wantJoin: () => assert.fail('a leader joins nobody'),
+    handOver: (_copy, done) => {
+      steps.push('hand-over');
+      handOvers.push(done);
+    },
+  });
+  assert.ok(damaged.add(copy, 'a record is damaged'));
+  damaged.tick(0);
+  return { damaged, steps, handOvers };
+}
+
+test('a leader reports its damage after one hand-over, even if it still leads', () => {
+  const { damaged, steps, handOvers } = leading(['a', 'b'], true);
+  damaged.tick(60_000);
+  assert.deepEqual(steps, ['hand-over']);
+  handOvers[0]!();
+  damaged.tick(60_050);
+  assert.deepEqual(steps, ['hand-over', 'report-damage']);
+});
+
+test('a leader that cannot reach another member reports its damage without a hand-over', () => {
+  assert.deepEqual(leading(['a', 'b'], false).steps, ['report-damage']);
+});
+
+test('the last replica in sync neither hands over nor reports its damage', () => {
+  assert.deepEqual(leading(['a'], true).steps, []);
 });
