@@ -12,7 +12,7 @@
 import assert from 'node:assert/strict';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { type Change, type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
-import type { Queue, QueueReply } from '../../../node/broker/queue/queue.ts';
+import { type Queue, type QueueReply, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { policy } from '../../cluster/builders.ts';
 import type { SimReplicaLog, SimReplicaState } from '../../support/storage/sim-replica-store.ts';
 import { BrokerPart, type BrokerPartEvents, type BrokerPartOptions } from './broker-part.ts';
@@ -415,7 +415,10 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     }
   }
 
-  /** Empties a queue through any node, and returns its messages. */
+  /**
+   * Empties a queue through any node, and returns its messages. It acknowledges each one: a read may find damage, and
+   * the change of leader would drop a delivery without acknowledgement that is in transit.
+   */
   async drain(plan: QueuePlan): Promise<Set<Copy>> {
     const found = new Set<Copy>();
     const connection = this.connect()!;
@@ -429,7 +432,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
         `${plan.name} counts ${counts.counts.unsettled} unsettled messages, but no client holds any${this.describe()}`,
       );
     for (let left = counts.counts.ready; ; left--) {
-      const reply = await this.answer(connection, plan, (queue, sink, token) => queue.get(holder, true, sink, token));
+      const reply = await this.answer(connection, plan, (queue, sink, token) => queue.get(holder, false, sink, token));
       if (reply.type !== 'got') {
         assert.equal(reply.type, 'empty', `${plan.name}: ${JSON.stringify(reply)}`);
         assert.ok(
@@ -448,6 +451,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
       const isSaid = reply.isRedelivered || copy.plan.name !== plan.name;
       assert.ok(!isSecond || isSaid, `${copy} is in the queue twice, and is not marked as redelivered`);
       this.ledger.onDelivery(copy, message, plan.name, reply, reply.isRedelivered, connection, holder);
+      connection.find(plan.name)!.settle(holder, reply.epoch, reply.position, SettleOutcome.accept);
       copy.holder = null;
       found.add(copy);
     }
