@@ -34,6 +34,11 @@ export class LedQueue implements DeadlineItem {
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly queue: LocalQueue;
   readonly epoch: number;
+  /**
+   * The nodes that were told that this node leads in this epoch. Requests of other nodes were meant for a former epoch,
+   * and may follow requests that were dropped when it ended (rule 34).
+   */
+  readonly clientNodes = new WeakSet<object>();
   private readonly leader: LeaderLog;
   private readonly log: ReplicatedQueueLog;
   private readonly deadlines: Deadlines;

@@ -134,7 +134,9 @@ export class LedQueues implements LeadershipListener {
 
   /** Answers a request. Returns false if it cannot be decided yet, for example because this node's metadata lags. */
   private tell(queueId: number, { asker, request, epoch }: Ask): boolean {
-    if (this.queues.get(queueId)?.epoch === epoch) {
+    const led = this.queues.get(queueId);
+    if (led?.epoch === epoch) {
+      led.clientNodes.add(asker);
       asker.reply(queueId, request, { type: 'leading' });
       return true;
     }

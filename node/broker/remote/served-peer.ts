@@ -7,7 +7,7 @@
  * messages are requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is
  * opening (LedQueue), all requests except publishes and subscriptions wait.
  *
- * Source: docs/replication.md, the client's node; replication rules 20 to 22, 35.
+ * Source: docs/replication.md, the client's node; replication rules 20 to 22, 34, 35.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -264,8 +264,10 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
   }
 
+  /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
   private ledOf(queueId: number): LedQueue | null {
-    return this.context()?.led.find(queueId) ?? null;
+    const led = this.context()?.led.find(queueId);
+    return led?.clientNodes.has(this) === true ? led : null;
   }
 
   /** Returns true if the queue is still opening. `again` is then called later. */
@@ -425,7 +427,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const context = this.context();
     if (context === null) return 'moved'; // this node is still starting; the other node asks again
     const led = context.led.find(queueId);
-    if (led !== null) return led.queue;
+    if (led !== null) return led.clientNodes.has(this) ? led.queue : 'moved';
     const queue = context.findQueue(queueId);
     if (queue === null) return 'gone';
     return queue.isLed ? queue : 'moved';

@@ -65,6 +65,7 @@ class Opening {
     } as unknown as ServedPeerContext;
     this.peer = new ServedPeer(() => context, 'b', 1);
     this.peer.attach(session());
+    this.led.clientNodes.add(this.peer);
   }
 
   /** Records a delivery to holder 70. */

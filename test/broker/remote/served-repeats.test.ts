@@ -3,7 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LedQueue } from '../../../node/broker/led/led-queue.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
-import { PublishOutcome, type PublishSink } from '../../../node/broker/queue/queue.ts';
+import {
+  PublishOutcome,
+  type PublishSink,
+  type QueueReplySink,
+  SettleOutcome,
+} from '../../../node/broker/queue/queue.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/remote/served-peer.ts';
 import { message } from '../support/messages.ts';
 import { oneLane } from '../support/one-lane.ts';
@@ -13,27 +18,37 @@ function setUp(takenUntil: number) {
   const taken: number[] = [];
   const answers: (readonly [sequence: number, outcome: number])[] = [];
   let sink: PublishSink | null = null;
-  const queue = {
+  const queue: LiveQueue = {
     id: 1,
+    barrier: (asker: QueueReplySink, token: number) => asker.onQueueReply(queue, token, { type: 'stored' }),
     publish: (_message: unknown, publisher: PublishSink, sequence: number) => {
       sink = publisher;
       taken.push(sequence);
       return PublishOutcome.pending;
     },
   } as unknown as LiveQueue;
-  const led = { queue, isOpen: true, hasTaken: (_publisher: number, sequence: number) => sequence <= takenUntil };
+  const clientNodes = new WeakSet<object>();
+  const led = {
+    queue,
+    isOpen: true,
+    clientNodes,
+    hasTaken: (_publisher: number, sequence: number) => sequence <= takenUntil,
+  };
   const context = {
     led: { find: () => led as unknown as LedQueue },
     publisherIdOf: () => 5,
     deadlines: { set: () => {} },
   } as unknown as ServedPeerContext;
   const peer = new ServedPeer(() => context, 'b', 1);
+  clientNodes.add(peer);
   const published = (_queueId: number, outcome: number, sequence: number): void => {
     answers.push([sequence, outcome]);
   };
-  peer.attach(oneLane({ answers: { published } }));
+  const settles: number[] = [];
+  const settled = (_queueId: number, through: number): void => void settles.push(through);
+  peer.attach(oneLane({ answers: { published, settled } }));
   const commit = (sequence: number): void => sink!.onPublished(queue, sequence, PublishOutcome.accepted);
-  return { peer, taken, answers, commit };
+  return { peer, taken, answers, settles, commit, clientNodes };
 }
 
 test('rule 20: a publish that a former leader accepted is confirmed without being enqueued again', () => {
@@ -58,4 +73,24 @@ test('F7c: a duplicate of an uncommitted publish is confirmed only after the com
     [1, PublishOutcome.accepted],
     [1, PublishOutcome.accepted],
   ]);
+});
+
+test('rule 34: a publish for a former epoch is refused, so that it cannot overtake the repetition of earlier ones', () => {
+  const { peer, taken, answers, clientNodes } = setUp(0);
+  clientNodes.delete(peer);
+  peer.onPublish(1, 2, false, message('', 'q'));
+  assert.deepEqual(answers, [[2, PublishOutcome.moved]]);
+  clientNodes.add(peer);
+  for (const sequence of [1, 2]) peer.onPublish(1, sequence, true, message('', 'q'));
+  assert.deepEqual(taken, [1, 2]);
+});
+
+test('rule 34: a settle for a former epoch gets no answer, so that its node repeats it', () => {
+  const { peer, settles, clientNodes } = setUp(0);
+  clientNodes.delete(peer);
+  peer.onSettle(1, 1, 70, 1, 5, SettleOutcome.accept, 1);
+  assert.deepEqual(settles, []);
+  clientNodes.add(peer);
+  peer.onSettle(1, 1, 70, 1, 5, SettleOutcome.accept, 1);
+  assert.deepEqual(settles, [1]);
 });

@@ -16,7 +16,9 @@ function setUp(queueIds: readonly number[]) {
       { id, isLed: true, get: () => {}, release: () => released.push(id) } as never as LiveQueue,
     ]),
   );
-  const ledOf = (id: number) => ({ queue: queues.get(id), isOpen: true, onResumed: () => {} }) as never as LedQueue;
+  const clientNodes = { has: () => true };
+  const ledOf = (id: number) =>
+    ({ queue: queues.get(id), isOpen: true, clientNodes, onResumed: () => {} }) as never as LedQueue;
   let holder = 0;
   const context = {
     led: { find: (id: number) => (id > 10 ? null : ledOf(id)) },
