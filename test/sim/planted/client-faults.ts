@@ -141,6 +141,20 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     by: { test: 'broker/remote/next-leader.test.js' },
   },
   {
+    name: 'publishes for a former epoch of the same leader are refused (rule 34)',
+    file: SERVED,
+    from: "led.clientNodes.has(this) ? led.queue : 'moved'",
+    to: 'led.queue',
+    by: { test: 'broker/remote/served-repeats.test.js' },
+  },
+  {
+    name: 'settles for a former epoch of the same leader get no answer (rule 34)',
+    file: SERVED,
+    from: 'led?.clientNodes.has(this) === true ? led : null',
+    to: 'led ?? null',
+    by: { test: 'broker/remote/served-repeats.test.js' },
+  },
+  {
     name: 'nothing is delivered on a new link before clients have reported their deliveries (rule 35)',
     file: SERVED,
     from: 'holder.isAttached = false;\n            holder.updateFlow();',

@@ -27,6 +27,13 @@ export const DAMAGE_FAULTS: readonly PlantedFault[] = [
     by: { lives: 'damage' },
   },
   {
+    name: 'a damaged leader hands over its queue before it reports (rule 44)',
+    file: 'cluster/replicas/damaged-copies.js',
+    from: 'copy.mayHandOver && !damage.hasHandedOver',
+    to: 'false',
+    by: { test: 'cluster/replicas/damaged-copies.test.js' },
+  },
+  {
     name: 'the messages of deleted records are holes (rule 45)',
     file: REPLICA,
     from: 'this.holes.add(lost.first(i), lost.last(i));',
