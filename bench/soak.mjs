@@ -2,7 +2,7 @@
 //
 // It starts `bin/warren` (after `npm run build`) with a temporary directory, or uses a running broker. For a
 // running broker, --pid and --data-dir enable the figures for memory and disk. At rate 1 it uses about 40 %
-// of a core.
+// of a core, and with --protocols about one core.
 //
 // The work, all at the same time and at a fixed rate:
 //
