@@ -54,17 +54,22 @@ test('V8 follows changes of the growth factor at run time', () => {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { setGrowthFactor } from ${JSON.stringify(module)};
-    const mebibytes = () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size / 2 ** 20;
+    // The capacity right after a collection. Node.js 24 exceeds it while marking, and releases the empty half at times.
+    const mebibytes = () => {
+      gc({ type: 'minor' });
+      const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+      return Math.round((space.space_used_size + space.space_available_size) / 2 ** 20);
+    };
     const kept = [];
     const keep = () => { for (let count = 0; count < 1_000_000; count++) kept.push({ count }); };
     setGrowthFactor(1);
-    keep();
     const before = mebibytes();
     keep();
     const held = mebibytes();
     setGrowthFactor(2);
     keep();
     console.log(JSON.stringify({ held: held / before, grown: mebibytes() > held }));`;
-  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
+  const args = ['--expose-gc', '--input-type=module', '-e', script];
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
   assert.deepEqual([JSON.parse(stdout || 'null'), stderr], [{ held: 1, grown: true }, '']);
 });
