@@ -6,6 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import protobuf from 'protobufjs';
+import { invariant } from '../../proto/base/invariant.ts';
 import type { Cell } from './operations.ts';
 
 /** A decoded message: fields by their lower camel case name, defaults filled in. */
@@ -24,37 +25,55 @@ export interface AdminMethodDefinition {
 
 const serviceName = 'warren.admin.v1.Admin';
 
-/** Returns all methods of the service by name. Each call parses the .proto file. */
-export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
-  const source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
-  const root = protobuf.parse(source).root;
-  const service = root.lookupService(serviceName);
-  const methods = new Map<string, AdminMethodDefinition>();
-  for (const method of service.methodsArray) {
-    const request = service.lookupType(method.requestType);
-    const response = service.lookupType(method.responseType);
-    methods.set(method.name, {
-      path: `/${serviceName}/${method.name}`,
-      requestStream: method.requestStream === true,
-      responseStream: method.responseStream === true,
-      requestSerialize: encoder(request),
-      requestDeserialize: decoder(request),
-      responseSerialize: encoder(response),
-      responseDeserialize: decoder(response),
-    });
+/** The text of admin.proto. It is parsed on first use, because parsing would take a twentieth of a node's start. */
+export class AdminProto {
+  private readonly source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
+  private parsed: protobuf.Service | null = null;
+
+  get service(): protobuf.Service {
+    this.parsed ??= protobuf.parse(this.source).root.lookupService(serviceName);
+    return this.parsed;
   }
-  return methods;
+
+  /** Returns the definition of a method without parsing the file. The caller states which directions are streams. */
+  define(name: string, streams: { requestStream: boolean; responseStream: boolean }): AdminMethodDefinition {
+    const request = (): protobuf.Type => this.typeOf(name, 'requestType');
+    const response = (): protobuf.Type => this.typeOf(name, 'responseType');
+    return {
+      path: `/${serviceName}/${name}`,
+      ...streams,
+      requestSerialize: (fields) => encode(request(), fields),
+      requestDeserialize: (bytes) => decode(request(), bytes),
+      responseSerialize: (fields) => encode(response(), fields),
+      responseDeserialize: (bytes) => decode(response(), bytes),
+    };
+  }
+
+  private typeOf(name: string, direction: 'requestType' | 'responseType'): protobuf.Type {
+    const method = this.service.methods[name];
+    invariant(method !== undefined, `admin.proto has no method ${name}`);
+    return this.service.lookupType(method[direction]);
+  }
 }
 
-function encoder(type: protobuf.Type): (fields: Fields) => Buffer {
-  return (fields) => {
-    const bytes = type.encode(type.fromObject({ ...fields })).finish();
-    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  };
+/** Returns all methods of the .proto file by name. Each call parses the file. */
+export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
+  const proto = new AdminProto();
+  return new Map(
+    proto.service.methodsArray.map(({ name, requestStream = false, responseStream = false }) => [
+      name,
+      proto.define(name, { requestStream, responseStream }),
+    ]),
+  );
 }
 
-function decoder(type: protobuf.Type): (bytes: Buffer) => Fields {
-  return (bytes) => type.toObject(type.decode(bytes), { longs: Number, defaults: true, arrays: true });
+function encode(type: protobuf.Type, fields: Fields): Buffer {
+  const bytes = type.encode(type.fromObject({ ...fields })).finish();
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+function decode(type: protobuf.Type, bytes: Buffer): Fields {
+  return type.toObject(type.decode(bytes), { longs: Number, defaults: true, arrays: true });
 }
 
 export function textOf(fields: Fields, name: string): string {

@@ -17,11 +17,10 @@ import { GuardedListener, type StrangerBounds } from '../../cluster/drivers/peer
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { gateStreams } from '../../cluster/drivers/peer/stream-gate.ts';
 import { ListenerCredentials } from '../../cluster/drivers/peer/tls.ts';
-import { invariant } from '../../proto/base/invariant.ts';
 import type { Log } from '../log.ts';
 import { describeCall, resultOf } from './admin-audit.ts';
 import type { AdminAuth } from './admin-auth.ts';
-import { type AdminMethodDefinition, bytesOf, cellToMessage, type Fields, loadAdminMethods } from './admin-codec.ts';
+import { type AdminMethodDefinition, AdminProto, bytesOf, cellToMessage, type Fields } from './admin-codec.ts';
 import { failureOf } from './admin-failures.ts';
 import { AdminGate, userKey } from './admin-gate.ts';
 import { type AdminMethod, adminMethods } from './admin-service.ts';
@@ -88,14 +87,14 @@ export class AdminServer {
     operations: AdminOperations,
     log: Log,
   ): Promise<AdminServer> {
-    const definitions = loadAdminMethods();
+    const definitions = servedMethods();
     const { tls } = options;
     const isEncrypted = tls !== null;
     const grpc = newServer(definitions, { isEncrypted, auth, operations, log, audit: new AuditLog(log) });
     const credentials = new ListenerCredentials(tls === null ? null : { cert: tls.cert, key: tls.key });
     const injector = grpc.createConnectionInjector(credentials);
     const listener = await listen(options, log);
-    const open = [...definitions].filter(([name]) => adminMethods[name]?.kind === 'open');
+    const open = Object.entries(definitions).filter(([name]) => adminMethods[name]?.kind === 'open');
     const gate = new AdminGate({
       listener,
       openPaths: new Set(open.map(([, { path }]) => path)),
@@ -155,7 +154,18 @@ export function usualAdminPort(amqpPort: number | null): number {
   return amqpPort !== null && amqpPort !== 0 && port <= 65_535 ? port : 0;
 }
 
-function newServer(definitions: ReadonlyMap<string, AdminMethodDefinition>, context: Context): Server {
+/** Returns the definitions of the served methods by name. */
+export function servedMethods(): Record<string, AdminMethodDefinition> {
+  const proto = new AdminProto();
+  return Object.fromEntries(
+    Object.entries(adminMethods).map(([name, { kind }]) => [
+      name,
+      proto.define(name, { requestStream: kind === 'import', responseStream: kind === 'table' || kind === 'export' }),
+    ]),
+  );
+}
+
+function newServer(definitions: Record<string, AdminMethodDefinition>, context: Context): Server {
   keepGrpcQuiet();
   const server = new Server({
     'grpc.max_receive_message_length': messageBytesMax,
@@ -165,20 +175,9 @@ function newServer(definitions: ReadonlyMap<string, AdminMethodDefinition>, cont
     'grpc-node.max_session_memory': 4,
   });
   const handlers: Record<string, UntypedHandleCall> = {};
-  for (const name of definitions.keys()) {
-    const method = adminMethods[name];
-    invariant(method !== undefined, `admin.proto has a method ${name} that the service does not serve`);
-    handlers[name] = handlerOf(name, method, context);
-  }
-  server.addService(serviceDefinition(definitions), handlers);
+  for (const [name, method] of Object.entries(adminMethods)) handlers[name] = handlerOf(name, method, context);
+  server.addService(definitions, handlers);
   return server;
-}
-
-/** Returns the methods in the form that grpc-js expects: an object of mutable descriptions. */
-function serviceDefinition(
-  definitions: ReadonlyMap<string, AdminMethodDefinition>,
-): Record<string, AdminMethodDefinition> {
-  return Object.fromEntries(definitions);
 }
 
 async function listen({ host, port, isStrict, strangers }: AdminServerOptions, log: Log): Promise<GuardedListener> {

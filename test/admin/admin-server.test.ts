@@ -17,8 +17,7 @@ import {
   messagesOf,
   textsOf,
 } from '../../node/admin/admin-codec.ts';
-import { AdminServer, adminStrangers, usualAdminPort } from '../../node/admin/admin-server.ts';
-import { adminMethods } from '../../node/admin/admin-service.ts';
+import { AdminServer, adminStrangers, servedMethods, usualAdminPort } from '../../node/admin/admin-server.ts';
 import { AdminRefusal } from '../../node/admin/operations.ts';
 import { LinkFault, NodeRefusal } from '../../node/cli/admin-link.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
@@ -88,8 +87,10 @@ test('without a valid token, every method except the two for authentication is U
   assert.equal(operations.calls.length, callsBefore, 'nothing was done');
 });
 
-test('the .proto file and the table of methods contain the same methods', () => {
-  assert.deepEqual([...loadAdminMethods().keys()].sort(), Object.keys(adminMethods).sort());
+test('the server offers the methods of the .proto file, with the same streams', () => {
+  const outline = (methods: Iterable<AdminMethodDefinition>): string[] =>
+    [...methods].map(({ path, requestStream, responseStream }) => `${path} ${requestStream} ${responseStream}`).sort();
+  assert.deepEqual(outline(Object.values(servedMethods())), outline(loadAdminMethods().values()));
 });
 
 test('a token is valid on its own connection only', async () => {
