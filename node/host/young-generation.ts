@@ -74,6 +74,26 @@ export function setGrowthFactor(factor: number): void {
   setFlagsFromString(`--semi-space-growth-factor=${factor}`);
 }
 
+/**
+ * Runs the start of a node. If it causes many collections, V8 may grow the young generation without these rules: the
+ * node is loading data, nearly every object survives, and no client waits for a pause to end.
+ */
+export async function growWhileLoading(start: () => Promise<void>): Promise<void> {
+  let collections = 0;
+  const observer = new PerformanceObserver((list) => {
+    collections += list.getEntries().length;
+    if (collections < BUSY_COLLECTIONS) return;
+    observer.disconnect();
+    setGrowthFactor(DEFAULT_GROWTH);
+  });
+  observer.observe({ entryTypes: ['gc'] });
+  try {
+    await start();
+  } finally {
+    observer.disconnect();
+  }
+}
+
 /** Starts the tuning. It affects the whole process, so an embedded broker must not call it. */
 export function keepCollectionsShort(unwrittenBytes: () => number): void {
   const rule = new GrowthRule();

@@ -49,11 +49,13 @@ test('the young generation does not grow beyond 32 MiB', () => {
   assert.deepEqual(factors, [2, 1, 1]);
 });
 
-test('V8 follows changes of the growth factor at run time', () => {
+/** Runs `script` in a new process whose young generation may not grow, as after bin/warren. Returns what it prints. */
+function run(script: string): unknown {
   const module = new URL('../../node/host/young-generation.js', import.meta.url).href;
-  const script = `
+  const prelude = `
+    import { setImmediate as nextTurn } from 'node:timers/promises';
     import { getHeapSpaceStatistics } from 'node:v8';
-    import { setGrowthFactor } from ${JSON.stringify(module)};
+    import { growWhileLoading, setGrowthFactor } from ${JSON.stringify(module)};
     // The capacity right after a collection. Node.js 24 exceeds it while marking, and releases the empty half at times.
     const mebibytes = () => {
       gc({ type: 'minor' });
@@ -61,15 +63,32 @@ test('V8 follows changes of the growth factor at run time', () => {
       return Math.round((space.space_used_size + space.space_available_size) / 2 ** 20);
     };
     const kept = [];
-    const keep = () => { for (let count = 0; count < 1_000_000; count++) kept.push({ count }); };
+    const keep = (total) => { for (let count = 0; count < total; count++) kept.push({ count }); };
     setGrowthFactor(1);
-    const before = mebibytes();
-    keep();
+    const before = mebibytes();`;
+  const args = ['--expose-gc', '--input-type=module', '-e', prelude + script];
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
+  assert.equal(stderr, '');
+  return JSON.parse(stdout);
+}
+
+test('V8 follows changes of the growth factor at run time', () => {
+  const result = run(`
+    keep(1_000_000);
     const held = mebibytes();
     setGrowthFactor(2);
-    keep();
-    console.log(JSON.stringify({ held: held / before, grown: mebibytes() > held }));`;
-  const args = ['--expose-gc', '--input-type=module', '-e', script];
-  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
-  assert.deepEqual([JSON.parse(stdout || 'null'), stderr], [{ held: 1, grown: true }, '']);
+    keep(1_000_000);
+    console.log(JSON.stringify({ held: held / before, grown: mebibytes() > held }));`);
+  assert.deepEqual(result, { held: 1, grown: true });
+});
+
+test('the young generation grows during a start that loads much data, but not during or after a small one', () => {
+  const result = run(`
+    const load = async (turns) => { for (; turns > 0; turns--) await nextTurn(keep(50_000)); };
+    await growWhileLoading(() => load(5));
+    await load(80);
+    const held = mebibytes();
+    await growWhileLoading(() => load(80));
+    console.log(JSON.stringify({ held: held / before, grown: mebibytes() > held }));`);
+  assert.deepEqual(result, { held: 1, grown: true });
 });
