@@ -16,6 +16,7 @@ import { TOLD } from './support/metadata-world.ts';
 import { SimConsumer, SimGetter } from './support/sim-consumer.ts';
 import { damageRecords } from './support/sim-damage.ts';
 import { SimDepartures } from './support/sim-departures.ts';
+import { moveLeaders } from './support/sim-moves.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { SimOperator } from './support/sim-operator.ts';
 import { SimPublisher } from './support/sim-publisher.ts';
@@ -38,7 +39,9 @@ const PEACEFUL_FAULTS = ['slow network'];
 const SLOW_DISK_MS = 60;
 
 /** The differences between a scenario and `brokers`. The functions at the end of this file explain them. */
-type Variant = Partial<Record<'isAlone' | 'hasDepartures' | 'isPeaceful' | 'hasDamage' | 'hasSingleCopies', boolean>>;
+type Variant = Partial<
+  Record<'isAlone' | 'hasDepartures' | 'isPeaceful' | 'hasDamage' | 'hasSingleCopies' | 'hasMoves', boolean>
+>;
 
 export async function brokers(seed: number, variant: Variant = {}): Promise<BrokerWorld> {
   const { isAlone = false, hasDepartures, isPeaceful = false, hasDamage = false, hasSingleCopies = false } = variant;
@@ -70,6 +73,7 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   const leavers = new SimDepartures(world, new Random(seed, 24), nodes);
   if (hasDepartures) leavers.start();
   if (hasDamage) damageRecords(world, new Random(seed, 25), nodes[seed % nodes.length]!, untilMs);
+  if (variant.hasMoves) moveLeaders(world, new Random(seed, 26), untilMs);
   await world.live(random.below(200));
   while (world.nowMs < untilMs) {
     if (hasSingleCopies) for (const node of nodes) node.diskDelayMs = SLOW_DISK_MS;
@@ -388,4 +392,9 @@ export function damage(seed: number): Promise<BrokerWorld> {
 /** Classic queues begin with one replica, and disks are slow. So many publishes are deferred (decision 0040). */
 export function deferrals(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasSingleCopies: true });
+}
+
+/** Leaderships move many times a second, often to the node that already leads, beside the other faults. */
+export function moves(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, { hasMoves: true });
 }

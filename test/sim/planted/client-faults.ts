@@ -145,7 +145,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: SERVED,
     from: "led.clientNodes.has(this) ? led.queue : 'moved'",
     to: 'led.queue',
-    by: { test: 'broker/remote/served-repeats.test.js' },
+    by: { lives: 'moves' },
   },
   {
     name: 'settles for a former epoch of the same leader get no answer (rule 34)',

@@ -71,6 +71,8 @@ export class Copy {
   /** The holder id on the node of that client. */
   holderId = 0;
   heldSinceMs = 0;
+  /** The epoch that stored the entry which was delivered last. */
+  heldEpoch = -1;
   /** The position of the message at its first delivery from its own queue. -1 until then. */
   position = -1;
   /** The epoch of that position. A later epoch may reuse positions that a failed leader had assigned. */
@@ -130,6 +132,13 @@ export class Ledger {
   isCalm = false;
   /** There are no faults: consumers without acknowledgements lose nothing either. */
   isPeaceful = false;
+  /**
+   * Leaders are replaced while they run. So a publish that is in transit may be delivered by its former leader after the
+   * next one has begun, and even after that one has delivered the repetition (rules 8 and 22).
+   */
+  hasLateLeaders = false;
+  /** Returns by how much the message times of two leaders may differ, in addition to `TIME_ERROR_MS`. */
+  leaderSkewMs = (): number => 0;
   /** By queue: the last time that no node could lead it. Its clients are then cancelled and lose their deliveries. */
   readonly awayAtMs = new Map<string, number>();
   /** By queue: the times at which it got its leaders. */
@@ -191,7 +200,7 @@ export class Ledger {
     const before = copy.deliveries.get(queueName) ?? 0;
     copy.deliveries.set(queueName, before + 1);
     if (before > 0) this.tally('delivered again');
-    if (before === 0 && isRedelivered && !this.isCalm) copy.late.add(queueName);
+    if (before === 0 && isRedelivered && (!this.isCalm || this.hasLateLeaders)) copy.late.add(queueName);
     must(
       before === 0 || isRedelivered || copy.late.delete(queueName),
       'it was delivered again, and is not marked as redelivered',
@@ -207,8 +216,14 @@ export class Ledger {
       // A full queue does not log the messages that it refuses. It may therefore accept a repetition, which is marked
       // as redelivered.
       const mayRefuse = copy.plan.arguments.some(([name]) => name === 'x-overflow');
+      const wasInTransit = this.hasLateLeaders && copy.plan.type === 'classic' && epoch !== copy.heldEpoch;
       const isExcused =
-        wasAway || isDying || mayRefuse || copy.plan.mayLose === true || this.wasUnsure(copy, queueName);
+        wasInTransit ||
+        wasAway ||
+        isDying ||
+        mayRefuse ||
+        copy.plan.mayLose === true ||
+        this.wasUnsure(copy, queueName);
       must(!this.isCalm || isExcused, `${holder.name} holds it or has settled it, and is still connected`);
     }
     // The position of a message can change in two cases. A quorum queue moves a requeued message to its end, even if
@@ -226,6 +241,7 @@ export class Ledger {
     copy.holder = connection;
     copy.holderId = holderId;
     copy.heldSinceMs = this.nowMs();
+    copy.heldEpoch = epoch;
     copy.settled = 'no';
   }
 
@@ -234,7 +250,7 @@ export class Ledger {
     const [, ttlMs = 0] = copy.plan.arguments.find(([name]) => name === 'x-message-ttl') ?? [];
     if (!message.properties().includes('expired')) return false;
     this.tally('expired');
-    return this.nowMs() - copy.atMs < Number(ttlMs) - TIME_ERROR_MS;
+    return this.nowMs() - copy.atMs < Number(ttlMs) - TIME_ERROR_MS - this.leaderSkewMs();
   }
 
   /**

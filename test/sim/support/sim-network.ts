@@ -164,6 +164,7 @@ export class SimNetwork {
   private readonly random: Random;
   private lastLink = 0;
   delayMs = 0.3;
+  longestFlightMs = 0;
   frameCount = 0;
   readonly framesOfKind = new Map<number, number>();
   linkCount = 0;
@@ -226,6 +227,7 @@ export class SimNetwork {
     const delayMs = this.delayMs * (0.5 + this.random.below(100) / 50);
     const atMs = Math.max(direction.lastArrivalMs[channel], this.events.nowMs + delayMs);
     direction.lastArrivalMs[channel] = atMs;
+    this.longestFlightMs = Math.max(this.longestFlightMs, delayMs);
     direction.to.post(atMs - this.events.nowMs, () => this.arrive(link, direction, channel, frame));
   }
 
