@@ -398,9 +398,12 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     for (const { barrier, token } of told) barrier.onBarrier(token);
   }
 
-  /** Appends the deferred messages while the log still accepts them. The next leader then recognises them. */
+  /**
+   * Completes the turn while the log still accepts operations. The next leader then recognises the deferred messages. And
+   * a message that a quorum queue has moved to its end, by an append and a settle, is not there twice.
+   */
   onEnding(): void {
-    if (this.deferred.length > 0) this.end();
+    if (this.deferred.length > 0 || this.hasPublished) this.end();
   }
 
   /** The queue was deleted. The other replicas learn this from the metadata. */

@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adoption, brokers, cancels, damage, departures } from './broker-scenario.ts';
-import { ADOPTION_SEEDS, BROKER_SEEDS, DAMAGE_SEEDS } from './seeds/brokers.ts';
+import { adoption, brokers, cancels, damage, departures, moves } from './broker-scenario.ts';
+import { ADOPTION_SEEDS, BROKER_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 
 const LIVES = 40;
@@ -16,6 +16,7 @@ const ADOPTIONS = 10;
 const LIVES_WITH_DEPARTURES = 15;
 const LIVES_WITH_CANCELS = 15;
 const LIVES_WITH_DAMAGE = 10;
+const LIVES_WITH_MOVES = 25;
 /** A node was removed while its link seemed to be up. Its clients kept their deliveries for ten more seconds. */
 const LATE_LINK_SEED = 5140;
 
@@ -81,4 +82,11 @@ test('replicas with damaged records are repaired while other faults happen, and 
   const counts = await live(damage, [...DAMAGE_SEEDS.map(({ seed }) => seed), ...fromOne(LIVES_WITH_DAMAGE)]);
   const repairs = [...counts].filter(([what]) => what.includes('damaged records were deleted'));
   assert.ok(repairs.reduce((sum, [, count]) => sum + count, 0) > 0, String(repairs));
+});
+
+test('leaderships that move in quick succession lose no message, also if they return to the same node', async () => {
+  const counts = await live(moves, [...MOVE_SEEDS.map(({ seed }) => seed), ...fromOne(LIVES_WITH_MOVES)]);
+  for (const what of ['move to the same leader', 'move to another leader']) {
+    assert.ok((counts.get(what) ?? 0) > LIVES_WITH_MOVES, `${counts.get(what)} times '${what}'`);
+  }
 });

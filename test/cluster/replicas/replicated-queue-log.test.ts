@@ -271,3 +271,16 @@ test('rule 20: a message that waits behind a large one keeps its sequence if ano
   await bench.committed();
   assert.deepEqual([log.hasPublish(5, 1), log.hasPublish(5, 2)], [true, false]);
 });
+
+test('a message that a quorum queue moves to its end is there once if the epoch ends in the same turn', async () => {
+  const bench = new Bench();
+  const log = await bench.lead();
+  const first = bench.append('a');
+  bench.append('b');
+  await bench.committed();
+  bench.append('a');
+  log.settle(first);
+  log.onEnding();
+  await bench.lead();
+  assert.deepEqual(await bench.read(), ['b1', 'a1']);
+});
