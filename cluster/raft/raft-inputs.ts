@@ -112,9 +112,10 @@ export class RaftInputs {
       const message = this.messages[count]!;
       const isSnapshot = message.type === MessageType.MsgSnap;
       if (isSnapshot && (count > 0 || node.hasReady())) break;
-      // An error means that the message was not used (unknown sender, proposal without a leader). It counts
-      // as lost.
-      node.step(message);
+      // A follower would forward a proposal in the name of its sender, and the leader would then end the link.
+      const isMisdirected = message.type === MessageType.MsgProp && node.raft.state !== StateType.StateLeader;
+      // An error means that the message was not used, for example because its sender is unknown. It counts as lost.
+      if (!isMisdirected) node.step(message);
       count++;
       if (isSnapshot) break;
     }

@@ -395,6 +395,28 @@ test('a leadership is handed over, and a removed member no longer takes part in 
   assert.deepEqual(b.committed, ['alone']);
 });
 
+test('a former leader sends nothing in the name of a member whose proposal arrives late', () => {
+  const members = new Map(['a', 'b', 'c'].map((id) => [id, new Member(id, new SimDisk(), { founds: id === 'a' })]));
+  const [a, b, c] = [members.get('a')!, members.get('b')!, members.get('c')!];
+  converse(members);
+  for (const nodeId of ['b', 'c']) {
+    for (const type of ['add-learner', 'add-voter'] as const) {
+      assert.equal(a.group.proposeMembership({ type, nodeId }), null);
+      converse(members);
+    }
+  }
+  c.propose('late');
+  c.loop.run();
+  const [proposal] = c.sent.splice(0);
+  assert.deepEqual([proposal?.type, proposal?.to], [MessageType.MsgProp, 'a']);
+  a.group.transferLeadership('b');
+  converse(members);
+  assert.equal(b.group.status.isLeader, true);
+  a.group.step(proposal!);
+  a.loop.run();
+  assert.deepEqual(a.sent, []);
+});
+
 test('a member that lags far behind gets messages of about a mebibyte, whatever the characters; a larger entry is sent alone', () => {
   const members = new Map([['a', new Member('a', new SimDisk(), { founds: true })]]);
   const a = members.get('a')!;

@@ -21,6 +21,7 @@ export const ADOPTION_SEEDS: typeof BROKER_SEEDS = [
 /** Seeds that have found a bug in the scenario `damage`. */
 export const DAMAGE_SEEDS: typeof BROKER_SEEDS = [
   { seed: 569, found: 'a publish for the former epoch of the same leader made earlier ones look like duplicates' },
+  { seed: 300082, found: 'a former raft leader forwarded a proposal in the name of its sender, which ended a link' },
   { seed: 2081300150, found: 'a damaged record of the leader kept the follower with its intact copy from catching up' },
   { seed: 2081300705, found: 'a damaged leader delivered an unconfirmed message after its successor had begun' },
   { seed: 2081400359, found: 'a damaged leader and its successor both delivered a message that was published again' },
