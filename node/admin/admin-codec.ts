@@ -30,9 +30,14 @@ export class AdminProto {
   private readonly source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
   private parsed: protobuf.Service | null = null;
 
-  get service(): protobuf.Service {
-    this.parsed ??= protobuf.parse(this.source).root.lookupService(serviceName);
-    return this.parsed;
+  /** Returns the definitions of all methods in the file, by name. */
+  defineAll(): ReadonlyMap<string, AdminMethodDefinition> {
+    return new Map(
+      this.service.methodsArray.map(({ name, requestStream = false, responseStream = false }) => [
+        name,
+        this.define(name, { requestStream, responseStream }),
+      ]),
+    );
   }
 
   /** Returns the definition of a method without parsing the file. The caller states which directions are streams. */
@@ -49,6 +54,11 @@ export class AdminProto {
     };
   }
 
+  private get service(): protobuf.Service {
+    this.parsed ??= protobuf.parse(this.source).root.lookupService(serviceName);
+    return this.parsed;
+  }
+
   private typeOf(name: string, direction: 'requestType' | 'responseType'): protobuf.Type {
     const method = this.service.methods[name];
     invariant(method !== undefined, `admin.proto has no method ${name}`);
@@ -58,13 +68,7 @@ export class AdminProto {
 
 /** Returns all methods of the .proto file by name. Each call parses the file. */
 export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
-  const proto = new AdminProto();
-  return new Map(
-    proto.service.methodsArray.map(({ name, requestStream = false, responseStream = false }) => [
-      name,
-      proto.define(name, { requestStream, responseStream }),
-    ]),
-  );
+  return new AdminProto().defineAll();
 }
 
 function encode(type: protobuf.Type, fields: Fields): Buffer {
