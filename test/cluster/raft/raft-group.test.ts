@@ -8,120 +8,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { COMMAND_CHARS_MAX } from '../../../cluster/drivers/proposals.ts';
-import { RaftStoreRows } from '../../../cluster/drivers/raft-store-rows.ts';
 import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { changedMembership } from '../../../cluster/raft/membership.ts';
 import { Message, MessageType } from '../../../cluster/raft/port.ts';
-import { foundingEntry } from '../../../cluster/raft/port-conversion.ts';
-import { PROPOSAL_CHARS_MAX, PROPOSALS_MAX, RaftGroup } from '../../../cluster/raft/raft-group.ts';
-import type { CommittedEntry, RaftMessage } from '../../../cluster/raft/raft-group-api.ts';
-import { type Membership, RaftLog } from '../../../cluster/raft/raft-log.ts';
+import { PROPOSAL_CHARS_MAX, PROPOSALS_MAX } from '../../../cluster/raft/raft-group.ts';
+import type { Membership } from '../../../cluster/raft/raft-log.ts';
 import { toShape } from '../../../cluster/raft/raft-wire.ts';
-import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { encodeRaftMessage } from '../../../proto/peer/raft-frames.ts';
-import { SimDisk, SimRaftStore } from '../sim-raft-store.ts';
-
-/** A fake event loop that runs one callback at a time. */
-class Loop {
-  private calls: (() => void)[] = [];
-  readonly schedule = (run: () => void): void => {
-    this.calls.push(run);
-  };
-  run(callsMax = 100_000): void {
-    for (let i = 0; i < callsMax; i++) {
-      const call = this.calls.shift();
-      if (call === undefined) return;
-      call();
-    }
-  }
-}
-
-class Member {
-  readonly loop = new Loop();
-  readonly store: SimRaftStore;
-  readonly rows: RaftStoreRows;
-  readonly group: RaftGroup;
-  readonly committed: string[] = [];
-  readonly leaders: (string | null)[] = [];
-  readonly sent: RaftMessage[] = [];
-  readonly faults: Error[] = [];
-  readonly refused: string[] = [];
-  private membership: Membership;
-  appliedIndex: number;
-
-  constructor(nodeId: string, disk: SimDisk, options: { readonly founds: boolean }) {
-    this.store = new SimRaftStore(disk, this.loop.schedule);
-    this.rows = new RaftStoreRows(this.store);
-    let loaded = this.rows.load();
-    if (loaded.isNew && options.founds) {
-      const { hardState, entry } = foundingEntry(nodeId);
-      this.rows.save(hardState, [entry], true, null);
-      loaded = { ...loaded, hardState, entries: [entry] };
-    }
-    this.membership = loaded.membership;
-    this.appliedIndex = loaded.appliedIndex;
-    for (const value of loaded.rows.get('told')?.values() ?? []) this.committed.push(value);
-    const log = new RaftLog(loaded.hardState, loaded.membership, loaded.compacted, loaded.entries, () => ({
-      index: this.appliedIndex,
-      text: this.snapshotText(),
-    }));
-    this.group = new RaftGroup({
-      nodeId,
-      log,
-      appliedIndex: loaded.appliedIndex,
-      turn: new TurnQueue(this.loop.schedule),
-      random: () => 0.5,
-      persistence: this.rows,
-      events: {
-        onCommitted: (entries) => this.apply(entries),
-        onSnapshot: (snapshot) => {
-          this.appliedIndex = snapshot.index;
-          this.committed.length = 0;
-          for (const line of snapshot.text.split('\n').slice(1)) this.committed.push(JSON.parse(line)[2]);
-        },
-        onLeader: (leader) => this.leaders.push(leader),
-        onMessage: (message) => this.sent.push(message),
-        onLostWrites: () => this.faults.push(new Error('lost writes')),
-        onOtherHistory: () => this.faults.push(new Error('another history')),
-        onFault: (error) => this.faults.push(error),
-        log() {},
-      },
-    });
-    this.group.start();
-  }
-
-  get members(): Membership {
-    return this.membership;
-  }
-
-  propose(data: string, isShortLived = false): string | null {
-    return this.group.propose(data, isShortLived, (reason) => this.refused.push(reason));
-  }
-
-  private apply(entries: readonly CommittedEntry[]): void {
-    for (const entry of entries) {
-      this.appliedIndex = entry.index;
-      if (entry.type === 'membership') {
-        this.membership = entry.membership;
-        this.rows.saveMembership(entry.membership, entry.index);
-      } else if (entry.type === 'command') {
-        this.committed.push(entry.data);
-        this.rows.saveRows([this.row(entry.index, entry.data)], entry.index);
-      } else {
-        this.rows.saveRows([], entry.index);
-      }
-    }
-  }
-
-  private row(index: number, value: string): { table: string; key: string; value: string } {
-    return { table: 'told', key: String(index).padStart(8, '0'), value };
-  }
-
-  private snapshotText(): string {
-    const lines = this.committed.map((value, i) => JSON.stringify(['told', String(i), value]));
-    return ['1', ...lines].join('\n');
-  }
-}
+import { SimDisk } from '../sim-raft-store.ts';
+import { converse, Member } from './member.ts';
 
 test('a single voter leads after its first commit, without a tick', () => {
   const member = new Member('a', new SimDisk(), { founds: true });
@@ -316,20 +211,6 @@ test('members change one at a time, and the last one stays', () => {
   const one: Membership = { voters: ['a'], learners: [] };
   assert.equal(changedMembership(one, { type: 'remove', nodeId: 'a' }), 'a is the last voter');
 });
-
-/** Delivers the messages of the members until there are no more. */
-function converse(members: ReadonlyMap<string, Member>, onMessage: (message: RaftMessage) => void = () => {}): void {
-  for (let round = 0; round < 200; round++) {
-    for (const member of members.values()) member.loop.run();
-    const messages = [...members.values()].flatMap((member) => member.sent.splice(0));
-    if (messages.length === 0) return;
-    for (const message of messages) {
-      onMessage(message);
-      members.get(message.to)?.group.step(message);
-    }
-  }
-  assert.fail('the members do not come to rest');
-}
 
 test('a founder admits a second and third member, which then work without it', () => {
   const members = new Map([['a', new Member('a', new SimDisk(), { founds: true })]]);
