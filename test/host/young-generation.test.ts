@@ -49,7 +49,7 @@ test('the young generation does not grow beyond 32 MiB', () => {
   assert.deepEqual(factors, [2, 1, 1]);
 });
 
-/** Runs `script` in a new process whose young generation may not grow, as after bin/warren. Returns what it prints. */
+/** Runs `script` in a new process that starts with a growth factor of 1. Returns its output, parsed as JSON. */
 function run(script: string): unknown {
   const module = new URL('../../node/host/young-generation.js', import.meta.url).href;
   const prelude = `
