@@ -5,7 +5,7 @@
  * A round begins when the previous one has nearly left. If other senders keep the link full, the size of a round is half
  * of the queued bytes. Large frames then get about a third of the link, and never starve.
  *
- * Source: docs/cluster-links.md, "Sharing a link".
+ * Source: docs/internals/cluster-links.md, "Sharing a link".
  */
 import type { PeerNetwork } from './peer-network.ts';
 

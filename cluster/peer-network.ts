@@ -7,7 +7,7 @@
  * are `cluster/drivers/peer-links.ts` (gRPC) and the simulated network of the simulator. This file has only
  * types and numbers.
  *
- * Source: docs/replication.md, rule 22.
+ * Source: docs/internals/replication.md, rule 22.
  */
 import type { PeerIdentity } from '../proto/peer/peer-identity.ts';
 

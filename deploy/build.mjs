@@ -20,8 +20,8 @@ copyProto();
 noteLicences(packagesOf([...(await bundle(root)), ...(await bundleUi()), ...(await bundleExamples())]));
 cpSync(join(root, 'node/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
-await writeDoc('docs/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
-await writeDoc('docs/commands.md', 'node/cli/commands-doc.js', 'commandsDoc');
+await writeDoc('docs/reference/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
+await writeDoc('docs/reference/commands.md', 'node/cli/commands-doc.js', 'commandsDoc');
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.
 writeFileSync(join(dist, 'stamp'), `${startedAt.toISOString()}\n`);
 utimesSync(join(dist, 'stamp'), startedAt, startedAt);

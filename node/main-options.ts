@@ -99,7 +99,7 @@ export function usageText(): string {
     row('--version', 'Prints the version of Warren and the RabbitMQ version that it replaces.'),
     row('--help', 'Prints this help.'),
     '',
-    'Settings: docs/configuration.md. Other commands: warrenctl help.',
+    'Settings: docs/reference/configuration.md. Other commands: warrenctl help.',
   );
   return `${lines.join('\n')}\n`;
 }

@@ -6,7 +6,7 @@
  * node is waiting for. A promise (this node's permission for a candidate to found the cluster) is synced to disk before
  * any peer sees it.
  *
- * Source: docs/clustering.md, "Found by DNS, or in Kubernetes".
+ * Source: docs/operating/clustering.md, "Found by DNS, or in Kubernetes".
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';

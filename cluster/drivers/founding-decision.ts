@@ -12,7 +12,7 @@
  * - A lost disk forgets its promise. So a node founds a cluster only after all configured peers have answered
  *   or had time to.
  *
- * Source: docs/clustering.md, "Found by DNS, or in Kubernetes".
+ * Source: docs/operating/clustering.md, "Found by DNS, or in Kubernetes".
  */
 
 /** The candidate that this node allows to found a cluster. */

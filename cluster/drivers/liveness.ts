@@ -14,7 +14,7 @@
  * that its sender was still the controller. No controller can then declare this node dead within one node time-out of
  * the `alive`. The lease lasts half of that time.
  *
- * This class makes no decisions about queues. Source: docs/replication.md, rules 37 and 39.
+ * This class makes no decisions about queues. Source: docs/internals/replication.md, rules 37 and 39.
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';

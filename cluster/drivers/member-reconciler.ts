@@ -6,7 +6,7 @@
  * of controller, nodes repeat their requests, and the rest follows from the metadata. The proposals of this class are
  * checked again in `apply` and in `changedMembership`.
  *
- * Source: docs/replication.md, rule 18; docs/clustering.md, "Taking a node out".
+ * Source: docs/internals/replication.md, rule 18; docs/operating/clustering.md, "Taking a node out".
  */
 import type { MemberOutcome, MemberRequestFrame } from '../../proto/peer/member-frames.ts';
 import type { Command } from '../metadata/commands.ts';

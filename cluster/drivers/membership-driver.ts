@@ -14,7 +14,7 @@
  * A node may repeat a request, also to a new controller. While it holds its lease, the controller also notifies
  * connected nodes that were removed.
  *
- * Source: docs/clustering.md, "Taking a node out"; etcd raft, one change at a time.
+ * Source: docs/operating/clustering.md, "Taking a node out"; etcd raft, one change at a time.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import {

@@ -7,7 +7,7 @@
  *
  * In: the signs of life that `Liveness` collects. Out: commands for the metadata log.
  *
- * Source: docs/replication.md, rule 37.
+ * Source: docs/internals/replication.md, rule 37.
  */
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';

@@ -12,7 +12,7 @@
  * A node without peers and without its own port loads neither gRPC nor protobuf. This class does not know the
  * members: `judge` refuses nodes that are not.
  *
- * Source: docs/cluster-links.md; docs/replication.md, rule 22.
+ * Source: docs/internals/cluster-links.md; docs/internals/replication.md, rule 22.
  */
 
 import type { Socket } from 'node:net';

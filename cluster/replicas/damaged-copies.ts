@@ -7,7 +7,7 @@
  *
  * While no other replica is complete, nothing is deleted, and the replica keeps its role.
  *
- * Source: docs/replication.md, rules 44 and 45.
+ * Source: docs/internals/replication.md, rules 44 and 45.
  */
 import { canLeadInstead } from '../metadata/apply-replication.ts';
 import { hasFeature } from '../metadata/features.ts';

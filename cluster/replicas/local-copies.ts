@@ -2,7 +2,7 @@
  * Opens, updates and deletes the replicas on this node so that they match the applied metadata. After a start, they are
  * opened over several turns, because there may be thousands.
  *
- * Source: docs/replication.md, rule 15.
+ * Source: docs/internals/replication.md, rule 15.
  */
 import { type QueueDefinition, rowKey } from '../metadata/definitions.ts';
 import { isReplicated, type ReplicatedDefinition } from '../metadata/election.ts';

@@ -12,7 +12,7 @@
  * The controller waits until no node has heard from any member for the whole node time-out. Only then have the members'
  * leases expired, so that no member can still confirm a message.
  *
- * Source: docs/replication.md, rules 37 to 42.
+ * Source: docs/internals/replication.md, rules 37 to 42.
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeReplicaReports, encodeReplicaReports, type ReplicaReportRow } from '../../proto/peer/replica-reports.ts';

@@ -53,7 +53,7 @@ export interface ReplicaOwner {
 /** A leader's answer to a join that starts a diff sync (rule 24). */
 export interface SyncAnswer {
   readonly cut: number;
-  /** The sync point: the position in the leader's log that this answer describes (P in docs/replication.md). */
+  /** The sync point: the position in the leader's log that this answer describes (P in docs/internals/replication.md). */
   readonly position: number;
   readonly history: readonly EpochStart[];
   readonly live: PositionSet;

@@ -34,7 +34,7 @@ const files = [
   ['deploy/debian/postrm', '/DEBIAN/postrm', 0o755],
   ['NOTICE', `${documentation}/copyright`, 0o644],
   ['CHANGELOG.md', `${documentation}/CHANGELOG.md`, 0o644],
-  ...readdirSync(join(checkout, 'docs'))
+  ...readdirSync(join(checkout, 'docs'), { recursive: true })
     .filter((name) => name.endsWith('.md'))
     .map((name) => [`docs/${name}`, `${documentation}/${name}`, 0o644]),
 ];

@@ -6,7 +6,7 @@
 # AMQP is then on the ports 5672, 5673 and 5674 of this machine, for the user
 # warren with the password in .env. The HTTP API is on 15672 to 15674, and the
 # metrics are on 15692 to 15694. For TLS, mount certificates and a configuration
-# (docs/tls.md), and publish 5671, 15671 and 15691.
+# (docs/operating/tls.md), and publish 5671, 15671 and 15691.
 #
 # MQTT is on 1883 to 1885, and over WebSocket on 15675 to 15677, for the same user.
 # STOMP is on 61613 to 61615, and over WebSocket on 15684 to 15686, because the HTTP API uses 15674.

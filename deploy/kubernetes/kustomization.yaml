@@ -1,4 +1,4 @@
-# A cluster of three nodes. Needs the image warren and a Secret, see docs/deployment.md:
+# A cluster of three nodes. Needs the image warren and a Secret, see docs/operating/deployment.md:
 #
 #   kubectl create secret generic warren --from-literal=cookie="$(openssl rand -hex 32)" \
 #     --from-literal=username=admin --from-literal=password="$(openssl rand -hex 16)"

@@ -1,4 +1,4 @@
-# Prometheus alert rules for Warren. They need only /metrics. See docs/monitoring.md.
+# Prometheus alert rules for Warren. They need only /metrics. See docs/operating/monitoring.md.
 groups:
   - name: warren
     rules:

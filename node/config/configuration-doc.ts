@@ -1,5 +1,5 @@
 /**
- * Generates docs/configuration.md from the declarations of the settings, so that the page always matches the
+ * Generates docs/reference/configuration.md from the declarations of the settings, so that the page always matches the
  * program. Returns Markdown.
  */
 import { type SettingName, settingNames, settings } from './config.ts';

@@ -179,11 +179,11 @@ export const knownKeys: readonly KnownKeys[] = [
     patterns: ['web_mqtt.ws_opts.compress', 'web_stomp.ws_opts.compress'],
   },
   {
-    reason: 'MQTT has no such setting here; docs/configuration.md lists those that it has',
+    reason: 'MQTT has no such setting here; docs/reference/configuration.md lists those that it has',
     patterns: ['mqtt.**', 'web_mqtt.**'],
   },
   {
-    reason: 'STOMP has no such setting here; docs/configuration.md lists those that it has',
+    reason: 'STOMP has no such setting here; docs/reference/configuration.md lists those that it has',
     patterns: ['stomp.**', 'web_stomp.**'],
   },
   {
@@ -199,7 +199,7 @@ export const knownKeys: readonly KnownKeys[] = [
     patterns: ['shovel.**', 'federation.**'],
   },
   {
-    reason: 'the backend has no such setting here; docs/configuration.md lists those that it has',
+    reason: 'the backend has no such setting here; docs/reference/configuration.md lists those that it has',
     patterns: ['auth_cache.**', 'auth_http.**', 'auth_ldap.**', 'auth_oauth2.**'],
   },
   {

@@ -1,6 +1,6 @@
 /**
  * The options of `warren perf` for the help text: flags, group and description. The parser uses the same
- * table, so every option appears in the help. docs/perf.md explains some of them in more detail.
+ * table, so every option appears in the help. docs/operating/perf.md explains some of them in more detail.
  */
 export interface OptionText {
   /** In the syntax of commander. */

@@ -13,7 +13,7 @@
  *   member answer     number, outcome (u8), text
  *   discovery         see `DiscoveryFrame`
  *
- * Source: docs/replication.md (Membership, Lease); rule 39.
+ * Source: docs/internals/replication.md (Membership, Lease); rule 39.
  */
 import type { ByteReader } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';

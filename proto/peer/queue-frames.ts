@@ -18,7 +18,7 @@
  *
  * Pure. A malformed frame throws a RangeError.
  *
- * Source: docs/replication.md, the client's node; replication rules 20 to 22, 33 to 36.
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 36.
  */
 import type { Message } from '../entry/message.ts';
 import type { QueuedMessage } from '../entry/queued-message.ts';

@@ -9,7 +9,7 @@
  *
  * The relay passes on a relayed frame unchanged. Decoding throws RangeError only.
  *
- * Source: docs/cluster-links.md, "Relayed links".
+ * Source: docs/internals/cluster-links.md, "Relayed links".
  */
 import type { ByteReader } from '../base/byte-reader.ts';
 import { ByteWriter } from '../base/byte-writer.ts';

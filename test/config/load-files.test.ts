@@ -1,5 +1,5 @@
 /**
- * Which configuration files are read, and that docs/configuration.md is up to date.
+ * Which configuration files are read, and that docs/reference/configuration.md is up to date.
  */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -47,8 +47,8 @@ test('a configuration file that was named but does not exist is an error', () =>
   assert.match(problems[0]!.text, /warren.conf cannot be read .*expected a configuration file/);
 });
 
-test('docs/configuration.md matches the declarations', () => {
-  const path = join(repositoryRoot, 'docs/configuration.md');
-  assert.ok(existsSync(path), 'docs/configuration.md is missing; build writes it when it is there');
+test('docs/reference/configuration.md matches the declarations', () => {
+  const path = join(repositoryRoot, 'docs/reference/configuration.md');
+  assert.ok(existsSync(path), 'docs/reference/configuration.md is missing; build writes it when it is there');
   assert.equal(readFileSync(path, 'utf8'), configurationDoc());
 });

@@ -187,7 +187,7 @@ test('the manifests contain no secret, and the documented command creates the re
   const wanted = container
     .env!.filter(({ name }) => name !== 'RABBITMQ_ENABLED_PLUGINS_FILE')
     .map(({ valueFrom }) => valueFrom!.secretKeyRef!);
-  for (const path of ['deploy/kubernetes/kustomization.yaml', 'docs/deployment.md']) {
+  for (const path of ['deploy/kubernetes/kustomization.yaml', 'docs/operating/deployment.md']) {
     const text = readFileSync(join(repositoryRoot, path), 'utf8');
     const [, name, literals] = /create secret generic (\S+) ((?:\\\n|.)*)/.exec(text)!;
     const keys = [...literals!.matchAll(/--from-literal=(\w+)=/g)].map(([, key]) => key);

@@ -1,6 +1,6 @@
 /**
  * Removes parts of scripts in which the two brokers are known to differ, or in which the answer of RabbitMQ
- * depends on timing. Each known difference is listed in docs/differences.md.
+ * depends on timing. Each known difference is listed in docs/getting-started/differences.md.
  */
 import type { Step } from './script.ts';
 import type { Fields } from './steps.ts';

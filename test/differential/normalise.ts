@@ -5,7 +5,7 @@
  * Generated names become numbers, in order of their appearance. Times are compared only for their presence.
  * The order of keys in tables does not matter.
  *
- * Known differences are removed here, see docs/differences.md.
+ * Known differences are removed here, see docs/getting-started/differences.md.
  */
 import type { Method } from '../support/raw-client/method-codec.ts';
 import { Typed } from '../support/raw-client/table.ts';

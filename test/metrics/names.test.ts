@@ -1,6 +1,6 @@
 /**
  * Compares names, types and labels with a recording of RabbitMQ 3.13.7, without its `erlang_` metrics. The two tables
- * below are all the differences; docs/monitoring.md explains them.
+ * below are all the differences; docs/operating/monitoring.md explains them.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -61,7 +61,7 @@ test("each endpoint and family has RabbitMQ's names, types and labels", async (c
 
 test("the manual describes each of Warren's own metrics", async (context) => {
   const { node } = await startMetricsNode(context, { dataDir: temporaryFolder('metrics') });
-  const manual = readFileSync(join(repositoryRoot, 'docs/monitoring.md'), 'utf8');
+  const manual = readFileSync(join(repositoryRoot, 'docs/operating/monitoring.md'), 'utf8');
   const names = [...(await scrape(node, '/metrics/per-object')).types.keys()];
   const own = names.filter((name) => !recorded.some((row) => row.name === name));
   assert.deepEqual(

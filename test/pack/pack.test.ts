@@ -99,7 +99,7 @@ test('the package contains programs, declarations, documentation and licences, a
   ]) {
     assert.ok(files.includes(name), `${name} is not in the package`);
   }
-  const expected = /^(bin|dist\/(lib|types|licences)|proto\/peer)\/|^docs\/[^/]+\.md$|^(package\.json|[A-Z]+(\.md)?)$/;
+  const expected = /^(bin|dist\/(lib|types|licences)|docs|proto\/peer)\/|^(package\.json|[A-Z]+(\.md)?)$/;
   assert.deepEqual(
     files.filter((name) => !expected.test(name)),
     [],

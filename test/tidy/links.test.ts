@@ -9,7 +9,7 @@ import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 interface Page {
-  /** Relative to the repository, for example `docs/HACKING.md`. */
+  /** Relative to the repository, for example `docs/internals/hacking.md`. */
   readonly path: string;
   readonly text: string;
 }

@@ -77,7 +77,7 @@ test('the plugin of the STOMP examples enables STOMP, and the page names the plu
 
 test('the STOMP example of the documentation receives its own message', async () => {
   const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
-  const example = /```js\n(.*?)```/s.exec(read('docs/websocket.md'))![1]!;
+  const example = /```js\n(.*?)```/s.exec(read('docs/protocols/websocket.md'))![1]!;
   const { page } = await openExamples(node.ports.webStomp);
   await page.evaluate(read('node_modules/@stomp/stompjs/bundles/stomp.umd.js'));
   // Chromium writes hints of its own to the console, with other types.

@@ -21,7 +21,9 @@ test('the example consumes, appears in the web UI, and reconnects after its conn
   const { page, open, newPage, origins, url } = await startBrowser(context, `http://127.0.0.1:${api.port}/`);
   origins.add(origin);
 
-  const example = /```js\n(.*?)```/s.exec(readFileSync(join(repositoryRoot, 'docs/http-consuming.md'), 'utf8'))?.[1];
+  const example = /```js\n(.*?)```/s.exec(
+    readFileSync(join(repositoryRoot, 'docs/protocols/http-consuming.md'), 'utf8'),
+  )?.[1];
   assert.ok(example !== undefined);
   const consumer = await newPage(null);
   await consumer.goto(origin);

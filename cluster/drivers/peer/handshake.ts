@@ -14,7 +14,7 @@
  *
  * This class has no timers. The owner of the stream ends it if the handshake takes too long.
  *
- * Source: docs/cluster-links.md, "Handshake"; ISO 9798-4.
+ * Source: docs/internals/cluster-links.md, "Handshake"; ISO 9798-4.
  */
 import { type Challenge, isProofOf, makeProof, NONCE_BYTES } from '../peer-auth.ts';
 import type { LinkCodec, LinkMessage, PeerCard } from './link-codec.ts';

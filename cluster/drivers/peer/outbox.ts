@@ -10,7 +10,7 @@
  *
  * Every byte counts as queued until the other end's flow control has accepted it. gRPC gets only a few
  * messages at a time, so frames that arrive meanwhile are packed together. The reason for 64 KiB is in
- * docs/cluster-links.md.
+ * docs/internals/cluster-links.md.
  */
 import { crc32 } from 'node:zlib';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';

@@ -19,7 +19,7 @@
  * The identity of the other node comes from the relay, which checked it in its own
  * handshake. Both direct links must speak protocol version 2.
  *
- * Source: docs/cluster-links.md, "Relayed links"; docs/replication.md, rule 22.
+ * Source: docs/internals/cluster-links.md, "Relayed links"; docs/internals/replication.md, rule 22.
  */
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import {

@@ -8,7 +8,7 @@
  * A client that keeps its connection therefore keeps its unsettled messages, and its acks are valid. A report of held
  * messages is called a claim. If a node reports too late, its messages are delivered again.
  *
- * Source: docs/replication.md, consumers; replication rules 33 and 36.
+ * Source: docs/internals/replication.md, consumers; replication rules 33 and 36.
  */
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';

@@ -12,7 +12,7 @@
  *   - Every call can be answered with `moved`. Look up the queue again, and repeat the calls in their order.
  *   - Deliveries and settles identify a message by (epoch, position).
  *
- * "Rule N" refers to docs/replication.md, and "behaviour N" to docs/behaviours.md.
+ * "Rule N" refers to docs/internals/replication.md, and "behaviour N" to docs/reference/behaviours.md.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';

@@ -1,4 +1,4 @@
-/** The table of queue types. docs/architecture.md lists the other places that a new type touches. */
+/** The table of queue types. docs/internals/architecture.md lists the other places that a new type touches. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { QueueContext } from './context.ts';
 import type { EffectivePolicy, LiveQueue } from './live-queue.ts';

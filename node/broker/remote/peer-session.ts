@@ -10,7 +10,7 @@
  * Above the network's high-water mark, frames wait here and `isOpen` is false. Publishers and consumers are then paused,
  * which bounds the backlog. A full large lane pauses only its own queues.
  *
- * Source: docs/cluster-links.md, "Sharing a link".
+ * Source: docs/internals/cluster-links.md, "Sharing a link".
  */
 import { LARGE_BYTES, LinkPace, PACED_BYTES_MAX, type PacedFrames } from '../../../cluster/link-pace.ts';
 import {

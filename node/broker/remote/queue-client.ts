@@ -9,7 +9,7 @@
  * If the leader is considered dead and no replica can take over, the queue is unavailable: publishes are refused,
  * consumers are cancelled, and requests get an error that names the node. The queue can still be deleted.
  *
- * Source: docs/replication.md, the client's node; replication rules 20 to 22, 33 to 35.
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 35.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Message } from '../../../proto/entry/message.ts';

@@ -7,7 +7,7 @@
  * messages are requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is
  * opening (LedQueue), all requests except publishes and subscriptions wait.
  *
- * Source: docs/replication.md, the client's node; replication rules 20 to 22, 34, 35.
+ * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';

@@ -60,7 +60,7 @@ export const authSettings = {
     default: internalOnly,
     defaultText: 'internal',
     expected: `auth_backends.NUMBER, optionally followed by .authn or .authz, and ${backendName.expected}`,
-    doc: 'Backends that check logins and permissions, asked in the order of their numbers until one accepts the login: `auth_backends.1 = http`. `auth_backends.1.authn` and `auth_backends.1.authz` use different backends for passwords and for permissions. See [authentication.md](authentication.md).',
+    doc: 'Backends that check logins and permissions, asked in the order of their numbers until one accepts the login: `auth_backends.1 = http`. `auth_backends.1.authn` and `auth_backends.1.authz` use different backends for passwords and for permissions. See [authentication.md](../operating/authentication.md).',
     add: addBackend,
   }),
   trackAuthAttemptSource: scalar({

@@ -1,4 +1,4 @@
-/** Declares the settings for the import of definitions at each start. docs/definitions.md explains them. */
+/** Declares the settings for the import of definitions at each start. docs/operating/definitions.md explains them. */
 import { scalar } from '../setting.ts';
 import { boolean, filledText, oneOf, secret, type ValueType } from '../values.ts';
 import { tlsClientSetting } from './tls-client.ts';
@@ -19,7 +19,7 @@ export const definitionSettings = {
     aliases: ['definitions.local.path', 'management.load_definitions'],
     type: filledText,
     default: null,
-    doc: 'JSON file with [definitions](definitions.md#import-at-each-start), or a folder of such files, which is imported at each start. If any item is invalid, nothing is imported, and a node without data does not start. If the definitions have users, the default user is not created.',
+    doc: 'JSON file with [definitions](../operating/definitions.md#import-at-each-start), or a folder of such files, which is imported at each start. If any item is invalid, nothing is imported, and a node without data does not start. If the definitions have users, the default user is not created.',
   }),
   definitionsBackend: scalar({
     key: 'definitions.import_backend',

@@ -14,7 +14,7 @@ export const eventSettings = {
     type: filledText,
     default: null,
     defaultText: 'the value of default_vhost',
-    doc: 'Virtual host of the [event exchange](events-and-tracing.md) `amq.rabbitmq.event`.',
+    doc: 'Virtual host of the [event exchange](../operating/events-and-tracing.md) `amq.rabbitmq.event`.',
   }),
   eventProtocol: scalar({
     key: 'event_exchange.protocol',
@@ -26,7 +26,7 @@ export const eventSettings = {
     key: 'log.exchange',
     type: boolean,
     default: false,
-    doc: 'Publishes the log to the [exchange](events-and-tracing.md#log-exchange) `amq.rabbitmq.log` in the default virtual host.',
+    doc: 'Publishes the log to the [exchange](../operating/events-and-tracing.md#log-exchange) `amq.rabbitmq.log` in the default virtual host.',
   }),
   logExchangeLevel: scalar<LogLevel, LogLevel>({
     key: 'log.exchange.level',
@@ -39,7 +39,7 @@ export const eventSettings = {
     type: filledText,
     default: null,
     defaultText: 'traces in the data directory',
-    doc: 'Directory for [trace files](events-and-tracing.md#trace-files). Administrators can read and delete every `.log` file in it.',
+    doc: 'Directory for [trace files](../operating/events-and-tracing.md#trace-files). Administrators can read and delete every `.log` file in it.',
   }),
   traceBytesMax: scalar({
     key: 'warren.tracing.max_size',

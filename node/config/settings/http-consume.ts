@@ -1,4 +1,4 @@
-/** Declares the settings for consuming over HTTP. RabbitMQ has no equivalent. See docs/http-consuming.md. */
+/** Declares the settings for consuming over HTTP. RabbitMQ has no equivalent. See docs/protocols/http-consuming.md. */
 import { scalar } from '../setting.ts';
 import { integer } from '../values.ts';
 
@@ -9,7 +9,7 @@ export const httpConsumeSettings = {
     key: 'warren.http_consume.max_requests',
     type: integer(0, 500),
     default: 500,
-    doc: 'Maximum number of open event streams and long polls of [HTTP consumers](http-consuming.md#limits) on a node. 0 disables consuming over HTTP.',
+    doc: 'Maximum number of open event streams and long polls of [HTTP consumers](../protocols/http-consuming.md#limits) on a node. 0 disables consuming over HTTP.',
   }),
   httpConsumeUnackedMax: scalar({
     key: 'warren.http_consume.max_unacked',

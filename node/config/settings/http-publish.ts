@@ -13,14 +13,14 @@ const group = settingGroup('httpPublish', {
     type: port,
     default: null,
     defaultText: 'not set',
-    doc: 'Port for [HTTP publishing](http-publishing.md), usually 15680. It is opened only if it is set.',
+    doc: 'Port for [HTTP publishing](../protocols/http-publishing.md), usually 15680. It is opened only if it is set.',
   }),
   tlsPort: scalar({
     key: `${HTTP_PUBLISH}.ssl.port`,
     type: port,
     default: null,
     defaultText: 'not set',
-    doc: 'Port for HTTP publishing with [TLS](tls.md), usually 15681.',
+    doc: 'Port for HTTP publishing with [TLS](../operating/tls.md), usually 15681.',
   }),
   host: scalar({
     key: `${HTTP_PUBLISH}.ip`,
@@ -34,7 +34,7 @@ const group = settingGroup('httpPublish', {
     key: `${HTTP_PUBLISH}.proxy_protocol`,
     type: boolean,
     default: false,
-    doc: 'Every connection must begin with a header of the [PROXY protocol](proxies.md).',
+    doc: 'Every connection must begin with a header of the [PROXY protocol](../operating/proxies.md).',
   }),
   backlog: scalar({
     key: `${HTTP_PUBLISH}.backlog`,

@@ -2,7 +2,7 @@
  * Declares the settings that the HTTP listeners of the management API and of Prometheus have in common: options of
  * connections, and ports with TLS. The names are those of RabbitMQ 3.13, except for `proxy_protocol`.
  *
- * The keys are explained in docs/http-listeners.md.
+ * The keys are explained in docs/reference/http-listeners.md.
  */
 import { problemOf, type Setting, scalar } from '../setting.ts';
 import { boolean, filledText, integer, port, type ValueType } from '../values.ts';
@@ -99,7 +99,7 @@ export const managementListenerSettings = {
     type: port,
     default: null,
     defaultText: '15671 if `management.ssl.certfile` is set',
-    doc: 'Port of the management API with [TLS](tls.md#https). With TLS, the other port is opened only if `management.tcp.port` or `management.tcp.ip` is set.',
+    doc: 'Port of the management API with [TLS](../operating/tls.md#https). With TLS, the other port is opened only if `management.tcp.port` or `management.tcp.ip` is set.',
   }),
   managementTlsInterface: tlsInterface('management.ssl'),
   managementTls: tlsOptions('management.ssl', 'of the management API', 'management.listener.ssl_opts'),
@@ -120,7 +120,7 @@ export const prometheusListenerSettings = {
     type: port,
     default: null,
     defaultText: '15691 if `prometheus.ssl.certfile` is set',
-    doc: 'Port of the Prometheus endpoints with [TLS](tls.md#https).',
+    doc: 'Port of the Prometheus endpoints with [TLS](../operating/tls.md#https).',
   }),
   prometheusTlsInterface: tlsInterface('prometheus.ssl'),
   prometheusTls: tlsOptions('prometheus.ssl', 'of the Prometheus endpoints'),

@@ -52,14 +52,14 @@ function bind(prefix: string, doc: string): Setting<LdapBind> {
 }
 
 function query(name: string, question: string): Setting<string> {
-  const doc = `[Query](ldap.md#queries) that decides whether a user may ${question}. In advanced.config: \`${name}_query\`.`;
+  const doc = `[Query](../operating/ldap.md#queries) that decides whether a user may ${question}. In advanced.config: \`${name}_query\`.`;
   return scalar({ key: `auth_ldap.queries.${name}`, type: filledText, default: '{constant, true}', doc });
 }
 
 export const ldapSettings = {
   ldapServers: textList(
     'auth_ldap.servers',
-    'Host names of the LDAP servers, which are tried in order: `auth_ldap.servers.1 = ldap.example.com`. See [ldap.md](ldap.md).',
+    'Host names of the LDAP servers, which are tried in order: `auth_ldap.servers.1 = ldap.example.com`. See [ldap.md](../operating/ldap.md).',
   ),
   ldapPort: scalar({ key: 'auth_ldap.port', type: integer(1, 65_535), default: 389, doc: 'Port of the LDAP servers.' }),
   ldapUseTls: scalar({

@@ -54,7 +54,7 @@ export const logSettings = {
     aliases: ['log.level'],
     type: severity,
     default: 'info',
-    doc: 'Lowest severity that is [logged](logging.md#levels), unless the output or the category has its own level.',
+    doc: 'Lowest severity that is [logged](../operating/logging.md#levels), unless the output or the category has its own level.',
   }),
   hasConsoleLog: scalar({ key: 'log.console', type: boolean, default: true, doc: 'Writes the log to the console.' }),
   consoleLogLevel: outputLevel('console'),
@@ -80,7 +80,7 @@ export const logSettings = {
   consoleLogFormatter: keysOf(
     'log.console.formatter',
     formatterKeys,
-    '[Layout](logging.md#formats) of the console log.',
+    '[Layout](../operating/logging.md#formats) of the console log.',
   ),
   logFile: scalar({
     key: 'log.file',
@@ -88,7 +88,7 @@ export const logSettings = {
     default: null,
     defaultText: 'NODE.log if log.dir is set, otherwise false',
     environment: 'RABBITMQ_LOGS',
-    doc: '[Log file](logging.md#files), absolute or relative to `log.dir`. `false` means no file, and `-` means the console.',
+    doc: '[Log file](../operating/logging.md#files), absolute or relative to `log.dir`. `false` means no file, and `-` means the console.',
   }),
   logDir: scalar({
     key: 'log.dir',
@@ -105,8 +105,12 @@ export const logSettings = {
     default: 'plaintext',
     doc: 'Format of the log files.',
   }),
-  fileLogFormatter: keysOf('log.file.formatter', formatterKeys, '[Layout](logging.md#formats) of the log files.'),
-  fileLogRotation: keysOf('log.file', rotationKeys, '[Rotation](logging.md#rotation) of the log files.'),
+  fileLogFormatter: keysOf(
+    'log.file.formatter',
+    formatterKeys,
+    '[Layout](../operating/logging.md#formats) of the log files.',
+  ),
+  fileLogRotation: keysOf('log.file', rotationKeys, '[Rotation](../operating/logging.md#rotation) of the log files.'),
   defaultLogRotation: keysOf('log.default', rotationKeys, 'Defaults of `log.file.rotation.*`.'),
   connectionLog: category('connection'),
   channelLog: category('channel'),
@@ -121,7 +125,7 @@ function outputLevel(output: string): Setting<LogLevel | null> {
 }
 
 function category(name: string) {
-  const doc = `Level and separate file of the [category](logging.md#categories) \`${name}\`.`;
+  const doc = `Level and separate file of the [category](../operating/logging.md#categories) \`${name}\`.`;
   return keysOf(`log.${name}`, { level: severity, file: filledText, ...rotationKeys }, doc);
 }
 

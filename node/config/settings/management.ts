@@ -57,13 +57,13 @@ export const managementSettings = {
     type: integer(1, 2 ** 31 - 1),
     default: 480,
     unit: 'minutes',
-    doc: 'Time without input from the user after which a [session of the web UI](web-login.md#sessions) ends.',
+    doc: 'Time without input from the user after which a [session of the web UI](../operating/web-login.md#sessions) ends.',
   }),
   rabbitmqUiDir: scalar({
     key: 'management.rabbitmq_ui_dir',
     type: filledText,
     default: null,
-    doc: "Folder with the files of [RabbitMQ's web UI](rabbitmq-ui.md), which the node then serves instead of its own.",
+    doc: "Folder with the files of [RabbitMQ's web UI](../operating/rabbitmq-ui.md), which the node then serves instead of its own.",
   }),
   managementCorsOrigins: family<readonly string[]>({
     key: 'management.cors.allow_origins.*',

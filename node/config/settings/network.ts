@@ -85,7 +85,7 @@ export const networkSettings = {
     key: 'proxy_protocol',
     type: boolean,
     default: false,
-    doc: 'Every AMQP connection must begin with a header of the [PROXY protocol](proxies.md), version 1 or 2. The node uses the client address in that header.',
+    doc: 'Every AMQP connection must begin with a header of the [PROXY protocol](../operating/proxies.md), version 1 or 2. The node uses the client address in that header.',
   }),
   trustedProxies: family<readonly Subnet[]>({
     key: 'warren.trusted_proxies.*',
@@ -95,7 +95,7 @@ export const networkSettings = {
     default: [],
     defaultText: 'all addresses',
     expected: 'an IP address (10.0.0.7) or a subnet (10.0.0.0/24)',
-    doc: 'Addresses that may connect to listeners with the [PROXY protocol](proxies.md). Each key adds one: `warren.trusted_proxies.1 = 10.0.0.0/24`.',
+    doc: 'Addresses that may connect to listeners with the [PROXY protocol](../operating/proxies.md). Each key adds one: `warren.trusted_proxies.1 = 10.0.0.0/24`.',
     add: (subnets, _suffix, text) => {
       const subnet = parseSubnet(text);
       return subnet === null ? null : [...subnets, subnet];

@@ -56,14 +56,14 @@ export const nodeSettings = {
     type: boolean,
     default: false,
     flag: '--accept-damage',
-    doc: 'Starts although persistent data is damaged or missing, and drops what is lost. Use it for a single start, by hand. See [durability.md](durability.md).',
+    doc: 'Starts although persistent data is damaged or missing, and drops what is lost. Use it for a single start, by hand. See [durability.md](../operating/durability.md).',
   }),
   scrubIntervalHours: scalar({
     key: 'warren.scrub.interval',
     type: integer(0, 8760),
     default: 168,
     unit: 'hours',
-    doc: 'Time between two [checks of all stored data](durability.md#scrub). With 0, only `warrenctl scrub` starts one.',
+    doc: 'Time between two [checks of all stored data](../operating/durability.md#scrub). With 0, only `warrenctl scrub` starts one.',
   }),
   scrubBytesPerSecond: scalar({
     key: 'warren.scrub.rate',
@@ -77,7 +77,7 @@ export const nodeSettings = {
     type: secret,
     default: null,
     environment: 'WARREN_SECONDARY_COOKIE',
-    doc: 'A second cookie that this node accepts from other nodes and from warrenctl, while you [rotate the cookie](runbook.md#rotate-the-cookie).',
+    doc: 'A second cookie that this node accepts from other nodes and from warrenctl, while you [rotate the cookie](../operating/runbook.md#rotate-the-cookie).',
   }),
   secondaryCookieFile: scalar({
     key: 'warren.secondary_cookie_file',

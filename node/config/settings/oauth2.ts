@@ -16,7 +16,7 @@ function optionalText(key: string, doc: string): Setting<string | null> {
 export const oauth2Settings = {
   oauthResourceServerId: optionalText(
     'auth_oauth2.resource_server_id',
-    'Name of this cluster in tokens: the expected audience, and the default prefix of scopes. See [oauth2.md](oauth2.md).',
+    'Name of this cluster in tokens: the expected audience, and the default prefix of scopes. See [oauth2.md](../operating/oauth2.md).',
   ),
   oauthResourceServerType: optionalText(
     'auth_oauth2.resource_server_type',
@@ -110,7 +110,7 @@ export const oauth2Settings = {
     key: 'management.oauth_enabled',
     type: boolean,
     default: false,
-    doc: 'Whether the web UI offers a [login with OAuth 2](web-login.md#oauth-2). The API accepts tokens regardless of this setting.',
+    doc: 'Whether the web UI offers a [login with OAuth 2](../operating/web-login.md#oauth-2). The API accepts tokens regardless of this setting.',
   }),
   oauthBrowserClientId: optionalText('management.oauth_client_id', 'Client id of the web UI at the provider.'),
   oauthBrowserClientSecret: scalar({

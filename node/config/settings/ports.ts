@@ -27,12 +27,12 @@ export function tcpPortSettings<Prefix extends string>(prefix: Prefix, plainPort
     plainAddresses: addresses(
       `${prefix}.listeners.tcp`,
       plainPort,
-      `Port of the [plugin](plugins.md) \`rabbitmq_${prefix}\`. Each key adds one listener, as in \`listeners.tcp.*\`.`,
+      `Port of the [plugin](../operating/plugins.md) \`rabbitmq_${prefix}\`. Each key adds one listener, as in \`listeners.tcp.*\`.`,
     ),
     tlsAddresses: addresses(
       `${prefix}.listeners.ssl`,
       null,
-      `Port with [TLS](tls.md), usually ${tlsPort}. It uses \`ssl_options.*\` and the trust store.`,
+      `Port with [TLS](../operating/tls.md), usually ${tlsPort}. It uses \`ssl_options.*\` and the trust store.`,
     ),
     backlog: backlog(`${prefix}.tcp_listen_options.backlog`),
     hasKeepAlive: scalar({
@@ -64,7 +64,7 @@ export function webSocketSettings<Prefix extends string>(
       type: port,
       default: null,
       defaultText: String(plainPort),
-      doc: `Port of the [plugin](plugins.md) \`rabbitmq_${prefix}\`, for [WebSocket](websocket.md) clients.`,
+      doc: `Port of the [plugin](../operating/plugins.md) \`rabbitmq_${prefix}\`, for [WebSocket](../protocols/websocket.md) clients.`,
     }),
     plainHost: host(`${prefix}.tcp`),
     plainAddress: address(`${prefix}.tcp`),
@@ -74,7 +74,7 @@ export function webSocketSettings<Prefix extends string>(
       type: port,
       default: null,
       defaultText: `${tlsPort} if \`${prefix}.ssl.certfile\` is set`,
-      doc: 'Port for WebSocket clients with [TLS](tls.md).',
+      doc: 'Port for WebSocket clients with [TLS](../operating/tls.md).',
     }),
     tlsHost: host(`${prefix}.ssl`),
     tlsAddress: address(`${prefix}.ssl`),
@@ -84,7 +84,7 @@ export function webSocketSettings<Prefix extends string>(
     path: scalar({ key: `${prefix}.ws_path`, type: urlPath, default: '/ws', doc: 'Path in the URL of the WebSocket.' }),
     origins: textList(
       `${prefix}.allow_origins`,
-      'Web pages on other hosts that [may connect](websocket.md#origins). Each key adds one origin, such as `https://app.example.com`. `*` allows all.',
+      'Web pages on other hosts that [may connect](../protocols/websocket.md#origins). Each key adds one origin, such as `https://app.example.com`. `*` allows all.',
     ),
     ...webSocketLimits(prefix),
   });
@@ -157,6 +157,6 @@ function backlog(key: string): Setting<number> {
 }
 
 function proxyProtocol(prefix: string): Setting<boolean> {
-  const doc = 'Every connection must begin with a header of the [PROXY protocol](proxies.md).';
+  const doc = 'Every connection must begin with a header of the [PROXY protocol](../operating/proxies.md).';
   return scalar({ key: `${prefix}.proxy_protocol`, type: boolean, default: false, doc });
 }

@@ -2,7 +2,7 @@
  * Declares the settings of TLS: those of one kind of listener (`ssl_options.*`, `management.ssl.*`), which all
  * have the same keys, and those of the AMQP listeners with TLS. Names, defaults and meaning are RabbitMQ's.
  *
- * The keys are explained in docs/tls.md.
+ * The keys are explained in docs/operating/tls.md.
  */
 import type { Secret } from '../secret.ts';
 import { type Entry, family, type Problem, problemOf, type Setting, scalar } from '../setting.ts';
@@ -135,14 +135,14 @@ export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix
   return {
     key: `${prefix}.*`,
     default: defaults,
-    defaultText: 'see [TLS](tls.md#settings)',
+    defaultText: 'see [TLS](../operating/tls.md#settings)',
     doc: `TLS ${purpose}: ${documented.map((name) => `\`${name}\``).join(', ')}.`,
     unit: null,
     environment: null,
     flag: null,
     isSecret: false,
     aliases: [...keys.keys()].map((name) => `${prefix}.${name}`),
-    expected: 'see [TLS](tls.md#settings)',
+    expected: 'see [TLS](../operating/tls.md#settings)',
     matches: (key) => {
       const name = nameOf(key);
       return keys.has(name) || LIST_KEY.test(name) || SNI_KEY.test(name);
@@ -195,7 +195,7 @@ export const tlsSettings = {
     default: noListeners,
     defaultText: 'none',
     expected: `${listenAddress.expected}; or listeners.ssl = none`,
-    doc: 'Port for clients with [TLS](tls.md), usually 5671. Each key adds one listener, as in `listeners.tcp.*`. `ssl_options.certfile` and `ssl_options.keyfile` are required.',
+    doc: 'Port for clients with [TLS](../operating/tls.md), usually 5671. Each key adds one listener, as in `listeners.tcp.*`. `ssl_options.certfile` and `ssl_options.keyfile` are required.',
     add: addListener,
   }),
   tlsOptions: tlsOptions('ssl_options', 'of the listeners in `listeners.ssl.*`'),
@@ -214,7 +214,7 @@ export const tlsSettings = {
     default: ['PLAIN', 'AMQPLAIN'],
     defaultText: 'PLAIN, AMQPLAIN',
     expected: 'the name of a mechanism: PLAIN, AMQPLAIN or EXTERNAL',
-    doc: 'Login mechanisms that are offered to AMQP clients. Each key adds one: `auth_mechanisms.1 = PLAIN`. `EXTERNAL` is the [login by certificate](tls.md#log-in-with-a-certificate). Other names are accepted, but not offered.',
+    doc: 'Login mechanisms that are offered to AMQP clients. Each key adds one: `auth_mechanisms.1 = PLAIN`. `EXTERNAL` is the [login by certificate](../operating/tls.md#log-in-with-a-certificate). Other names are accepted, but not offered.',
     add: (names, _suffix, text) => (text === '' ? null : [...names, text.toUpperCase()]),
   }),
   certificateLoginFrom: scalar({
@@ -239,7 +239,7 @@ export const tlsSettings = {
     key: 'trust_store.directory',
     type: filledText,
     default: null,
-    doc: 'Directory with client certificates that are [trusted without an authority](tls.md#trust-store). If it is set, all clients of `listeners.ssl.*` need a certificate.',
+    doc: 'Directory with client certificates that are [trusted without an authority](../operating/tls.md#trust-store). If it is set, all clients of `listeners.ssl.*` need a certificate.',
   }),
   trustStoreRefreshSeconds: scalar({
     key: 'trust_store.refresh_interval',

@@ -2,7 +2,7 @@
  * The figures of this node's process, by the names of RabbitMQ's `GET /api/nodes` and `/api/nodes/:node/memory`:
  * memory, disk, file descriptors, event loop, and the churn of connections, channels and queues.
  *
- * Warren has no Erlang VM. `docs/statistics.md` says what the figures of the VM stand for.
+ * Warren has no Erlang VM. `docs/reference/statistics.md` says what the figures of the VM stand for.
  */
 import { availableParallelism } from 'node:os';
 import { PerformanceObserver, performance } from 'node:perf_hooks';

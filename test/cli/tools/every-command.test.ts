@@ -241,6 +241,6 @@ test('hash_password works while the node is down, and resolver_info needs --offl
   assert.equal((await run(['resolver_info'], { fault })).code, 69);
 });
 
-test('docs/commands.md matches the generated text', () => {
-  assert.equal(readFileSync(join(repositoryRoot, 'docs/commands.md'), 'utf8'), commandsDoc());
+test('docs/reference/commands.md matches the generated text', () => {
+  assert.equal(readFileSync(join(repositoryRoot, 'docs/reference/commands.md'), 'utf8'), commandsDoc());
 });

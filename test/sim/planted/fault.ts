@@ -12,7 +12,7 @@ export type Catcher =
   | { readonly test: string };
 
 export interface PlantedFault {
-  /** The rule that is broken, with its number in docs/replication.md. */
+  /** The rule that is broken, with its number in docs/internals/replication.md. */
   readonly name: string;
   /** Path below dist. */
   readonly file: string;

@@ -1,5 +1,5 @@
 /**
- * Compiles RabbitMQ's LDAP queries, which are Erlang terms, into functions. docs/ldap.md lists their forms.
+ * Compiles RabbitMQ's LDAP queries, which are Erlang terms, into functions. docs/operating/ldap.md lists their forms.
  *
  * A query that can't be answered rejects instead of returning false, so that `not` never turns a fault into a permission.
  */

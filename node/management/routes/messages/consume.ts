@@ -1,4 +1,4 @@
-/** The routes for HTTP consumers: event streams, long polls and acknowledgements. See docs/http-consuming.md. */
+/** The routes for HTTP consumers: event streams, long polls and acknowledgements. See docs/protocols/http-consuming.md. */
 
 import type { JsonObject } from '../../../../proto/base/json.ts';
 import { Refusal, type RefusalKind } from '../../../broker/refusal.ts';

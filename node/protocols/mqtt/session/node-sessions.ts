@@ -1,6 +1,6 @@
 /**
  * The MQTT sessions of one node. Connects the parts of this folder, and passes changes of the metadata to them.
- * docs/mqtt-sessions.md describes the behaviour.
+ * docs/protocols/mqtt-sessions.md describes the behaviour.
  */
 import { type BindingDefinition, type Change, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';

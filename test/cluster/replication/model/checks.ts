@@ -1,6 +1,6 @@
 /**
  * The invariants of the model. `checkState` runs in every state, and `checkAtRest` after all faults have ended and the
- * model is idle. docs/replication.md lists the invariants.
+ * model is idle. docs/internals/replication.md lists the invariants.
  */
 import { type Operation, OperationKind } from '../../../../proto/entry/operation.ts';
 import type { SimReplicaState } from '../../../support/storage/sim-replica-store.ts';

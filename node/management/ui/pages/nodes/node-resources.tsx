@@ -9,7 +9,7 @@ import { formatBytes, formatCount, plural } from '../../format.ts';
 import { MemoryMeter } from './nodes-table.tsx';
 import type { ClusterNode, Listener } from './types.ts';
 
-/** The keys are RabbitMQ's. `docs/statistics.md` says what they stand for. */
+/** The keys are RabbitMQ's. `docs/reference/statistics.md` says what they stand for. */
 const MEMORY_PARTS = [
   ['binary', 'Messages and buffers'],
   ['other_proc', 'Other objects'],
