@@ -56,7 +56,7 @@ test('the package contains its description, dependencies, programs, unit, config
     './usr/lib/systemd/system/warren.service',
     './usr/lib/warren/node_modules/classic-level/LICENSE',
     './usr/share/doc/warren/copyright',
-    './usr/share/doc/warren/operating/operating.md',
+    './usr/share/doc/warren/operating/node.md',
   ]) {
     assert.ok(paths.includes(path), `${path} is not in the package`);
   }

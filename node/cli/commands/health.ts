@@ -1,6 +1,6 @@
 /**
  * Health checks, as in rabbitmq-diagnostics. Each ends with exit code 0, or with 69 and a text that says what
- * is wrong. docs/operating/operating.md says which check to use for which container probe.
+ * is wrong. docs/operating/node.md says which check to use for which container probe.
  *
  * Source: rabbitmq-diagnostics 3.13.
  */
