@@ -9,6 +9,7 @@ import { type TestContext, test } from 'node:test';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
+import { tlsFiles } from '../tls/support/tls-node.ts';
 
 const warren = new URL('../../node/main.js', import.meta.url).href;
 const warrenctl = new URL('../../node/cli/warrenctl.js', import.meta.url).href;
@@ -56,11 +57,20 @@ function serve(context: TestContext, folder: string, ...args: readonly string[])
 
 test('the process prints one line when it serves, writes the ready file, and exits with 0 on SIGTERM', async (context) => {
   const folder = temporaryFolder('process');
-  const node = serve(context, folder, '--ready-file', 'ready.json', '--node-name', 'hare@here');
+  const node = serve(
+    context,
+    folder,
+    '--ready-file',
+    'ready.json',
+    '--node-name',
+    'hare@here',
+    '--set',
+    'management.tcp.port=0',
+  );
   const line = await node.firstLine;
   assert.match(
     line,
-    /^Warren \d.* serves as hare@here: AMQP on port \d+, warrenctl on \d+, data in \.\/data, ready in \d+ ms\n$/,
+    /^Warren \d.* serves as hare@here: AMQP on port \d+, warrenctl on \d+, data in \.\/data, ready in \d+ ms, web UI at http:\/\/localhost:\d+\/\n$/,
   );
   const ready: unknown = JSON.parse(readFileSync(join(folder, 'ready.json'), 'utf8'));
   assert.ok(
@@ -70,6 +80,19 @@ test('the process prints one line when it serves, writes the ready file, and exi
   assert.ok(typeof ready.cookieFile === 'string' && existsSync(ready.cookieFile));
   node.child.kill('SIGTERM');
   assert.equal((await node.ended).code, 0);
+});
+
+test('the address of the web UI has the scheme, interface, port and path prefix of the settings', async (context) => {
+  const folder = temporaryFolder('process');
+  const settings = Object.entries({
+    ...tlsFiles('management.ssl'),
+    'management.ssl.ip': '127.0.0.1',
+    'management.ssl.port': '0',
+    'management.path_prefix': '/mq',
+  }).flatMap(([key, value]) => ['--set', `${key}=${value}`]);
+  const line = await serve(context, folder, '--ready-file', 'ready.json', ...settings).firstLine;
+  const { ports } = JSON.parse(readFileSync(join(folder, 'ready.json'), 'utf8'));
+  assert.equal(line.split(', ').at(-1), `web UI at https://127.0.0.1:${ports.management}/mq/\n`);
 });
 
 test('two signals at the same time, as from a terminal and npm, cause a normal stop', async (context) => {
