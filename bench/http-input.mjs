@@ -1,11 +1,15 @@
 // Measures what invalid requests to the management API cost: the time until the last response, and the growth of the
-// node's memory. Each case has a new node. `node bench/http-input.mjs [WORD]` runs the cases with WORD in their title.
+// node's memory. Each case has a new node.
 import { connect } from 'node:net';
 import { WarrenNode } from './support/broker-node.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { withPeakMemory } from './support/memory.mjs';
+import { readArguments } from './support/options.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
+
+const [word = ''] = readArguments(`node bench/http-input.mjs [WORD]
+Measures what invalid HTTP requests cost. With WORD, runs only the cases that have it in their title.`);
 
 const TARGET = { ms: 1000, mib: 64 };
 const LOGIN = `authorization: Basic ${btoa('guest:guest')}\r\n`;
@@ -39,7 +43,7 @@ const cases = [
 const workshop = new Workshop();
 try {
   const rows = [];
-  for (const [title, clients, request] of cases.filter(([title]) => title.includes(process.argv[2] ?? ''))) {
+  for (const [title, clients, request] of cases.filter(([title]) => title.includes(word))) {
     rows.push([title, ...(await measure(clients, Buffer.from(request())))]);
   }
   console.log(`${describeMachine()}; targets: ${TARGET.ms} ms, ${TARGET.mib} MiB.\n`);

@@ -1,15 +1,17 @@
 // Measures peeks and transfers in a long queue on disk: their time, and the peak memory of the node.
-// `node bench/messages.mjs [COUNT]`, after `npm run build`. The messages are persistent and have 1 KiB.
+// The messages are persistent and have 1 KiB.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'amqplib';
 import { WarrenNode } from './support/broker-node.mjs';
 import { describeMachine, markdownTable, number } from './support/figures.mjs';
 import { withPeakMemory } from './support/memory.mjs';
+import { readArguments } from './support/options.mjs';
 import { findFreePort, waitUntilListening } from './support/serving.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const MESSAGES = '/api/queues/%2F/from/messages';
-const count = Number(process.argv[2] ?? 300_000);
+const [count = 300_000] = readArguments(`node bench/messages.mjs [COUNT]
+Measures peeks and transfers in a queue of COUNT messages, by default 300000.`).map(Number);
 const port = await findFreePort();
 const target = { queue: 'to' };
 

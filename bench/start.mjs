@@ -1,4 +1,4 @@
-// Measures start times: `node bench/start.mjs [ROUNDS]`, after `npm run build`. Embedded broker: from the
+// Measures start times. Embedded broker: from the
 // import of the package to the first confirmed message in a new process (amqplib is already loaded), and
 // again for a second broker. Server: from the start of `bin/warren` with an empty data directory to the line
 // that says it serves. Prints the median and the maximum, and for comparison how long Node.js alone needs to
@@ -8,9 +8,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { readArguments } from './support/options.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const rounds = Number(process.argv[2] ?? 7);
+const [rounds = 7] = readArguments(`node bench/start.mjs [ROUNDS]
+Measures the start of an embedded broker and of the server, by default 7 times.`).map(Number);
 
 const embedded = `
 import { connect } from 'amqplib';

@@ -12,6 +12,12 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const sources = ['proto', 'storage', 'cluster', 'node', 'test', 'bench', 'deploy'];
 const configuration = ['package.json', 'tsconfig.json', 'package-lock.json'];
 
+if (process.argv.includes('--help')) {
+  console.log(`node deploy/setup.mjs [--install]
+Installs the packages and builds, if they are outdated. With --install, it does not build.`);
+  process.exit(0);
+}
+
 const [major, minor] = process.versions.node.split('.').map(Number);
 if (major < 20 || (major === 20 && minor < 19)) {
   console.error(`setup: Node ${process.versions.node} is too old, expected 20.19 or newer`);

@@ -1,8 +1,6 @@
 /**
  * Measures the AMQP 0-9-1 codec in nanoseconds: parsing a publish, scanning its properties, writing a
  * delivery and a confirm, encoding and decoding a method. One process, no sockets.
- *
- *   node dist/bench/micro/codec.js [million publishes per figure]
  */
 import { FrameParser, type FrameSink } from '../../proto/amqp091/frame-parser.ts';
 import {
@@ -18,6 +16,9 @@ import { encodeProperties } from '../../proto/amqp091/properties.ts';
 import { PropertyScan, scanProperties } from '../../proto/amqp091/property-scan.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { Message } from '../../proto/entry/message.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('[MILLION-PUBLISHES]', 'Measures the AMQP 0-9-1 codec.');
 
 const count = Number(process.argv[2] ?? 3) * 1e6;
 const CHUNK_BYTES = 65_536;

@@ -2,8 +2,6 @@
  * Measures declarations per second through the whole metadata path: propose, raft, a synced LevelDB commit,
  * apply, reply. It declares queues with many callers at a time (like thousands of channels that set up a
  * topology), with one at a time (like a script), and as a batch in parts.
- *
- * Usage: node dist/bench/micro/metadata.js [queues]
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,6 +14,9 @@ import { VALUE_HEADER_BYTES, VALUE_VERSION } from '../../storage/database/checks
 import { WriteBatch } from '../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../storage/database/level-database.ts';
 import type { RaftLoaded, RaftRow, RaftSave, RaftStore } from '../../storage/raft/raft-store-api.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('[QUEUES]', 'Measures declarations through the metadata log.');
 
 const NODE_ID = 'bench';
 const ONE_BY_ONE = 200;

@@ -11,6 +11,12 @@ import { PeerLinks } from '../../cluster/drivers/peer-links.ts';
 import { PEER_QUEUE_HIGH_BYTES, PeerChannel } from '../../cluster/peer-network.ts';
 import { SystemClock } from '../../proto/base/clock.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp(
+  '[--detect]',
+  'Measures the link between two nodes; with --detect, how soon the loss of a process is noticed.',
+);
 
 const BULK_KIND = 200;
 const DONE_KIND = 201;

@@ -5,6 +5,9 @@
 import { performance } from 'node:perf_hooks';
 import { type Queue, type QueueReplySink, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { messageOf, TestBench } from '../../test/support/queues/test-bench.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('', 'Measures one message in a local queue.');
 
 const ROUNDS = 2000;
 const MESSAGES_PER_TURN = 500;

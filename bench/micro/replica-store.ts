@@ -2,8 +2,6 @@
  * Compares the cost of a message in a replica's log and in the log of an ordinary queue. Messages of 1 KiB
  * are appended, stored, and settled one by one some commits later, in LevelDB with syncs. As in a leader, the
  * replica's messages are encoded first, and their settles are in the log.
- *
- *   node dist/bench/micro/replica-store.js [messages] [per commit] [settled behind]
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,6 +18,12 @@ import type { QueueLog, QueueLogListener } from '../../storage/messages/message-
 import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
 import type { ReplicaLog } from '../../storage/replicas/replica-store.ts';
 import { DATABASE_OPTIONS, Events, Space } from '../../test/storage/support.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp(
+  '[MESSAGES] [PER-COMMIT] [SETTLED-BEHIND]',
+  "Measures a message in a replica's log and in the log of an ordinary queue.",
+);
 
 const BODY_BYTES = 1024;
 const [messages = 50_000, perCommit = 100, settledBehind = 300] = process.argv.slice(2).map(Number);

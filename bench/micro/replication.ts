@@ -3,8 +3,6 @@
  * one process. The messages of a turn are published, stored, acknowledged and committed, and settled by one
  * operation in the next turn. The store keeps nothing. The result is the processor time of all three replicas
  * per message.
- *
- * Usage: node dist/bench/micro/replication.js [messages] [entry bytes] [messages per turn]
  */
 import { FollowerLog } from '../../cluster/replication/follower-log.ts';
 import { LeaderLog } from '../../cluster/replication/leader-log.ts';
@@ -14,6 +12,9 @@ import { SyncPace } from '../../cluster/replication/sync-pace.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { decodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { RecoveredReplica, ReplicaLog, ReplicaLogListener } from '../../storage/replicas/replica-store.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('[MESSAGES] [ENTRY-BYTES] [PER-TURN]', 'Measures the log of a replicated queue without disk and network.');
 
 const [messages = 1_000_000, entryBytes = 128, perTurn = 64] = process.argv.slice(2).map(Number);
 const TAIL_BYTES_MAX = 4 * 1024 * 1024;

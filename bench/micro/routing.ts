@@ -4,8 +4,6 @@
  *
  * A channel caches the route of each exchange and routing key, so only new keys matter. This benchmark uses
  * 4,096 different ones.
- *
- *   node dist/bench/micro/routing.js
  */
 
 import { Binding } from '../../node/broker/exchange/binding.ts';
@@ -17,6 +15,9 @@ import type { LiveQueue } from '../../node/broker/queue/live-queue.ts';
 import { QueueDestination, Vhost } from '../../node/broker/vhost.ts';
 import { NO_KEYS } from '../../proto/entry/message.ts';
 import { exchange as exchangeDefinition } from '../../test/cluster/builders.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('', 'Measures the routing of exchanges.');
 
 const QUEUES = 1000;
 const KEYS = 4096;

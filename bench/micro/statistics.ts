@@ -6,6 +6,9 @@
 import { performance } from 'node:perf_hooks';
 import { Sampler } from '../../node/management/statistics/sampler.ts';
 import { FakeBroker, type FakeQueue } from '../../test/management/statistics/fake-broker.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('', 'Measures one pass of the sampler over 10,000 queues.');
 
 const QUEUES = 10_000;
 const PASSES = 100;

@@ -1,8 +1,6 @@
 /**
  * Measures the cost of storing messages: commits of 100 messages of 1 KiB, in LevelDB with syncs, and then
  * settling them in order.
- *
- * node dist/bench/micro/storage.js [commits]
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,6 +13,9 @@ import type { SpaceWatch } from '../../storage/database/database.ts';
 import { LevelDatabase } from '../../storage/database/level-database.ts';
 import { LevelMessageStore } from '../../storage/messages/level-message-store.ts';
 import type { QueueLog, QueueLogListener } from '../../storage/messages/message-store.ts';
+import { answerHelp } from './usage.ts';
+
+answerHelp('[COMMITS]', 'Measures commits of messages.');
 
 const PER_COMMIT = 100;
 const BODY_BYTES = 1024;
