@@ -5,7 +5,16 @@
 // The npm and Debian packages run this after their installation. They can't declare these names as their own files,
 // because the installation would then fail on a machine with RabbitMQ. This script never replaces, hides or removes a
 // program of another package.
-import { existsSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { delimiter, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -17,7 +26,19 @@ const TOOLS = readdirSync(ownFolder).filter((name) => name.startsWith('rabbitmq'
 export function linkForNpm() {
   const modules = join(ownFolder, '../..');
   const folder = [join(modules, '.bin'), join(modules, '../../bin')].find((place) => isOurs(place, 'warrenctl'));
-  if (folder !== undefined) link(folder);
+  if (folder === undefined) return;
+  link(folder);
+  declare(TOOLS.filter((name) => isOurs(folder, name)));
+}
+
+/** Adds programs to `bin` in the installed package.json. npm runs no script at removal, but deletes these links. */
+function declare(names) {
+  const path = join(ownFolder, '../package.json');
+  const manifest = JSON.parse(readFileSync(path, 'utf8'));
+  for (const name of names) manifest.bin[name] = `bin/${name}`;
+  // The file is replaced, because it may be a hard link into the cache of a package manager.
+  writeFileSync(`${path}.new`, `${JSON.stringify(manifest, null, 2)}\n`);
+  renameSync(`${path}.new`, path);
 }
 
 function link(folder) {

@@ -42,6 +42,7 @@ test('the npm script links the tools beside warrenctl, in a local and in a globa
     const root = temporaryFolder('tools');
     const cwd = join(root, 'lib/node_modules/warren-mq');
     cpSync(join(repositoryRoot, 'bin'), join(cwd, 'bin'), { recursive: true });
+    cpSync(join(repositoryRoot, 'package.json'), join(cwd, 'package.json'));
     mkdirSync(join(root, programs));
     symlinkSync(join(cwd, 'bin/warrenctl'), join(root, programs, 'warrenctl'));
     symlinkSync(process.execPath, join(root, 'node'));
