@@ -1,13 +1,17 @@
 // Builds dist/. tsc compiles every file, for the tests and the type declarations. bundle.mjs bundles the result into
 // dist/lib. Vite bundles the web UI into dist/lib/ui and the example page into dist/lib/examples. The build also writes
-// the declarations of the embedding API, the licences of the bundled packages, and a time stamp for setup.mjs.
+// the declarations of the embedding API, the licences and the SBOM of the bundled packages, and a time stamp for
+// setup.mjs.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import * as vite from 'vite';
-import { bundle } from './bundle.mjs';
+import { readOptions } from './options.mjs';
+
+readOptions('node deploy/build.mjs\nDeletes dist/ and builds it again. The packages must be installed.');
+// These modules need the installed packages; `--help` does not.
+const [vite, { bundle }] = await Promise.all([import('vite'), import('./bundle.mjs')]);
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
@@ -17,7 +21,9 @@ const startedAt = new Date();
 rmSync(dist, { recursive: true, force: true });
 compile();
 copyProto();
-noteLicences(packagesOf([...(await bundle(root)), ...(await bundleUi()), ...(await bundleExamples())]));
+const bundled = packagesOf([...(await bundle(root)), ...(await bundleUi()), ...(await bundleExamples())]);
+noteLicences(bundled);
+writeSbom(bundled);
 cpSync(join(root, 'node/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
 await writeDoc('docs/reference/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
@@ -87,7 +93,11 @@ function packagesOf(inputs) {
     const name = /.*node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(input)?.[1];
     if (name !== undefined) packages.add(name);
   }
-  return packages;
+  return [...packages].sort();
+}
+
+function manifestIn(folder) {
+  return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
 }
 
 // Copies the licences of the bundled packages, and checks that NOTICE names each package.
@@ -98,13 +108,29 @@ function noteLicences(packages) {
   for (const name of packages) {
     const from = join(root, 'node_modules', name);
     const texts = readdirSync(from).filter((entry) => /^(licen[cs]e|notice|copying)/i.test(entry));
-    const { version, license } = JSON.parse(readFileSync(join(from, 'package.json'), 'utf8'));
+    const { version, license } = manifestIn(from);
     if (!notice.includes(name)) throw new Error(`build: ${name} is bundled and NOTICE does not name it`);
     if (texts.length === 0) throw new Error(`build: ${name} is bundled and has no licence text`);
     const head = `${name} ${version} (${license}), bundled into dist/lib\n`;
     const body = texts.map((entry) => readFileSync(join(from, entry), 'utf8')).join('\n');
     writeFileSync(join(folder, `${name.replace('/', '-')}.txt`), `${head}\n${body}`);
   }
+}
+
+// Lists the bundled packages in the format CycloneDX. Scanners find all other packages in node_modules.
+function writeSbom(packages) {
+  const componentOf = (type, { name, version, license }) => {
+    const purl = `pkg:npm/${name.replace('@', '%40')}@${version}`;
+    return { type, 'bom-ref': purl, name, version, purl, licenses: [{ expression: license }] };
+  };
+  const sbom = {
+    bomFormat: 'CycloneDX',
+    specVersion: '1.5',
+    version: 1,
+    metadata: { component: componentOf('application', manifestIn(root)) },
+    components: packages.map((name) => componentOf('library', manifestIn(join(root, 'node_modules', name)))),
+  };
+  writeFileSync(join(dist, 'sbom.cdx.json'), `${JSON.stringify(sbom, null, 2)}\n`);
 }
 
 // Copies the type declarations that are reachable from `entry`.

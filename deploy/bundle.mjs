@@ -1,5 +1,5 @@
 // Bundles the output of tsc into dist/lib, which is the code that runs and is published. Code that is loaded on demand
-// gets its own chunks.
+// gets its own chunks. The `dependencies` of package.json stay outside, and are loaded by the chunks that import them.
 //
 // Whitespace is removed, because V8 keeps the text of all loaded code in memory. Names are not shortened, so that stack
 // traces stay readable.
@@ -11,44 +11,44 @@ const entryPoints = { index: 'dist/node/index.js', main: 'dist/node/main.js', wa
 /** Every node loads this module and its imports. */
 const core = 'dist/node/node.js';
 
-// Modules that bundled packages import but Warren does not need:
-// - The Raft library imports one constant from a file that would load a whole framework.
-// - grpc-js loads the description of a service that Warren does not offer.
-// - fastify imports schema compilers, request injection and an empty logger.
-const leftOutPackages =
-  /^(@grpc\/proto-loader|@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request|abstract-logging)$/;
+// The raft library imports one constant from a file that would load a whole framework, and `debug` for a logger that
+// Warren replaces.
 const leftOut = {
   name: 'left-out',
   setup(build) {
     build.onLoad({ filter: /non-ported[\\/]raft-controller\.js$/ }, () => ({
       contents: 'module.exports = { emptyRaftData: null };',
-      loader: 'js',
     }));
-    build.onLoad({ filter: /port-prefill\.js$/ }, () => ({ contents: '', loader: 'js' }));
-    build.onResolve({ filter: leftOutPackages }, ({ path }) => ({ path, namespace: 'left-out' }));
-    build.onLoad({ filter: /.*/, namespace: 'left-out' }, ({ path }) => ({
-      contents: `module.exports = { loadSync() { throw new Error('${path} is not part of this package'); } };`,
+    build.onLoad({ filter: /port-prefill\.js$/ }, () => ({ contents: '' }));
+    build.onResolve({ filter: /^debug$/ }, ({ path }) => ({ path, namespace: 'left-out' }));
+    build.onLoad({ filter: /.*/, namespace: 'left-out' }, () => ({
+      contents: 'module.exports = () => ({ extend: () => () => {} });',
     }));
   },
 };
 
-// `import` evaluates all exports of a built-in module. Since Node.js 22, those of node:http load a WebSocket client,
-// which takes several megabytes. `require` does not evaluate them.
-const requiredHttp = {
-  name: 'required-http',
-  setup(build) {
-    build.onResolve({ filter: /^node:http$/ }, ({ path, kind }) =>
-      kind === 'import-statement' ? { path, namespace: 'required' } : null,
-    );
-    build.onLoad({ filter: /.*/, namespace: 'required' }, ({ path }) => ({
-      contents: `module.exports = require('${path}');`,
-    }));
-  },
-};
+// Loads these modules with `require`, because `import` needs more time and memory:
+// - It parses a CommonJS package a second time, to find its exports.
+// - It evaluates all exports of a built-in module. Since Node.js 22, those of node:http load a WebSocket client.
+function required(names) {
+  return {
+    name: 'required',
+    setup(build) {
+      build.onResolve({ filter: /^[^.]/ }, ({ path, kind }) =>
+        kind === 'import-statement' && names.includes(path) ? { path, namespace: 'required' } : null,
+      );
+      build.onLoad({ filter: /.*/, namespace: 'required' }, ({ path }) => ({
+        contents: `module.exports = require('${path}');`,
+      }));
+    },
+  };
+}
 
 /** Writes dist/lib, and returns the paths of the sources. */
 export async function bundle(root) {
   const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const manifestOf = (name) => JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8'));
+  const commonJs = Object.keys(dependencies).filter((name) => manifestOf(name).type !== 'module');
   const options = {
     absWorkingDir: root,
     entryPoints,
@@ -68,7 +68,7 @@ export async function bundle(root) {
     banner: {
       js: "import { createRequire as bundleRequire } from 'node:module'; const require = bundleRequire(import.meta.url);",
     },
-    plugins: [leftOut, requiredHttp],
+    plugins: [leftOut, required(['node:http', ...commonJs])],
   };
   const { inputs } = (await build({ ...options, write: false, logLevel: 'error' })).metafile;
   await build({ ...options, plugins: [...options.plugins, undividedCore(root, inputs)] });

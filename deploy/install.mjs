@@ -1,8 +1,6 @@
 // Installs the built Warren under a root folder, for the container image and the Debian package:
 //
-//   node deploy/install.mjs --root DIR [--for docker|debian] [--cpu x64|arm64|arm]
-//
-//   usr/lib/warren/       the program, its dependencies and their licences
+//   usr/lib/warren/       the program, its dependencies, their licences and the SBOM
 //   usr/bin/warren        a link to the program
 //   usr/bin/warrenctl     runs warrenctl for the node of this machine or container
 //   usr/bin/start-warren  starts that node
@@ -20,10 +18,21 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
+import { exitWithUsage, readOptions } from './options.mjs';
 
 const checkout = fileURLToPath(new URL('..', import.meta.url));
-const ours = ['bin', 'dist/lib', 'dist/licences', 'proto/peer', 'package.json', 'LICENSE', 'NOTICE'];
+const ours = [
+  'bin',
+  'dist/lib',
+  'dist/licences',
+  'dist/sbom.cdx.json',
+  'proto/peer',
+  'package.json',
+  'LICENSE',
+  'NOTICE',
+];
+/** Folders of packages that no program loads. `deps` has the source of LevelDB. */
+const notLoaded = /node_modules[\\/].*[\\/](tests?|benchmarks?|examples?|docs|deps|\.github)$/;
 const warrenctl = `#!/bin/sh
 # Addresses the node of this machine, unless the caller passes another --data-dir.
 . "$(dirname "$0")/../lib/warren/environment.sh"
@@ -59,8 +68,8 @@ function copy(path, library, cpu) {
 }
 
 function isNeeded(source, cpu) {
-  if (/\.(ts|cc|gyp|map)$|[\\/](README|CHANGELOG|UPGRADING)\.md$/.test(source)) return false;
-  if (/node_modules[\\/][^\\/]+[\\/](test|deps)$/.test(source)) return false; // tests of packages, the source of LevelDB
+  if (/\.([cm]?ts|cc|gyp|map)$|(?<!LICEN[CS]E)\.md$/i.test(source)) return false;
+  if (notLoaded.test(source)) return false;
   return basename(dirname(source)) !== 'prebuilds' || basename(source) === `linux-${cpu}`;
 }
 
@@ -75,16 +84,13 @@ function makeReadable(folder) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { values } = parseArgs({
-    options: {
-      root: { type: 'string' },
-      for: { type: 'string', default: 'debian' },
-      cpu: { type: 'string', default: process.arch },
-    },
+  const usage = `node deploy/install.mjs --root DIR [--for docker|debian] [--cpu x64|arm64|arm]
+Installs the built Warren below DIR, for the container image or the Debian package.`;
+  const values = readOptions(usage, {
+    root: { type: 'string' },
+    for: { type: 'string', default: 'debian' },
+    cpu: { type: 'string', default: process.arch },
   });
-  if (values.root === undefined) {
-    console.error('install: --root DIR says below which folder');
-    process.exit(64);
-  }
+  if (values.root === undefined) exitWithUsage(`--root is missing\n${usage}`);
   install(values.root, values.for, values.cpu);
 }

@@ -1,5 +1,2 @@
-/**
- * The only file that imports pino. The build bundles it into this file, so that
- * the published package does not depend on it.
- */
+/** The only file that imports pino. A node with a silent log does not load it. */
 export { pino } from 'pino';

@@ -1,9 +1,7 @@
-// Builds the Debian package from the output of `npm run build`, and prints its path:
-//
-//   node deploy/debian/build.mjs [--to DIR] [--architecture amd64|arm64|armhf]
+// Builds the Debian package from the output of `npm run build`, and prints its path.
 //
 // The package contains the files from install.mjs, the systemd unit, /etc/warren and the documentation. The script
-// needs dpkg-deb, but no compiler and no root privileges.
+// needs dpkg-deb and npm, but no compiler and no root privileges.
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -19,8 +17,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
 import { install } from '../install.mjs';
+import { exitWithUsage, readOptions } from '../options.mjs';
 
 const checkout = fileURLToPath(new URL('../..', import.meta.url));
 /** Maps Debian's architecture names to those of Node.js. */
@@ -33,30 +31,23 @@ const files = [
   ['deploy/debian/prerm', '/DEBIAN/prerm', 0o755],
   ['deploy/debian/postrm', '/DEBIAN/postrm', 0o755],
   ['NOTICE', `${documentation}/copyright`, 0o644],
-  ['CHANGELOG.md', `${documentation}/CHANGELOG.md`, 0o644],
-  ...readdirSync(join(checkout, 'docs'), { recursive: true })
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => [`docs/${name}`, `${documentation}/${name}`, 0o644]),
 ];
 
 const usualArchitecture = Object.keys(cpus).find((name) => cpus[name] === process.arch) ?? 'amd64';
-const { values } = parseArgs({
-  options: {
-    to: { type: 'string', default: '.' },
-    architecture: { type: 'string', default: usualArchitecture },
-  },
+const usage = `node deploy/debian/build.mjs [--to DIR] [--architecture ${Object.keys(cpus).join('|')}]
+Builds the Debian package from the output of "npm run build", and prints its path.`;
+const { to, architecture } = readOptions(usage, {
+  to: { type: 'string', default: '.' },
+  architecture: { type: 'string', default: usualArchitecture },
 });
-const { to, architecture } = values;
-if (cpus[architecture] === undefined) {
-  console.error(`debian: --architecture ${architecture}: expected one of ${Object.keys(cpus).join(', ')}`);
-  process.exit(64);
-}
+if (cpus[architecture] === undefined) exitWithUsage(`unknown architecture ${architecture}\n${usage}`);
 
 const root = mkdtempSync(join(tmpdir(), 'warren-debian-'));
 try {
   chmodSync(root, 0o755);
   install(root, 'debian', cpus[architecture]);
   for (const [from, place, mode] of files) copy(from, place, mode);
+  for (const path of documents()) copy(path, `${documentation}/${path}`, 0o644);
   mkdirSync(join(root, 'etc/warren/conf.d'));
   write('/usr/lib/systemd/system/warren.service', unit());
   write('/DEBIAN/conffiles', '/etc/warren/warren.conf\n');
@@ -67,6 +58,13 @@ try {
   console.log(join(resolve(to), `warren_${version()}_${architecture}.deb`));
 } finally {
   rmSync(root, { recursive: true, force: true });
+}
+
+/** Returns the documentation of the npm package. It keeps its folders, so that its links work. */
+function documents() {
+  const words = ['pack', '--dry-run', '--json', '--ignore-scripts'];
+  const [{ files }] = JSON.parse(execFileSync('npm', words, { cwd: checkout, encoding: 'utf8' }));
+  return files.map(({ path }) => path).filter((path) => !/^(bin\/|dist\/|proto\/|package\.json$)/.test(path));
 }
 
 function copy(from, place, mode) {

@@ -1,5 +1,2 @@
-/**
- * The only file that imports commander. The build bundles it, so that the published package does not depend
- * on it.
- */
+/** The only file that imports commander. */
 export { Command, CommanderError, InvalidArgumentError, Option } from 'commander';

@@ -5,13 +5,14 @@
  */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { warrenVersion } from '../../node/base/version.ts';
 import { resolveConfig } from '../../node/config/config.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
+import { brokenLinks } from '../support/broken-links.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { Machine } from './support/machine.ts';
 
@@ -56,15 +57,23 @@ test('the package contains its description, dependencies, programs, unit, config
     './usr/lib/systemd/system/warren.service',
     './usr/lib/warren/node_modules/classic-level/LICENSE',
     './usr/share/doc/warren/copyright',
-    './usr/share/doc/warren/operating/node.md',
+    './usr/share/doc/warren/docs/operating/deployment.md',
+    './usr/lib/warren/dist/sbom.cdx.json',
+    './usr/lib/warren/node_modules/fastify/package.json',
   ]) {
     assert.ok(paths.includes(path), `${path} is not in the package`);
   }
   assert.ok(unit('Documentation').every((place) => paths.includes(place.replace('file:', '.'))));
   assert.deepEqual(
-    paths.filter((path) => /\/(test|bench|deps)\/|\.map$|\/(win32|darwin|android)/.test(path)),
+    paths.filter((path) => /^\.\/usr\/lib\/.*\/(test|bench|deps)\/|\.map$|\/(win32|darwin|android)/.test(path)),
     [],
   );
+});
+
+test('the installed documentation has no broken link', { skip }, () => {
+  assert.deepEqual(brokenLinks(join(scratch, 'files/usr/share/doc/warren')), []);
+  const [path] = /\/usr\/share\/doc\S+\.md/.exec(readFileSync(join(scratch, 'files/etc/warren/warren.conf'), 'utf8'))!;
+  assert.ok(existsSync(join(scratch, 'files', path)), path);
 });
 
 test('the included configuration is valid, and so are its commented examples', () => {

@@ -1,5 +1,5 @@
 /**
- * The package as users get it: packed, and installed in an empty folder. It has few dependencies and compiles
+ * The package as users get it: packed, and installed in an empty folder. It declares its libraries and compiles
  * nothing. A message passes through its broker, TypeScript finds its declarations, and both programs start
  * and communicate.
  */
@@ -19,14 +19,17 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { brokenLinks } from '../support/broken-links.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 
-const packagesMax = 20;
+const packagesMax = 120;
 const stepTimeoutMs = 180_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'warren-pack-'));
 const place = join(folder, 'place');
 const installed = join(place, 'node_modules/warren-mq');
+const quiet = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
+let tarball = '';
 
 /**
  * Returns the environment without the variables that npm sets for the scripts of this project. The installed
@@ -37,11 +40,11 @@ function environment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !foreign.test(name)));
 }
 
-function run(cwd: string, command: string, args: readonly string[]): string {
+function run(cwd: string, command: string, args: readonly string[], variables: NodeJS.ProcessEnv = {}): string {
   return execFileSync(command, args, {
     cwd,
     encoding: 'utf8',
-    env: environment(),
+    env: { ...environment(), ...variables },
     timeout: stepTimeoutMs,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -50,7 +53,7 @@ function run(cwd: string, command: string, args: readonly string[]): string {
 /** Returns the paths of all files in the package. */
 function packedFiles(): readonly string[] {
   return readdirSync(installed, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
+    .filter((entry) => entry.isFile() && !entry.parentPath.startsWith(join(installed, 'node_modules')))
     .map((entry) =>
       join(entry.parentPath, entry.name)
         .slice(installed.length + 1)
@@ -60,13 +63,12 @@ function packedFiles(): readonly string[] {
 
 before(() => {
   assert.ok(existsSync(join(repositoryRoot, 'dist/stamp')), 'dist is not built: npm run build');
-  run(repositoryRoot, 'npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]);
-  const tarball = readdirSync(folder).find((name) => name.endsWith('.tgz'));
-  assert.ok(tarball !== undefined, 'npm pack made no tarball');
+  const name = run(repositoryRoot, 'npm', ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]);
+  tarball = join(folder, name.trim());
   mkdirSync(place);
   writeFileSync(join(place, 'package.json'), '{"name":"place","private":true,"type":"module"}');
-  const options = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
-  run(place, 'npm', ['install', ...options, join(folder, tarball)]);
+  // Fails if a dependency does not support this version of Node.js.
+  run(place, 'npm', ['install', ...quiet, '--engine-strict', tarball]);
 });
 
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -76,7 +78,9 @@ test(`the installation has at most ${packagesMax} packages and compiles nothing`
   assert.ok(typeof lock === 'object' && lock !== null && 'packages' in lock);
   const packages = Object.keys(Object(lock.packages)).map((path) => path.replace(/^node_modules\//, ''));
   assert.ok(packages.length <= packagesMax, `${packages.length} packages: ${packages.join(' ')}`);
-  for (const name of ['warren-mq', 'level', 'classic-level']) assert.ok(packages.includes(name), `${name} is missing`);
+  for (const name of ['classic-level', '@grpc/grpc-js', 'fastify', 'jose', 'prom-client', 'ws']) {
+    assert.ok(packages.includes(name), `${name} is missing`);
+  }
   for (const name of packages) {
     assert.ok(!existsSync(join(place, 'node_modules', name, 'build/Release')), `${name} was compiled`);
   }
@@ -89,25 +93,65 @@ test('the package contains programs, declarations, documentation and licences, a
     'NOTICE',
     'README.md',
     'CHANGELOG.md',
+    'SECURITY.md',
     'bin/warren',
     'bin/warrenctl',
     'dist/lib/index.js',
     'dist/types/node/index.d.ts',
     'dist/licences/@coaty-consensus.raft.txt',
-    'dist/licences/@grpc-grpc-js.txt',
     'proto/peer/admin.proto',
   ]) {
     assert.ok(files.includes(name), `${name} is not in the package`);
   }
-  const expected = /^(bin|dist\/(lib|types|licences)|docs|proto\/peer)\/|^(package\.json|[A-Z]+(\.md)?)$/;
+  const expected =
+    /^(bin|dist\/(lib|types|licences)|docs|examples|proto\/peer)\/|^(package\.json|dist\/sbom\.cdx\.json|bench\/.*\.(md|svg)|[A-Z]+(\.md)?)$/;
   assert.deepEqual(
     files.filter((name) => !expected.test(name)),
     [],
   );
   assert.deepEqual(
-    files.filter((name) => /test|bench|\.map$/.test(name)),
+    files.filter((name) => /(^|\/)test\/|\.test\.|\.map$|__pycache__/.test(name)),
     [],
   );
+});
+
+test('only the raft library and the libraries of the web UI are bundled, and the SBOM lists them', () => {
+  const { components } = JSON.parse(readFileSync(join(installed, 'dist/sbom.cdx.json'), 'utf8'));
+  const { packages } = JSON.parse(readFileSync(join(repositoryRoot, 'package-lock.json'), 'utf8'));
+  assert.deepEqual(
+    components.map(({ purl }: { purl: string }) => decodeURIComponent(purl)),
+    ['@coaty/consensus.raft', '@preact/signals', '@preact/signals-core', 'preact', 'uplot'].map(
+      (name) => `pkg:npm/${name}@${packages[`node_modules/${name}`].version}`,
+    ),
+  );
+});
+
+test('the installed documentation has no broken link', () => {
+  assert.deepEqual(brokenLinks(installed), []);
+});
+
+test('a global installation has all commands, and npm removes them, but not a program of another package', () => {
+  const prefix = join(folder, 'global');
+  const programs = join(prefix, 'bin');
+  mkdirSync(programs, { recursive: true });
+  writeFileSync(join(programs, 'rabbitmqadmin'), 'foreign');
+  // This PATH hides a RabbitMQ that the machine may have.
+  const PATH = join(folder, 'path');
+  mkdirSync(PATH);
+  for (const name of ['node', 'npm', 'sh', 'dirname']) {
+    symlinkSync(run(folder, 'sh', ['-c', `command -v ${name}`]).trim(), join(PATH, name));
+  }
+  const npm = (...words: readonly string[]) =>
+    run(folder, 'npm', [...words, '-g', '--prefix', prefix, ...quiet], { PATH });
+  npm('install', tarball);
+  assert.deepEqual(
+    readdirSync(programs),
+    readdirSync(join(repositoryRoot, 'bin')).filter((name) => !name.endsWith('.mjs')),
+  );
+  assert.equal(run(folder, join(programs, 'rabbitmqctl'), ['version'], { PATH }), '3.13.7\n');
+  npm('uninstall', 'warren-mq');
+  assert.deepEqual([readdirSync(programs), readdirSync(join(prefix, 'lib/node_modules'))], [['rabbitmqadmin'], []]);
+  assert.equal(readFileSync(join(programs, 'rabbitmqadmin'), 'utf8'), 'foreign');
 });
 
 test('a message passes through a broker of the installed package', () => {
@@ -156,10 +200,19 @@ test("the package loads in a sandbox like Jest's, which has neither ES modules n
 });
 
 test('TypeScript finds all declarations and checks code against them', () => {
-  const types = join(repositoryRoot, 'node_modules/@types');
-  symlinkSync(types, join(place, 'node_modules/@types'));
   const tsc = join(repositoryRoot, 'node_modules/typescript/bin/tsc');
-  const flags = ['--noEmit', '--strict', '--target', 'ES2023', '--module', 'NodeNext', '--types', 'node'];
+  const flags = [
+    '--noEmit',
+    '--strict',
+    '--target',
+    'ES2023',
+    '--module',
+    'NodeNext',
+    '--types',
+    'node',
+    '--typeRoots',
+    join(repositoryRoot, 'node_modules/@types'),
+  ];
   const good = `import { startNode, type StartedNode } from 'warren-mq';
     const node: StartedNode = await startNode({ dataDir: 'd', log: 'info' });
     export const port: number = node.ports.amqp;
