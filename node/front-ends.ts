@@ -11,9 +11,7 @@ import type { MetadataView } from '../cluster/metadata-client.ts';
 import type { Access } from './access/access.ts';
 import type { ListenerStatus } from './admin/operations.ts';
 import { systemRepeater } from './alarms/alarm-setter.ts';
-import { memoryLimits } from './alarms/memory-monitor.ts';
 import { type DescriptorStatus, RoomWatch, systemDescriptors } from './alarms/room-watch.ts';
-import { totalMemoryBytes } from './alarms/total-memory.ts';
 import type { Warnings } from './alarms/warnings.ts';
 import { ListenFault } from './base/listen-fault.ts';
 import { warrenVersion } from './base/version.ts';
@@ -40,7 +38,7 @@ import { pluginProtocols } from './protocols/ports/registry.ts';
 import type { NodeServices } from './protocols/ports/service.ts';
 import { protocols } from './protocols/registry.ts';
 import { SystemTimers } from './protocols/timers.ts';
-import { UnfinishedContents, unfinishedBytesMax } from './protocols/unfinished-contents.ts';
+import type { UnfinishedContents } from './protocols/unfinished-contents.ts';
 import type { NodeTls } from './tls/node-tls.ts';
 import type { ServerTls } from './tls/server-tls.ts';
 import type { TrustStore } from './tls/trust-store.ts';
@@ -53,6 +51,7 @@ export interface FrontEndParts extends NodeServices {
   readonly options: NodeOptions;
   readonly access: { forProtocol(protocol: string): Access };
   readonly warnings: Warnings;
+  readonly unfinished: UnfinishedContents;
   readonly tls: NodeTls;
 }
 
@@ -88,7 +87,7 @@ export class FrontEnds {
       log,
     } = options;
     const watch = new RoomWatch(ownDescriptorLimits(), systemDescriptors, warnings);
-    const context = contextOf(options, broker, access.forProtocol('amqp091'), metadata.view, watch);
+    const context = contextOf(parts, access.forProtocol('amqp091'), metadata.view, watch);
     const sharedCertificates = certificatesOnDemand(options, tls);
     const frontEnds = new FrontEnds(broker, context, watch);
     const faults: string[] = [];
@@ -174,15 +173,13 @@ export class FrontEnds {
 }
 
 function contextOf(
-  options: NodeOptions,
-  broker: Broker,
+  { options, broker, unfinished }: FrontEndParts,
   access: Access,
   view: MetadataView,
   watch: RoomWatch,
 ): FrontEndContext {
   const { config, log } = options;
   const values = config.values;
-  const { limitBytes } = memoryLimits(values.memoryWatermark, totalMemoryBytes());
   const timers = new SystemTimers();
   const handshakes = new Handshakes(HANDSHAKES_MAX, (max) => {
     log.warn(`${max} connections have not logged in yet: the oldest of them are closed for new ones`);
@@ -228,9 +225,7 @@ function contextOf(
     inputTurn: new InputTurn(broker.turn, broker.clock),
     channelPace: new ChannelPace(broker.clock),
     startFrame: new StartFrame(),
-    unfinished: new UnfinishedContents(
-      unfinishedBytesMax(values.unfinishedContentBytes, limitBytes, values.maxMessageBytes),
-    ),
+    unfinished,
   };
 }
 

@@ -233,6 +233,7 @@ export class WarrenNode implements RunningNode {
         access,
         metadata,
         warnings,
+        unfinished: alarms.unfinished,
         tls,
       });
       stopParts.push(() => frontEnds.close());

@@ -8,9 +8,13 @@
  *
  * Memory is `critical` if it keeps growing although publishers are blocked, for example because clients create queues
  * or channels. New objects are then refused.
+ *
+ * Blocked clients cannot finish their transactions and messages. If only this work keeps the alarm from ending, some of
+ * the clients are refused.
  */
 import type { Watermark } from '../config/settings/limits.ts';
 import type { Log } from '../log.ts';
+import type { UnfinishedContents } from '../protocols/unfinished-contents.ts';
 import type { AlarmSetter, Repeater } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 
@@ -32,6 +36,13 @@ const CLEAR_GAP_SHARE_MAX = 0.2;
 /** Time between two collections, as a multiple of the duration of the last one. */
 const COLLECT_PAUSE_FACTOR = 20;
 const CHECKS_BETWEEN_COLLECTS_MIN = 4;
+/** Checks for which unfinished work may keep an alarm from ending, while memory does not fall by PROGRESS_BYTES. */
+export const STUCK_CHECKS_MAX = 16;
+const PROGRESS_BYTES = 1024 * 1024;
+/** Memory per counted byte of unfinished work, at most. Its buffers have room to grow. */
+const UNFINISHED_FACTOR = 2;
+
+type UnfinishedWork = Pick<UnfinishedContents, 'bytes' | 'setWatermark' | 'refuseHalf'>;
 
 export interface MemoryStatus extends MemoryReading {
   readonly limitBytes: number;
@@ -58,11 +69,23 @@ export class MemoryMonitor {
   private readonly repeater: Repeater;
   private readonly alarms: AlarmSetter;
   private readonly log: Log;
+  private readonly unfinished: UnfinishedWork;
   private level: Level = 'normal';
+  private stuckChecks = 0;
+  /** The memory in use at the first of these checks. */
+  private stuckBytes = 0;
   private checksToCollect = 0;
   private stopTimer: (() => void) | null = null;
 
-  constructor(limits: MemoryLimits, readers: MemoryReaders, repeater: Repeater, alarms: AlarmSetter, log: Log) {
+  constructor(
+    limits: MemoryLimits,
+    readers: MemoryReaders,
+    repeater: Repeater,
+    alarms: AlarmSetter,
+    unfinished: UnfinishedWork,
+    log: Log,
+  ) {
+    this.unfinished = unfinished;
     this.limits = limits;
     this.readers = readers;
     this.repeater = repeater;
@@ -71,8 +94,7 @@ export class MemoryMonitor {
   }
 
   start(): void {
-    const reading = this.readers.read();
-    this.change(this.levelOf(reading), reading);
+    this.setLimits(this.limits);
     this.stopTimer = this.repeater.every(CHECK_INTERVAL_MS, () => this.check());
   }
 
@@ -83,6 +105,7 @@ export class MemoryMonitor {
 
   setLimits(limits: MemoryLimits): void {
     this.limits = limits;
+    this.unfinished.setWatermark(limits.limitBytes);
     const reading = this.readers.read();
     this.change(this.levelOf(reading), reading);
   }
@@ -97,6 +120,29 @@ export class MemoryMonitor {
     this.checksToCollect--;
     if (level !== 'normal' && this.checksToCollect <= 0) this.collect();
     else this.change(level, reading);
+    if (this.level === 'normal' || !this.isHeldByUnfinished(reading)) this.stuckChecks = 0;
+    else this.countStuck(reading);
+  }
+
+  /** Returns whether unfinished work is a substantial part of the memory, and the alarm would end without it. */
+  private isHeldByUnfinished(reading: MemoryReading): boolean {
+    const bytes = UNFINISHED_FACTOR * this.unfinished.bytes;
+    if (bytes < gapOf(Math.min(this.limits.limitBytes, reading.heapLimitBytes))) return false;
+    const without = {
+      residentBytes: reading.residentBytes - bytes,
+      inUseBytes: reading.inUseBytes - bytes,
+      heapUsedBytes: reading.heapUsedBytes - bytes,
+      heapLimitBytes: reading.heapLimitBytes,
+    };
+    return this.levelOf(without) === 'normal';
+  }
+
+  private countStuck({ inUseBytes }: MemoryReading): void {
+    if (inUseBytes < this.stuckBytes - PROGRESS_BYTES) this.stuckChecks = 0;
+    if (this.stuckChecks === 0) this.stuckBytes = inUseBytes;
+    if (++this.stuckChecks < STUCK_CHECKS_MAX) return;
+    this.stuckChecks = 0;
+    this.unfinished.refuseHalf();
   }
 
   /** Collects garbage. Buffers are freed a moment later, so only the next check sees the result. */
@@ -135,7 +181,9 @@ export class MemoryMonitor {
 
 /** Returns whether the limit is exceeded. Once it is, the result stays true until the value is well below the limit. */
 function isOver(bytes: number, limitBytes: number, isPassed: boolean): boolean {
-  if (!isPassed) return bytes > limitBytes;
-  const gapBytes = Math.min(Math.max(CLEAR_GAP_SHARE * limitBytes, CLEAR_GAP_BYTES), CLEAR_GAP_SHARE_MAX * limitBytes);
-  return bytes > limitBytes - gapBytes;
+  return bytes > (isPassed ? limitBytes - gapOf(limitBytes) : limitBytes);
+}
+
+function gapOf(limitBytes: number): number {
+  return Math.min(Math.max(CLEAR_GAP_SHARE * limitBytes, CLEAR_GAP_BYTES), CLEAR_GAP_SHARE_MAX * limitBytes);
 }

@@ -19,6 +19,8 @@ export interface SocketListener {
    * no reference to it. After false, the socket passes the same bytes to `onData`.
    */
   borrow(chunk: Buffer): boolean;
+  /** Reports how many bytes the socket keeps until it can pass them on, such as an incomplete WebSocket message. */
+  onBuffered?(bytes: number): void;
   /** Called when the client has closed its sending side. */
   onEnd(): void;
   /** Called once when the stream has closed. No other call follows. */

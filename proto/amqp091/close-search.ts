@@ -1,16 +1,24 @@
 /**
- * Searches the unparsed input of a paused connection for connection.close. The input arrives in chunks and starts after
- * the last parsed frame.
+ * Searches the unparsed input of a paused connection for connection.close, and for the methods that clients send
+ * before it: basic.cancel and channel.close. The input arrives in chunks and starts after the last parsed frame.
  */
 import { FRAME_OVERHEAD_BYTES, FrameType } from './frame-parser.ts';
+import { MethodId } from './methods.generated.ts';
 
 /** Frame header, and ids of class and method. */
 const HEAD_BYTES = 11;
-/** The class id (10) and method id (50) of connection.close. */
-const CONNECTION_CLOSE = (10 << 16) | 50;
+
+/** Returns whether clients send this method, and wait for its answer, before they close a connection. */
+export function isClosingStep(methodId: number): boolean {
+  return methodId === MethodId.channelClose || methodId === MethodId.basicCancel;
+}
 
 export class CloseSearch {
+  /** Whether connection.close was found. */
   isFound = false;
+  /** The number of bytes before the first closing step, or -1 if none was found. */
+  stepAt = -1;
+  private frameAt = 0;
   /** The number of bytes searched so far. */
   bytes = 0;
   private readonly head = Buffer.alloc(HEAD_BYTES);
@@ -39,8 +47,10 @@ export class CloseSearch {
 
   private endHead(): void {
     const { head } = this;
-    const isOfConnection = head[0] === FrameType.method && head.readUInt16BE(1) === 0;
-    this.isFound = isOfConnection && this.headBytes === HEAD_BYTES && head.readUInt32BE(7) === CONNECTION_CLOSE;
+    const methodId = head[0] === FrameType.method && this.headBytes === HEAD_BYTES ? head.readUInt32BE(7) : 0;
+    this.isFound = methodId === MethodId.connectionClose && head.readUInt16BE(1) === 0;
+    if (this.stepAt < 0 && isClosingStep(methodId)) this.stepAt = this.frameAt;
+    this.frameAt += this.frameBytes;
     this.leftBytes = this.frameBytes - this.headBytes;
     this.headBytes = 0;
   }

@@ -5,10 +5,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AlarmName, Repeater } from '../../node/alarms/alarm-setter.ts';
 import { DiskMonitor, diskLimit } from '../../node/alarms/disk-monitor.ts';
-import { MemoryMonitor, memoryLimits } from '../../node/alarms/memory-monitor.ts';
+import { MemoryMonitor, memoryLimits, STUCK_CHECKS_MAX } from '../../node/alarms/memory-monitor.ts';
 import { SystemMemoryReaders } from '../../node/alarms/process-memory.ts';
 import { totalMemoryBytes } from '../../node/alarms/total-memory.ts';
 import { silentLog } from '../../node/log.ts';
+import { UnfinishedContents, UnfinishedShare } from '../../node/protocols/unfinished-contents.ts';
 
 class ManualRepeater implements Repeater {
   private run: (() => void) | null = null;
@@ -58,9 +59,43 @@ function memoryWorld() {
   const repeater = new ManualRepeater();
   const alarms = recorder();
   const limits = { limitBytes: 10_000, ceilingBytes: 20_000 };
-  const monitor = new MemoryMonitor(limits, readers, repeater, alarms, silentLog);
-  return { readings, repeater, alarms, monitor };
+  const unfinished = new UnfinishedContents((bytes) => ({ bytesMax: bytes, transactionBytesMax: bytes }));
+  const monitor = new MemoryMonitor(limits, readers, repeater, alarms, unfinished, silentLog);
+  /** Adds unfinished work of one client. Its refusal is recorded as an event. */
+  const hold = (bytes: number): void =>
+    new UnfinishedShare(unfinished, { onUnfinishedOverflow: () => alarms.events.push(`refused ${bytes}`) }).add(bytes);
+  return { readings, repeater, alarms, monitor, hold };
 }
+
+const MB = 1_000_000;
+for (const [name, limitBytes, held, fallBytes, refused] of [
+  ['that keeps an alarm from ending is refused, the largest half first', 200 * MB, [10, 20, 25, 15], 0, [25, 20]],
+  ['is kept if the alarm would stay without it', 50 * MB, [10, 20], 0, []],
+  ['is kept while memory is being freed', 200 * MB, [10, 20, 25, 15], MB / 4, []],
+] as const) {
+  test(`unfinished work ${name}`, async () => {
+    const { readings, repeater, alarms, monitor, hold } = memoryWorld();
+    monitor.start();
+    monitor.setLimits({ limitBytes, ceilingBytes: 1000 * MB });
+    for (const megabytes of held) hold(megabytes * MB);
+    readings.inUseBytes = 210 * MB;
+    for (let i = 0; i < STUCK_CHECKS_MAX + 4; i++) {
+      if (i === STUCK_CHECKS_MAX - 1) assert.deepEqual(alarms.events, ['memory true']);
+      await repeater.tick();
+      readings.inUseBytes -= fallBytes;
+    }
+    assert.deepEqual(alarms.events, ['memory true', ...refused.map((megabytes) => `refused ${megabytes * MB}`)]);
+  });
+}
+
+test('the limit for unfinished work follows a new watermark', () => {
+  const { alarms, monitor, hold } = memoryWorld();
+  monitor.start();
+  hold(6000);
+  monitor.setLimits({ limitBytes: 7000, ceilingBytes: 20_000 });
+  hold(2000);
+  assert.deepEqual(alarms.events, ['refused 6000']);
+});
 
 test('the memory alarm is raised above the watermark and cleared only well below it', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();

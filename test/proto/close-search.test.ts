@@ -6,21 +6,18 @@ import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import { bodyFrame, publishFrames } from '../protocols/support/client.ts';
 
 const close = methodFrame(0, { name: 'connection.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 });
+const channelClose = methodFrame(1, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 });
 const heartbeat = Buffer.from([8, 0, 0, 0, 0, 0, 0, 0xce]);
-const others = Buffer.concat([
-  publishFrames(1, 'a'),
-  heartbeat,
-  bodyFrame(2, close.toString('latin1')),
-  methodFrame(1, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 }),
-]);
+const others = Buffer.concat([publishFrames(1, 'a'), heartbeat, bodyFrame(2, close.toString('latin1')), channelClose]);
 
-test('connection.close is found behind other frames, wherever the stream is cut', () => {
+test('connection.close and channel.close are found behind other frames, wherever the stream is cut', () => {
   const stream = Buffer.concat([others, close]);
   for (let cut = 0; cut <= stream.length; cut++) {
     const search = new CloseSearch();
     search.push(stream.subarray(0, cut));
     assert.equal(search.isFound, cut >= others.length + 11, `before ${cut}`);
     search.push(stream.subarray(cut));
+    assert.equal(search.stepAt, others.length - channelClose.length, `cut at ${cut}`);
     assert.equal(search.isFound, true, `cut at ${cut}`);
   }
 });

@@ -31,6 +31,48 @@ test('a blocked client that closes its connection is answered', async () => {
   assert.deepEqual(bodiesOf(client), ['a', 'b'], 'what came before is taken');
 });
 
+const channelClose = { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 } as const;
+
+test('a blocked client that closes a channel is answered, and its later messages wait', async () => {
+  const client = await (await openClient()).openChannel(2);
+  client.broker.alarms.raise('low on memory');
+  client.publish(1, 'a');
+  assert.deepEqual(await client.names(), ['0 connection.blocked']);
+  client.send(1, channelClose);
+  client.publish(2, 'b');
+  assert.deepEqual(await client.names(), ['1 channel.close-ok']);
+  assert.deepEqual(bodiesOf(client), ['a']);
+  client.broker.alarms.raise(null);
+  assert.deepEqual(await client.names(), ['0 connection.unblocked']);
+  assert.deepEqual(bodiesOf(client), ['a', 'b']);
+});
+
+test('a client that uses a channel for each message gets about 64 KiB through each alarm', async () => {
+  const client = await openClient();
+  for (const expected of [2, 7]) {
+    client.broker.alarms.raise('low on memory');
+    for (let i = 0; i < 5; i++) {
+      client.publish(1, 'x'.repeat(40_000));
+      client.send(1, channelClose);
+      client.send(1, { name: 'channel.open' });
+      await client.settle();
+    }
+    assert.equal(bodiesOf(client).length, expected);
+    client.broker.alarms.raise(null);
+    await client.settle();
+  }
+});
+
+test('a client that closed a channel during an alarm is told when the alarm ends', async () => {
+  const client = await openClient();
+  client.broker.alarms.raise('low on memory');
+  client.publish(1, 'a');
+  client.send(1, channelClose);
+  assert.deepEqual(await client.names(), ['0 connection.blocked', '1 channel.close-ok']);
+  client.broker.alarms.raise(null);
+  assert.deepEqual(await client.names(), ['0 connection.unblocked']);
+});
+
 test('at most 64 KiB are read from a blocked client', async () => {
   const client = await openClient();
   client.broker.alarms.raise('low on memory');

@@ -1,9 +1,9 @@
 /**
- * The memory of incomplete messages is limited. Only the connection that uses the most is closed.
+ * The memory of incomplete messages and open transactions is limited. Only the client that uses the most is refused.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UnfinishedContents, UnfinishedShare, unfinishedBytesMax } from '../../node/protocols/unfinished-contents.ts';
+import { UnfinishedContents, UnfinishedShare, unfinishedLimits } from '../../node/protocols/unfinished-contents.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import {
   bodyFrame,
@@ -31,15 +31,51 @@ async function withChannels(): Promise<TestClient> {
   return client;
 }
 
-test('the limit is the configured value or a share of the memory watermark, and at least one message', () => {
-  assert.equal(unfinishedBytesMax(0, 1000, 10), 400);
-  assert.equal(unfinishedBytesMax(0, 1000, 500), 500);
-  assert.equal(unfinishedBytesMax(70, 1000, 10), 70);
-  assert.equal(unfinishedBytesMax(70, 1000, 500), 500);
+test('the limit is the configured value or a share of the memory watermark, and leaves room for one message', () => {
+  const MIB = 1024 * 1024;
+  for (const [set, watermark, message, bytes, transactionBytes] of [
+    [0, 1000, 10, 400, 400],
+    [0, 1000, 500, 500, 400],
+    [0, 0, 10, 16, 16],
+    [70, 1000, 10, 70, 70],
+    [70, 1000, 500, 500, 500],
+  ] as const) {
+    assert.deepEqual(unfinishedLimits(set * MIB, watermark * MIB, message * MIB), {
+      bytesMax: bytes * MIB,
+      transactionBytesMax: transactionBytes * MIB,
+    });
+  }
+});
+
+test('the transactions of all channels share the limit, and stop counting when they end', async () => {
+  const client = await withChannels();
+  const { unfinished } = client.context;
+  const fill = async (channel: number, count: number): Promise<void> => {
+    client.send(channel, { name: 'tx.select' });
+    for (let i = 0; i < count; i++) {
+      client.publish(channel, piece);
+      await client.settle();
+    }
+  };
+  await fill(1, 25);
+  await fill(2, 10);
+  await fill(3, 10);
+  const closes = (await client.look()).filter((frame) => 'method' in frame && frame.method.name === 'channel.close');
+  assert.deepEqual(
+    closes.map(({ channel }) => channel),
+    [1],
+  );
+  assert.match(JSON.stringify(closes), /PRECONDITION_FAILED - open transactions hold 40\d{5} bytes on this node/);
+  await fill(4, 10);
+  client.send(2, { name: 'tx.commit' });
+  client.send(3, { name: 'tx.rollback' });
+  client.send(4, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 });
+  await client.settle();
+  assert.equal(unfinished.bytes, 0);
 });
 
 test('at the limit, the connection with the most bytes is closed and its bytes stop counting', () => {
-  const contents = new UnfinishedContents(100);
+  const contents = new UnfinishedContents(() => unfinishedLimits(100, 0, 0));
   const told: string[] = [];
   const share = (name: string) =>
     new UnfinishedShare(contents, { onUnfinishedOverflow: (text) => void told.push(`${name}: ${text}`) });

@@ -71,7 +71,7 @@ export const limitSettings = {
     type: byteSize,
     default: 0,
     defaultText: '40 % of the memory watermark',
-    doc: 'Memory for messages that clients have sent only in part, for all connections together. Above it, the node closes the connection that uses most of it with 506. The limit is never lower than `max_message_size`. 0 selects the default.',
+    doc: 'Memory for open transactions and for messages that clients have sent only in part, for all connections together. Above it, the node closes the connection or the transactional channel that uses most of it. The limit is never lower than `max_message_size`, except that the default for transactions may be as low as 16 MiB. 0 selects the default.',
   }),
   consumerTimeoutMs: scalar({
     key: 'consumer_timeout',

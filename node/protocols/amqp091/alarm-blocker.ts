@@ -3,10 +3,13 @@
  * is paused and gets `connection.blocked`. Connections that do not publish continue. Also reports when memory is
  * critical.
  *
- * The node reads a little more input from a blocked connection, to detect `connection.close`. If it finds that method,
- * the frames before it are processed and the client gets its answer, unless memory is critical. A dead client may hold
- * the memory that caused the alarm. Blocked clients therefore get heartbeats even if they negotiated none, because a
- * failed write reveals a dead client.
+ * The node reads a little more input from a blocked connection, to detect that the client is closing. If it finds
+ * `connection.close` or a step before it (`basic.cancel`, `channel.close`), the frames up to there are processed and the
+ * client gets its answer, unless memory is critical. A client may go on publishing after such a step, so the bytes that
+ * pass in this way are limited for each alarm.
+ *
+ * A dead client may hold the memory that caused the alarm. Blocked clients therefore get heartbeats even if they
+ * negotiated none, because a failed write reveals a dead client.
  *
  * Source: behaviour 150.
  */
@@ -24,6 +27,8 @@ export const BLOCKED_PROBE_MS = 2000;
 
 /** Maximum number of bytes that are read from a blocked client in search of `connection.close`. */
 const LOOK_AHEAD_BYTES_MAX = 64 * 1024;
+/** When this many bytes have passed before closing steps during one alarm, further steps wait. */
+const PASSED_BYTES_MAX = 64 * 1024;
 
 export interface AlarmBlockerOwner {
   /** The negotiated interval; 0 for none. */
@@ -50,6 +55,9 @@ export class AlarmBlocker implements AlarmListener {
   private probe: TimerHandle | null = null;
   /** Searches the input after the blocked publish. Null if the connection was blocked within a body. */
   private search: CloseSearch | null = null;
+  /** Size of the blocked publish, if the search begins after it. */
+  private publishBytes = 0;
+  private passedBytes = 0;
 
   constructor(owner: AlarmBlockerOwner, board: AlarmBoard) {
     this.owner = owner;
@@ -65,12 +73,13 @@ export class AlarmBlocker implements AlarmListener {
 
   stop(): void {
     this.board.unsubscribe(this);
-    this.probe?.cancel();
+    this.isAlarmed = false;
+    this.unblock(); // the client may have to answer connection.close
   }
 
   onAlarm(reason: string | null): void {
     this.isAlarmed = reason !== null;
-    if (reason === null && this.isBlocked) this.unblock();
+    if (reason === null) this.onAlarmEnd();
     const { isMemoryCritical } = this.board;
     if (isMemoryCritical === this.isMemoryCritical) return;
     this.isMemoryCritical = isMemoryCritical;
@@ -79,15 +88,23 @@ export class AlarmBlocker implements AlarmListener {
   }
 
   /** Hot path: called for a complete message. If it returns false, the message is parsed again after the alarm. */
-  mayTake(argsStart: number): boolean {
-    if (this.onPublishing()) return true;
+  mayTake(argsStart: number, bodyEnd: number): boolean {
+    if (this.onPublishing(bodyEnd - argsStart)) return true;
     this.owner.parser.stopBefore(argsStart);
     return false;
   }
 
-  /** Hot path: called when content arrives. Returns false if this has blocked the connection. */
-  onPublishing(): boolean {
-    return !this.isAlarmed || this.isBlocked || !this.block();
+  /**
+   * Hot path: called when content arrives. Returns false if this has blocked the connection.
+   * @param publishBytes the parsed bytes of the message
+   */
+  onPublishing(publishBytes = 0): boolean {
+    return !this.isAlarmed || this.isBlocked || !this.block(publishBytes);
+  }
+
+  /** Called for basic.cancel and channel.close. The alarm applies to the publishes after them. */
+  onClosingStep(): void {
+    this.isAlarmed = this.board.reason !== null;
   }
 
   /** Like `onPublishing`, for a part of a large body. The part is still accepted. */
@@ -103,22 +120,26 @@ export class AlarmBlocker implements AlarmListener {
     this.letGoIfClosing();
   }
 
-  /** Unblocks a client that has sent `connection.close`, because it can't publish anything after that. */
   private letGoIfClosing(): void {
-    if (!this.isBlocked || this.search?.isFound !== true || this.isMemoryCritical) return;
-    this.isAlarmed = false;
-    this.isBlocked = false;
-    this.probe?.cancel();
-    this.owner.resumeReading('alarm');
+    if (this.isBlocked && this.search !== null && this.passIfClosing(this.search)) this.unblock();
   }
 
-  /** Returns false, without blocking, if the client has already sent `connection.close`. */
-  private block(): boolean {
+  /** Returns false, without blocking, if the client is already closing. */
+  private block(publishBytes: number): boolean {
     const search = new CloseSearch();
     for (const bytes of this.owner.parser.unparsed) search.push(bytes);
-    this.isAlarmed = !search.isFound || this.isMemoryCritical;
-    if (this.isAlarmed) this.startBlocking(search);
-    return this.isAlarmed;
+    this.publishBytes = publishBytes;
+    if (this.passIfClosing(search)) return false;
+    this.startBlocking(search);
+    return true;
+  }
+
+  /** Suspends the alarm and returns true, if the input may be processed up to the method that the search has found. */
+  private passIfClosing({ isFound, stepAt }: CloseSearch): boolean {
+    if (this.isMemoryCritical || !(isFound || (stepAt >= 0 && this.passedBytes < PASSED_BYTES_MAX))) return false;
+    if (stepAt >= 0) this.passedBytes += this.publishBytes + stepAt;
+    this.isAlarmed = false;
+    return true;
   }
 
   private startBlocking(search: CloseSearch | null): void {
@@ -128,7 +149,7 @@ export class AlarmBlocker implements AlarmListener {
     this.owner.pauseReading('alarm', reason);
     if (search !== null && search.bytes <= LOOK_AHEAD_BYTES_MAX) this.owner.socket.resume();
     if (this.owner.heartbeatSeconds === 0) this.probe = this.owner.timers.after(BLOCKED_PROBE_MS, this.onProbe);
-    if (!this.owner.capabilities.connectionBlocked) return;
+    if (!this.owner.capabilities.connectionBlocked || this.isBlockedSaid) return;
     this.isBlockedSaid = true;
     this.owner.sendMethod({ name: 'connection.blocked', reason });
   }
@@ -142,6 +163,11 @@ export class AlarmBlocker implements AlarmListener {
     this.isBlocked = false;
     this.probe?.cancel();
     this.owner.resumeReading('alarm');
+  }
+
+  private onAlarmEnd(): void {
+    this.unblock();
+    this.passedBytes = 0;
     if (this.isBlockedSaid) this.owner.sendMethod({ name: 'connection.unblocked' });
     this.isBlockedSaid = false;
   }

@@ -5,7 +5,7 @@ import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { HolderId } from '../../broker/queue/queue.ts';
 import type { Session } from '../../broker/session.ts';
-import type { FrontEndSettings } from '../front-end-context.ts';
+import type { FrontEndContext, FrontEndSettings } from '../front-end-context.ts';
 import type { RouteBudget } from '../input/route-cache.ts';
 import type { Outbox } from '../outbox.ts';
 import type { Timers } from '../timers.ts';
@@ -31,6 +31,7 @@ export interface ChannelHost {
   readonly routeBudget: RouteBudget;
   readonly keptBudget: KeptBudget;
   readonly unfinished: UnfinishedShare;
+  readonly context: Pick<FrontEndContext, 'unfinished'>;
   readonly maxMessageBytes: number;
   readonly settings: Pick<FrontEndSettings, 'consumerTimeoutMs' | 'channelConsumersMax'>;
   /** Whether memory is critically low. */

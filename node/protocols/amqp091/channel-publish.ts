@@ -18,6 +18,7 @@ import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult } from '../../broker/session.ts';
 import { CachedRoute, RouteCache } from '../input/route-cache.ts';
+import { type UnfinishedOwner, UnfinishedShare } from '../unfinished-contents.ts';
 import type { Channel } from './channel.ts';
 import type { Commit } from './commit.ts';
 import { Confirms, type ConfirmsOwner, UNCONFIRMED_SPAN_MAX } from './confirms.ts';
@@ -35,7 +36,7 @@ const TICKET_BYTES = 2;
 /** Size of the fields class, weight and body size, which come before the property flags. */
 const CONTENT_HEADER_BYTES = 12;
 
-export class ChannelPublish implements PublisherSink, ConfirmsOwner {
+export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedOwner {
   mode: 'plain' | 'confirm' | 'tx' = 'plain';
   isFlowOpen = true;
   /** Null before tx.select. */
@@ -281,7 +282,13 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
   selectTransaction(): void {
     if (this.mode === 'confirm') throw preconditionFailed('cannot switch from confirm to tx mode', MethodId.txSelect);
     this.mode = 'tx';
-    this.transaction ??= new Transaction();
+    this.transaction ??= new Transaction(
+      new UnfinishedShare(this.channel.host.context.unfinished, this, 'transactions'),
+    );
+  }
+
+  onUnfinishedOverflow(text: string): void {
+    this.channel.fail(preconditionFailed(text, PUBLISH_ID));
   }
 
   /**
@@ -353,6 +360,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner {
     this.publisher.close();
     this.routes.clear();
     this.content?.release();
+    this.transaction?.take();
     this.letGoUnfinished();
     if (!this.isFlowOpen) host.resumeReading(`flow:${number}`);
     if (this.isConfirmHeld) host.resumeReading(`confirms:${number}`);

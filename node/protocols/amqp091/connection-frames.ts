@@ -2,6 +2,7 @@
  * Passes the frames that the parser finds to their receiver: the handshake, a channel, or the connection itself
  * (channel 0). While the connection is closing, frames for channels are dropped.
  */
+import { isClosingStep } from '../../../proto/amqp091/close-search.ts';
 import type { FrameSink } from '../../../proto/amqp091/frame-parser.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
@@ -22,6 +23,7 @@ export class ConnectionFrames implements FrameSink {
     connection.gate.countFrame();
     const id = classId * 65_536 + methodId;
     if (channel !== 0 && connection.state === 'running') {
+      if (isClosingStep(id)) connection.alarmBlocker.onClosingStep();
       connection.channelSet.onMethod(channel, id, bytes, start, end);
       return;
     }
@@ -66,7 +68,7 @@ export class ConnectionFrames implements FrameSink {
       this.onMethod(channel, 60, 40, bytes, argsStart, argsEnd);
       return;
     }
-    if (!connection.alarmBlocker.mayTake(argsStart)) return;
+    if (!connection.alarmBlocker.mayTake(argsStart, bodyEnd)) return;
     connection.counters.receivedFrames += bodyEnd === bodyStart ? 2 : 3;
     connection.gate.countFrame();
     connection.channelSet.onPublish(channel, bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);

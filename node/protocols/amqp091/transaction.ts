@@ -1,5 +1,6 @@
 /**
  * The uncommitted publishes and settles of a transactional channel, in order. Their number and size are limited.
+ * The publishes also count as unfinished work of the node.
  *
  * Source: AMQP 0-9-1 §1.9 (tx), behaviours 110 to 112.
  */
@@ -7,6 +8,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { SettleOutcome } from '../../broker/queue/queue.ts';
 import type { Route } from '../../broker/session.ts';
 import { UnsettledEntry } from '../delivery-tags.ts';
+import type { UnfinishedShare } from '../unfinished-contents.ts';
 import type { Holding } from './holding.ts';
 import { PUBLISH_ID, preconditionFailed } from './method-errors.ts';
 
@@ -43,10 +45,14 @@ export interface TransactionContent {
 export class Transaction {
   private publishes: TransactionPublish[] = [];
   private settles: TransactionSettle[] = [];
-  private publishBytes = 0;
+  private readonly share: UnfinishedShare;
   /** The current buffer for copies. The next transaction continues to fill it. */
   private slab: Buffer = NO_BYTES;
   private slabAt = 0;
+
+  constructor(share: UnfinishedShare) {
+    this.share = share;
+  }
 
   get publishCount(): number {
     return this.publishes.length;
@@ -58,15 +64,15 @@ export class Transaction {
 
   /** @throws AmqpError 406 at the limit. */
   addPublish(route: Route, message: Message, isMandatory: boolean): void {
-    this.publishBytes += message.memoryBytes;
-    this.checkLimits(PUBLISH_ID);
+    this.checkLimits(PUBLISH_ID, message.memoryBytes);
     this.copy(message);
     this.publishes.push({ route, message, isMandatory });
+    this.share.add(message.memoryBytes); // may close the channel, so it comes last
   }
 
   /** @param entry is copied, so the caller may reuse it. @throws AmqpError 406 at the limit. */
   addSettle(entry: UnsettledEntry<Holding>, outcome: SettleOutcome): void {
-    this.checkLimits(ACK_ID);
+    this.checkLimits(ACK_ID, 0);
     const copy = new UnsettledEntry<Holding>();
     copy.deliveryTag = entry.deliveryTag;
     copy.holding = entry.holding;
@@ -80,7 +86,7 @@ export class Transaction {
     const { publishes, settles } = this;
     this.publishes = [];
     this.settles = [];
-    this.publishBytes = 0;
+    this.share.remove(this.share.bytes);
     return { publishes, settles };
   }
 
@@ -100,10 +106,11 @@ export class Transaction {
     this.slabAt += spanBytes;
   }
 
-  private checkLimits(methodId: number): void {
+  private checkLimits(methodId: number, addedBytes: number): void {
+    const bytes = this.share.bytes + addedBytes;
     const operations = this.publishes.length + this.settles.length + 1;
-    if (operations <= TRANSACTION_OPERATIONS_MAX && this.publishBytes <= TRANSACTION_BYTES_MAX) return;
-    const size = `${operations} operations and ${this.publishBytes} bytes`;
+    if (operations <= TRANSACTION_OPERATIONS_MAX && bytes <= TRANSACTION_BYTES_MAX) return;
+    const size = `${operations} operations and ${bytes} bytes`;
     const limit = `${TRANSACTION_OPERATIONS_MAX} and ${TRANSACTION_BYTES_MAX}`;
     throw preconditionFailed(`transaction of ${size} is larger than the maximum of ${limit}`, methodId);
   }

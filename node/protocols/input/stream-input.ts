@@ -40,6 +40,9 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
   private readonly context: FrontEndContext;
   private readonly owner: InputOwner;
   private readonly unfinished: UnfinishedShare;
+  /** Unfinished input outside the parser: in the socket, and in packets that wait. */
+  private socketBytes = 0;
+  private waitingBytes = 0;
   private isDiscarding = false;
 
   constructor(context: FrontEndContext, parser: Parser, owner: InputOwner) {
@@ -60,6 +63,12 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
     this.gate.resumeReading(reason);
   }
 
+  /** Sets the bytes of parsed packets that wait. This may end the connection. */
+  setWaitingBytes(bytes: number): void {
+    this.waitingBytes = bytes;
+    this.countUnfinished();
+  }
+
   /** Ignores all further input. It is still read, because unread input makes the kernel reset the connection. */
   discard(): void {
     this.isDiscarding = true;
@@ -74,6 +83,11 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
     this.gate.count(chunk.length);
     if (!this.isParsing) this.setSocketPaused(true);
     this.parse(chunk);
+  }
+
+  onBuffered(bytes: number): void {
+    this.socketBytes = bytes;
+    this.countUnfinished();
   }
 
   borrow(): boolean {
@@ -115,7 +129,11 @@ export class StreamInput<Parser extends StreamParser> implements SocketListener,
       // Expected: an invalid packet or a refusal. `fail` rethrows any other error, because that is a bug.
       this.owner.fail(error);
     }
-    const addedBytes = this.parser.bufferedBytes - this.unfinished.bytes;
+    this.countUnfinished();
+  }
+
+  private countUnfinished(): void {
+    const addedBytes = this.socketBytes + this.parser.bufferedBytes + this.waitingBytes - this.unfinished.bytes;
     if (addedBytes !== 0 && !this.isDiscarding) this.unfinished.add(addedBytes);
   }
 

@@ -18,6 +18,8 @@ import type { WebSocketEndpoint } from './endpoint.ts';
 const CloseCode = { normal: 1000, unsupportedData: 1003 } as const;
 /** Room for the frame headers around a login. */
 const FRAMING_BYTES_MAX = 4096;
+/** Header and mask of a client's ping or pong. */
+const CONTROL_HEADER_BYTES = 6;
 /** Maximum input that is read while waiting for the client's close frame. */
 const CLOSING_BYTES_MAX = 64 * 1024;
 
@@ -44,6 +46,8 @@ export class WebSocketClient implements ClientSocket {
   private isEnded = false;
   /** Bytes that may still be read. Unlimited from the first write until the WebSocket begins to close. */
   private allowedBytes: number;
+  /** Bytes that `ws` keeps for an incomplete message, not counting the chunk in which the previous one ended. */
+  private bufferedBytes = 0;
   /** The latest ping whose pong is not written yet. */
   private ping: Buffer | null = null;
 
@@ -147,9 +151,18 @@ export class WebSocketClient implements ClientSocket {
 
   private attach({ idleMs, prefix }: WebSocketEndpoint): void {
     const { webSocket, socket } = this;
+    // These two listeners run before and after `ws` has parsed the chunk.
+    socket.prependListener('data', (chunk: Buffer) => {
+      this.bufferedBytes += chunk.length;
+    });
     socket.on('data', (chunk: Buffer) => {
       if (this.allowedBytes !== Infinity) this.allow(this.allowedBytes - chunk.length);
+      this.listener?.onBuffered?.(this.bufferedBytes);
     });
+    const onControl = (data: Buffer): void => {
+      this.bufferedBytes = Math.max(0, this.bufferedBytes - CONTROL_HEADER_BYTES - data.length);
+    };
+    webSocket.on('ping', onControl).on('pong', onControl);
     webSocket.on('message', (data: Buffer, isBinary) => this.onMessage(data, isBinary));
     webSocket.on('ping', (data) => this.onPing(data));
     webSocket.on('error', (error) => {
@@ -171,6 +184,8 @@ export class WebSocketClient implements ClientSocket {
   }
 
   private onMessage(data: Buffer, isBinary: boolean): void {
+    if (this.bufferedBytes > 0) this.listener?.onBuffered?.(0);
+    this.bufferedBytes = 0;
     if (this.isEnded) return;
     if (isBinary || this.acceptsText) {
       if (data.length > 0) this.listener?.onData(data);

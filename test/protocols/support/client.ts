@@ -10,7 +10,7 @@ import type { FrontEndContext, FrontEndSettings } from '../../../node/protocols/
 import { HANDSHAKES_MAX, Handshakes } from '../../../node/protocols/handshakes.ts';
 import { InputTurn } from '../../../node/protocols/input/input-turn.ts';
 import { protocols } from '../../../node/protocols/registry.ts';
-import { UnfinishedContents } from '../../../node/protocols/unfinished-contents.ts';
+import { UnfinishedContents, unfinishedLimits } from '../../../node/protocols/unfinished-contents.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../../proto/amqp091/frame-writer.ts';
@@ -87,7 +87,7 @@ export class TestClient {
       inputTurn: new InputTurn(this.turns.turn, this.broker.clock),
       channelPace: new ChannelPace(this.broker.clock),
       startFrame: new StartFrame(),
-      unfinished: new UnfinishedContents(UNFINISHED_BYTES_MAX),
+      unfinished: new UnfinishedContents(() => unfinishedLimits(UNFINISHED_BYTES_MAX, 0, 0)),
     };
     const { seen } = this;
     this.parser = new FrameParser(

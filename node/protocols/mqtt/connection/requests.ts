@@ -79,6 +79,7 @@ export class Requests implements Flushable, AlarmListener {
     const { input } = connection;
     this.backlogBytes = 0;
     this.countedBuffer = null;
+    input.setWaitingBytes(0);
     input.resume('backlog');
     if (input.endCause === null || !input.isParsing) return;
     connection.warn(`connection lost: ${input.endCause}`);
@@ -92,7 +93,9 @@ export class Requests implements Flushable, AlarmListener {
   private defer(request: PublishView | ControlRequest, bytes: number): void {
     this.backlog.push(request);
     this.backlogBytes += MESSAGE_OVERHEAD_BYTES + bytes;
-    if (this.backlogBytes > BACKLOG_BYTES_MAX) this.client.connection.input.pause('backlog', 'earlier requests');
+    const { input } = this.client.connection;
+    if (this.backlogBytes > BACKLOG_BYTES_MAX) input.pause('backlog', 'earlier requests');
+    input.setWaitingBytes(this.backlogBytes);
   }
 
   private executeBacklog(): void {

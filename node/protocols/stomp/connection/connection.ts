@@ -145,15 +145,17 @@ export class StompConnection extends StreamConnection implements FrameSink {
     this.socket.endMessage?.(this.outbox.writtenBytes, isUtf8 && this.context.settings.webSocketFrame === 'text');
   }
 
+  sendHeartbeat(): void {
+    this.send(HEARTBEAT);
+    this.endFrame(true);
+  }
+
   /** Sends heart-beats. Checks twice per interval, so that no silence lasts longer than one interval. */
   private sendHeartbeats(intervalMs: number): void {
     const { outbox } = this;
     const { writtenBytes } = outbox;
     this.heartbeatTimer = this.context.node.timers.after(Math.floor(intervalMs / 2), () => {
-      if (outbox.writtenBytes === writtenBytes && outbox.unsentBytes === 0) {
-        this.send(HEARTBEAT);
-        this.endFrame(true);
-      }
+      if (outbox.writtenBytes === writtenBytes && outbox.unsentBytes === 0) this.sendHeartbeat();
       this.sendHeartbeats(intervalMs);
     });
   }

@@ -13,8 +13,10 @@ import type { AlarmListener } from '../../../broker/front-end.ts';
 import { MessageValidator } from '../../../broker/message-validator.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
+import { BLOCKED_PROBE_MS } from '../../amqp091/alarm-blocker.ts';
 import { PART_BUFFER_BYTES, partsOf } from '../../buffer-pool.ts';
 import type { HoldReason } from '../../input/reading-gate.ts';
+import type { TimerHandle } from '../../timers.ts';
 import type { StompClient } from '../connection/client.ts';
 import { CHANNEL_NUMBER } from '../context.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
@@ -47,6 +49,7 @@ export class Publishing implements PublisherSink, AlarmListener {
   private last: { readonly head: FrameHead; readonly target: Target; readonly properties: Buffer } | null = null;
   private isFlowOpen = true;
   private onWake: (() => void) | null = null;
+  private probe: TimerHandle | null = null;
 
   constructor(client: StompClient) {
     const { session } = client;
@@ -61,7 +64,14 @@ export class Publishing implements PublisherSink, AlarmListener {
    */
   send(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
     const obstacle = this.whenUnblocked() ?? this.prepare(head) ?? this.trySend(head.headers, bytes, start, end);
-    return obstacle === null ? null : this.client.connection.executeAfter(obstacle, head, bytes, start, end);
+    return obstacle === null ? null : this.sendAfter(obstacle, head, bytes, start, end);
+  }
+
+  private sendAfter(obstacle: Promise<void>, head: FrameHead, bytes: Buffer, start: number, end: number) {
+    const { connection } = this.client;
+    connection.input.setWaitingBytes(end - start);
+    const waited = obstacle.finally(() => connection.input.setWaitingBytes(0));
+    return connection.executeAfter(waited, head, bytes, start, end);
   }
 
   /** Hot path. */
@@ -87,8 +97,19 @@ export class Publishing implements PublisherSink, AlarmListener {
     }
     this.heldBy = { what: alarms.reason ?? 'back-pressure from a queue', sinceMs: clock.wallMs() };
     alarms.subscribe(this);
+    this.probeLater();
     return new Promise((resolve) => {
       this.onWake = resolve;
+    });
+  }
+
+  /** Writes heart-beats while the socket is not read, because only a failed write reveals that the client has gone. */
+  private probeLater(): void {
+    const { connection, context } = this.client;
+    if (connection.version === '1.0' && !context.settings.hasTrailingLineFeed) return; // it expects no line ends
+    this.probe = context.node.timers.after(BLOCKED_PROBE_MS, () => {
+      if (connection.input.isSocketPaused) connection.sendHeartbeat();
+      this.probeLater();
     });
   }
 
@@ -96,6 +117,7 @@ export class Publishing implements PublisherSink, AlarmListener {
   wake(): void {
     if (this.onWake === null) return;
     this.client.context.node.broker.alarms.unsubscribe(this);
+    this.probe?.cancel();
     this.onWake();
     this.onWake = null;
     this.heldBy = null;

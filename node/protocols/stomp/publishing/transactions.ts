@@ -12,11 +12,14 @@ import type { Route } from '../../../broker/session.ts';
 import { TRANSACTION_BYTES_MAX, TRANSACTION_OPERATIONS_MAX } from '../../amqp091/transaction.ts';
 import { INPUT_MS_PER_TURN } from '../../input/reading-gate.ts';
 import { delay } from '../../timers.ts';
+import { UnfinishedShare } from '../../unfinished-contents.ts';
 import type { StompClient } from '../connection/client.ts';
 import type { Settle } from '../delivery/subscriptions.ts';
 import { type Headers, shortHeader } from '../mapping/header-values.ts';
 
 export const TRANSACTIONS_MAX = 1000;
+/** Estimated memory of an ACK or NACK in a transaction. */
+const SETTLE_BYTES = 64;
 
 type Operation = { readonly message: Message; readonly receipt: string | null } | Settle;
 
@@ -30,12 +33,13 @@ export class Transactions {
   /** Sums over all open transactions. The limits apply to them. */
   publishCount = 0;
   settleCount = 0;
-  private bytes = 0;
+  private readonly share: UnfinishedShare;
   private readonly client: StompClient;
   private readonly open = new LazyMap<string, Transaction>();
 
   constructor(client: StompClient) {
     this.client = client;
+    this.share = new UnfinishedShare(client.context.node.unfinished, client.connection, 'transactions');
   }
 
   get count(): number {
@@ -71,7 +75,7 @@ export class Transactions {
 
   addSettle(transaction: Transaction, settle: Settle): void {
     this.settleCount++;
-    this.add(transaction, settle, 0);
+    this.add(transaction, settle, SETTLE_BYTES);
   }
 
   abort(headers: Headers): null {
@@ -103,6 +107,7 @@ export class Transactions {
 
   close(): void {
     this.open.clear();
+    this.share.remove(this.share.bytes);
   }
 
   /**
@@ -122,12 +127,12 @@ export class Transactions {
   private add(transaction: Transaction, operation: Operation, bytes: number): void {
     transaction.operations.push(operation);
     transaction.bytes += bytes;
-    this.bytes += bytes;
+    this.share.add(bytes);
     const count = this.publishCount + this.settleCount;
-    if (count <= TRANSACTION_OPERATIONS_MAX && this.bytes <= TRANSACTION_BYTES_MAX) return;
+    if (count <= TRANSACTION_OPERATIONS_MAX && this.share.bytes <= TRANSACTION_BYTES_MAX) return;
     const limit = `${TRANSACTION_OPERATIONS_MAX} frames and ${TRANSACTION_BYTES_MAX} bytes`;
     throw preconditionFailed(
-      `open transactions hold ${count} frames and ${this.bytes} bytes, expected at most ${limit}`,
+      `open transactions hold ${count} frames and ${this.share.bytes} bytes, expected at most ${limit}`,
     );
   }
 
@@ -137,7 +142,7 @@ export class Transactions {
     this.open.delete(id);
     this.publishCount -= transaction.publishCount;
     this.settleCount -= transaction.operations.length - transaction.publishCount;
-    this.bytes -= transaction.bytes;
+    this.share.remove(transaction.bytes);
     return transaction;
   }
 }
