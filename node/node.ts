@@ -51,6 +51,7 @@ import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
 import { OnDemandHttpConsumers } from './protocols/http-consume/on-demand.ts';
 import { OnDemandRetained } from './protocols/mqtt/retained/on-demand.ts';
 import { SystemTimers } from './protocols/timers.ts';
+import { UnfinishedContents, unfinishedLimits } from './protocols/unfinished-contents.ts';
 import { type NodeStores, nameOf, openStores } from './stores.ts';
 import { startSpanExport } from './telemetry/span-export.ts';
 import { NodeTls, type WatchedTls } from './tls/node-tls.ts';
@@ -175,7 +176,11 @@ export class WarrenNode implements RunningNode {
       const spans = await startSpanExport(options, name, broker.meters, warnings);
       stopParts.push(() => spans?.stop());
 
-      const alarms = await NodeAlarms.start(options, stores, broker.alarms);
+      const { unfinishedContentBytes, maxMessageBytes } = options.config.values;
+      const unfinished = new UnfinishedContents((bytes) =>
+        unfinishedLimits(unfinishedContentBytes, bytes, maxMessageBytes),
+      );
+      const alarms = await NodeAlarms.start(options, stores, broker.alarms, unfinished);
       stopParts.push(() => alarms.stop());
       const scrubber = await Scrubber.open({
         dataDir: stores.dataDir,
@@ -233,7 +238,7 @@ export class WarrenNode implements RunningNode {
         access,
         metadata,
         warnings,
-        unfinished: alarms.unfinished,
+        unfinished,
         tls,
       });
       stopParts.push(() => frontEnds.close());

@@ -4,7 +4,7 @@
  */
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import type { NodeOptions } from '../node-options.ts';
-import { UnfinishedContents, unfinishedLimits } from '../protocols/unfinished-contents.ts';
+import type { UnfinishedContents } from '../protocols/unfinished-contents.ts';
 import type { NodeStores } from '../stores.ts';
 import { type AlarmSetter, systemRepeater } from './alarm-setter.ts';
 import { DiskMonitor, diskLimit, systemDiskReader } from './disk-monitor.ts';
@@ -21,29 +21,25 @@ const DATABASE_CACHE_BYTES = 8 * 1024 * 1024;
 
 export class NodeAlarms {
   readonly memory: MemoryMonitor;
-  /** The unfinished work of all clients. Its limits follow the memory watermark. */
-  readonly unfinished: UnfinishedContents;
   /** Null for a node without a data directory. */
   readonly disk: DiskMonitor | null;
   /** The monitors raise and clear alarms through it. */
   readonly setter: AlarmSetter;
   private readonly board: BrokerAlarmBoard;
 
-  private constructor(
-    memory: MemoryMonitor,
-    unfinished: UnfinishedContents,
-    disk: DiskMonitor | null,
-    setter: AlarmSetter,
-    board: BrokerAlarmBoard,
-  ) {
+  private constructor(memory: MemoryMonitor, disk: DiskMonitor | null, setter: AlarmSetter, board: BrokerAlarmBoard) {
     this.memory = memory;
-    this.unfinished = unfinished;
     this.disk = disk;
     this.setter = setter;
     this.board = board;
   }
 
-  static async start(options: NodeOptions, stores: NodeStores, board: BrokerAlarmBoard): Promise<NodeAlarms> {
+  static async start(
+    options: NodeOptions,
+    stores: NodeStores,
+    board: BrokerAlarmBoard,
+    unfinished: UnfinishedContents,
+  ): Promise<NodeAlarms> {
     const { config, log } = options;
     const total = totalMemoryBytes();
     const setter: AlarmSetter = {
@@ -52,10 +48,6 @@ export class NodeAlarms {
     };
     const limits = memoryLimits(config.values.memoryWatermark, total);
     const readers = new SystemMemoryReaders(databaseBytesMax(stores));
-    const { unfinishedContentBytes, maxMessageBytes } = config.values;
-    const unfinished = new UnfinishedContents((bytes) =>
-      unfinishedLimits(unfinishedContentBytes, bytes, maxMessageBytes),
-    );
     const memory = new MemoryMonitor(limits, readers, systemRepeater, setter, unfinished, log);
     let disk: DiskMonitor | null = null;
     if (stores.dataDir !== null) {
@@ -79,7 +71,7 @@ export class NodeAlarms {
     });
     memory.start();
     await disk?.start();
-    return new NodeAlarms(memory, unfinished, disk, setter, board);
+    return new NodeAlarms(memory, disk, setter, board);
   }
 
   /** Returns the names of the raised alarms. */
