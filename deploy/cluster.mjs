@@ -1,7 +1,4 @@
-// Starts a cluster on this machine, for trying Warren out:
-//
-//   npm run cluster -- [--demo] [--nodes 3] [--data-dir ./cluster-data] [--ready-file FILE] [--program FILE]
-//                      [--set KEY=VALUE]...
+// Starts a cluster on this machine, for trying Warren out. `npm run cluster -- --help` lists the options.
 //
 // Each node is a process with its own folder and free ports. When all nodes are ready, the script prints example
 // commands. Ctrl-C stops the nodes, and SIGUSR2 restarts those that have exited. Running the script again with the same
@@ -24,7 +21,8 @@ import { parseArgs } from 'node:util';
 
 const ownProgram = fileURLToPath(new URL('../bin/warren', import.meta.url));
 const nodesMax = 9;
-const readyWithinMs = 60_000;
+// Interval of the notes about a node that is still starting.
+const noteEveryMs = 20_000;
 const pollMs = 50;
 // The prefix of the settings of each HTTP listener, by its name in the ready file.
 const httpServices = { management: 'management', prometheus: 'prometheus', webMqtt: 'web_mqtt', webStomp: 'web_stomp' };
@@ -32,16 +30,23 @@ const httpServices = { management: 'management', prometheus: 'prometheus', webMq
 // process id separates clusters that start at the same time.
 const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
 
-const { values } = parseArgs({
-  options: {
-    demo: { type: 'boolean', default: false },
-    nodes: { type: 'string', default: '3' },
-    'data-dir': { type: 'string' },
-    set: { type: 'string', multiple: true, default: [] },
-    'ready-file': { type: 'string' },
-    program: { type: 'string', default: ownProgram },
-  },
-});
+const usage = `Usage: npm run cluster -- [OPTION]...
+
+Starts a cluster on this machine. Ctrl-C stops it.
+
+  --nodes N          number of nodes, 1 to ${nodesMax} (default: 3)
+  --data-dir DIR     folder for the data of all nodes (default: ./cluster-data)
+  --demo             adds the traffic of a shop and four problems; uses a temporary folder by default
+  --set KEY=VALUE    a setting for every node; can be repeated
+  --ready-file FILE  receives the names, process ids and ports of the nodes as JSON
+  --program FILE     runs this program instead of bin/warren
+  -h, --help         shows this text`;
+
+const values = readOptions();
+if (values.help) {
+  console.log(usage);
+  process.exit(0);
+}
 const count = Number(values.nodes);
 const nodesMin = values.demo ? 3 : 1;
 if (!Number.isInteger(count) || count < nodesMin || count > nodesMax) {
@@ -61,6 +66,23 @@ await main().catch((error) => {
   return stop(1);
 });
 
+function readOptions() {
+  const options = {
+    demo: { type: 'boolean', default: false },
+    nodes: { type: 'string', default: '3' },
+    'data-dir': { type: 'string' },
+    set: { type: 'string', multiple: true, default: [] },
+    'ready-file': { type: 'string' },
+    program: { type: 'string', default: ownProgram },
+    help: { type: 'boolean', short: 'h', default: false },
+  };
+  try {
+    return parseArgs({ options }).values;
+  } catch (error) {
+    return refuse(`${error.message}\n\n${usage}`); // expected: an unknown option, or a missing value
+  }
+}
+
 function refuse(reason) {
   console.error(`cluster: ${reason}`);
   process.exit(64);
@@ -78,7 +100,9 @@ async function main() {
   const cookieFile = join(root, 'cookie');
   if (!existsSync(cookieFile)) writeFileSync(cookieFile, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600 });
   for (const node of plan) start(node, plan, cookieFile);
-  const nodes = await Promise.all(plan.map(ready));
+  // A node that ends has failed, and the others may wait for it for ever.
+  const nodes = await Promise.all(plan.map(async (node) => (await ready(node)) ?? stop(1)));
+  if (isStopping) return;
   publish(nodes);
   process.on('SIGUSR2', () => void startAgain(plan, cookieFile));
   if (values.demo) await startDemo(nodes);
@@ -128,7 +152,8 @@ async function startAgain(plan, cookieFile) {
     const ports = await reusablePorts(node);
     if (!isStopping && !children.has(node.name)) start(node, plan, cookieFile, ports);
   }
-  publish(await Promise.all(plan.map(ready)));
+  const nodes = await Promise.all(plan.map(ready));
+  publish(nodes.map((node, i) => node ?? currentNodes[i]));
 }
 
 /**
@@ -204,13 +229,18 @@ function start(node, plan, cookieFile, ports = {}) {
   });
 }
 
+/** Waits for a node as long as its process runs. Returns null if it ends before it serves clients. */
 async function ready({ name }) {
   const file = join(folderOf(name), 'ready.json');
-  const until = Date.now() + readyWithinMs;
+  let noteAt = Date.now() + noteEveryMs;
   while (!existsSync(file)) {
-    if (!children.has(name) || Date.now() > until) {
-      console.error(`cluster: ${name} does not serve; what it said stands above`);
-      await stop(1);
+    if (!children.has(name)) {
+      if (!isStopping) console.error(`cluster: ${name} does not serve; what it said stands above`);
+      return null;
+    }
+    if (Date.now() > noteAt) {
+      noteAt = Date.now() + noteEveryMs;
+      console.error(`cluster: ${name} is still starting; on a busy machine, try --set cluster.node_timeout=30000`);
     }
     await new Promise((resume) => setTimeout(resume, pollMs));
   }

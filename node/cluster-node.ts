@@ -11,7 +11,8 @@ import { ClusterMember } from '../cluster/drivers/cluster-member.ts';
 import type { Founding } from '../cluster/drivers/metadata-driver.ts';
 import { votersMissingText } from '../cluster/drivers/missing-voters.ts';
 import type { PeerAddress } from '../cluster/drivers/peer/address.ts';
-import { PeerLinks } from '../cluster/drivers/peer-links.ts';
+import { patienceOf } from '../cluster/drivers/patience.ts';
+import { linkTimings, PeerLinks } from '../cluster/drivers/peer-links.ts';
 import { RelayedLinks } from '../cluster/drivers/relay/relayed-links.ts';
 import { StartRefused } from '../cluster/drivers/start-refused.ts';
 import type { NodeDefinition } from '../cluster/metadata/definitions.ts';
@@ -84,6 +85,7 @@ export class ClusterNode {
     const { log, clock } = options;
     const { clusterNodeTimeoutMs } = options.config.values;
     const { cookie, secondaryCookie, tls } = await readLinkFiles(options.config.values);
+    const patience = patienceOf(clusterNodeTimeoutMs);
     let member: ClusterMember | null = null;
     const links: PeerLinks = new PeerLinks({
       node: { ...node, clusterId: null },
@@ -100,12 +102,13 @@ export class ClusterNode {
       onSuperseded: (text) => member?.onSuperseded(text) ?? false,
       onTool: options.adminEndpoint?.adopt ?? null,
       log: (level, text) => log[level](text),
+      timings: linkTimings(patience),
     });
     tls?.keepCurrent(links);
     const network = new RelayedLinks({
       node,
       direct: links,
-      after: (delayMs, run) => void setTimeout(run, delayMs).unref(),
+      after: (delayMs, run) => void setTimeout(run, delayMs * patience).unref(),
       events: {
         onRelayed: (name, via) => {
           const text = `there is no direct link with ${name}, its traffic is relayed by ${via}`;

@@ -6,8 +6,8 @@
  *   listener -----> pairing ----+
  *
  * A link goes down when the other end closes it, announces its end, or is silent. Both ends send something
- * every 300 ms, and end the link after 600 ms of silence (1,200 ms soon after such an end). Data that arrived
- * while this process was paused is read before the silence is measured.
+ * every 300 ms, and end the link after 600 ms of silence (1,200 ms soon after such an end). These time-outs grow
+ * with the node time-out. Data that arrived while this process was paused is read before the silence is measured.
  *
  * A node without peers and without its own port loads neither gRPC nor protobuf. This class does not know the
  * members: `judge` refuses nodes that are not.
@@ -38,6 +38,7 @@ import { Adoption } from './peer/adoption.ts';
 import { type OwnNode, PeerConnections } from './peer/connections.ts';
 import { DrainCallbacks } from './peer/drain-callbacks.ts';
 import { LinkHealth } from './peer/link-health.ts';
+import { OwnPauses } from './peer/own-pauses.ts';
 import type { LinkEnd, LinkHost, PeerLink } from './peer/peer-link.ts';
 import type { PeerLog } from './peer/refusal-log.ts';
 import { isQuiet } from './peer/refusals.ts';
@@ -103,6 +104,21 @@ const usualTimings: PeerTimings = {
   provingMs: 1500,
   pendingMax: 64,
 };
+
+/**
+ * Returns the time-outs of links for a `patienceOf` the node time-out. Signs of life keep their interval, because the
+ * other node may have a shorter time-out.
+ */
+export function linkTimings(patience: number): Partial<PeerTimings> {
+  const scaled = (name: keyof PeerTimings): number => Math.round(usualTimings[name] * patience);
+  return {
+    handshakeMs: scaled('handshakeMs'),
+    silenceMs: scaled('silenceMs'),
+    stalledMs: scaled('stalledMs'),
+    provingMs: scaled('provingMs'),
+  };
+}
+
 /** Maximum time that `stop` waits for its farewell messages to be sent. */
 const TOLD_WITHIN_MS = 500;
 
@@ -130,7 +146,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
       isCandidate: (nodeId, linkToken) => this.connections.isCandidate(nodeId, linkToken),
       takeUp: (link) => this.takeUp(link),
     });
-    this.health = new LinkHealth(options.clock, timings, this.linkByNode);
+    this.health = new LinkHealth(options.clock, timings, this.linkByNode, new OwnPauses(options.clock, options.node.name, options.log));
     this.connections = new PeerConnections(options, timings, {
       isLinked: (nodeId) => this.linkByNode.has(nodeId),
       host: this,
@@ -260,6 +276,10 @@ export class PeerLinks implements PeerNetwork, LinkHost {
 
   monotonicMs(): number {
     return this.options.clock.monotonicMs();
+  }
+
+  causeOfLoss(name: string, ms: number, networkCause: string): string {
+    return this.health.causeOfLoss(name, ms, networkCause);
   }
 
   onStep(link: PeerLink, message: Parameters<LinkHost['onStep']>[1]): void {

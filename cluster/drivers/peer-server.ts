@@ -7,7 +7,7 @@
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { Server, type ServerDuplexStream } from '@grpc/grpc-js';
-import { listenerOptions, WINDOW_BYTES } from './peer/grpc-options.ts';
+import { keepaliveOptions, listenerOptions, WINDOW_BYTES } from './peer/grpc-options.ts';
 import { GuardedListener } from './peer/guarded-listener.ts';
 import { clusterService, LINK_MESSAGE_BYTES_MAX } from './peer/link-codec.ts';
 import { keepGrpcQuiet } from './peer/quiet-grpc.ts';
@@ -42,10 +42,11 @@ export class PeerServer {
   private readonly listener: GuardedListener;
   private readonly options: PeerServerOptions;
   private readonly credentials: ListenerCredentials;
-  private readonly grpc = new Server(listenerOptions);
+  private readonly grpc: Server;
   private readonly sessions = new WeakMap<Socket, Http2Session>();
 
   private constructor(options: PeerServerOptions, listener: GuardedListener) {
+    this.grpc = new Server({ ...listenerOptions, ...keepaliveOptions(options.pendingMs) });
     this.options = options;
     this.listener = listener;
     this.grpc.addService(clusterService, {

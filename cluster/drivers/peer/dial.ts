@@ -4,7 +4,7 @@
  */
 import { Client } from '@grpc/grpc-js';
 import { addressText, dialTarget, type PeerAddress } from './address.ts';
-import { dialerOptions } from './grpc-options.ts';
+import { dialerOptions, keepaliveOptions } from './grpc-options.ts';
 import {
   DialerHandshake,
   type HandshakeContext,
@@ -49,7 +49,7 @@ export class PeerDial implements HandshakeListener {
     this.withinMs = withinMs;
     this.where = addressText(address);
     const linkToken = context.random(LINK_TOKEN_BYTES).toString('hex');
-    this.streams = [CONTROL_PATH, BULK_PATH].map((path) => openStream(address, tls, path));
+    this.streams = [CONTROL_PATH, BULK_PATH].map((path) => openStream(address, tls, path, withinMs));
     this.handshakes = this.streams.map(
       (stream, index) => new DialerHandshake(stream, { linkToken, isBulk: index === 1 }, context, this),
     );
@@ -106,9 +106,9 @@ export class PeerDial implements HandshakeListener {
   }
 }
 
-function openStream(address: PeerAddress, tls: PeerTls | null, path: string): PeerStream {
+function openStream(address: PeerAddress, tls: PeerTls | null, path: string, handshakeMs: number): PeerStream {
   keepGrpcQuiet();
-  const client = new Client(dialTarget(address), dialerCredentials(tls), dialerOptions);
+  const client = new Client(dialTarget(address), dialerCredentials(tls), { ...dialerOptions, ...keepaliveOptions(handshakeMs) });
   const call = client.makeBidiStreamRequest(path, passThrough, passThrough);
   return new PeerStream(call, addressText(address), () => client.close());
 }

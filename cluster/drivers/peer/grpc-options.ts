@@ -16,12 +16,19 @@ export const commonOptions = {
   // Larger frames are sent in parts. So an unauthenticated connection can't make this node buffer more than this.
   'grpc.max_receive_message_length': STREAM_MESSAGE_BYTES_MAX,
   'grpc.max_send_message_length': -1,
-  // gRPC's keepalive only cleans up connections of links that have ended. `LinkHealth` detects silence earlier. These
-  // times are long because gRPC would mistake a pause of this process for silence of the peer.
-  'grpc.keepalive_time_ms': 5000,
-  'grpc.keepalive_timeout_ms': 5000,
-  'grpc.keepalive_permit_without_calls': 1,
 } as const;
+
+/**
+ * gRPC's keepalive only cleans up connections of links that have ended. `LinkHealth` detects silence earlier. The
+ * time-out is as long as that of a handshake, because gRPC would mistake a pause of this process for silence of the peer.
+ */
+export function keepaliveOptions(handshakeMs: number) {
+  return {
+    'grpc.keepalive_time_ms': 5000,
+    'grpc.keepalive_timeout_ms': Math.max(5000, handshakeMs),
+    'grpc.keepalive_permit_without_calls': 1,
+  } as const;
+}
 
 export const listenerOptions = {
   ...commonOptions,

@@ -12,6 +12,7 @@
  * (`delivery.ts`).
  */
 import type { Clock } from '../../../proto/base/clock.ts';
+import type { OwnPauses } from './own-pauses.ts';
 import type { PeerLink } from './peer-link.ts';
 
 const CHECKS_PER_INTERVAL = 3;
@@ -35,13 +36,15 @@ export class LinkHealth {
   private readonly clock: Clock;
   private readonly timings: HealthTimings;
   private readonly linkByNode: ReadonlyMap<string, PeerLink>;
+  private readonly pauses: OwnPauses;
   /** By node: the last time that a link to it ended because of silence. */
   private readonly silentAtMs = new Map<string, number>();
   /** By node: when a link with it last ended because its bulk connection delivered nothing. */
   private readonly stalledAtMs = new Map<string, number>();
   private timer: NodeJS.Timeout | null = null;
 
-  constructor(clock: Clock, timings: HealthTimings, linkByNode: ReadonlyMap<string, PeerLink>) {
+  constructor(clock: Clock, timings: HealthTimings, linkByNode: ReadonlyMap<string, PeerLink>, pauses: OwnPauses) {
+    this.pauses = pauses;
     this.clock = clock;
     this.timings = timings;
     this.linkByNode = linkByNode;
@@ -58,6 +61,7 @@ export class LinkHealth {
   }
 
   private check(): void {
+    this.pauses.onTimer(this.timings.lifeMs / CHECKS_PER_INTERVAL);
     const nowMs = this.clock.monotonicMs();
     for (const link of this.linkByNode.values()) {
       link.keepAlive(CHECKS_PER_INTERVAL);
@@ -71,11 +75,19 @@ export class LinkHealth {
     if (this.timer === null || !link.isUp) return;
     const { name, nodeId } = link.card;
     if (this.isSilent(link)) {
-      link.end('silence', `nothing was heard of ${name} for ${this.silenceMsOf(nodeId)} ms`);
+      const ms = this.silenceMsOf(nodeId);
+      const cause = this.pauses.overloadWithin(ms) ?? 'it is overloaded, paused or cut off';
+      link.end('silence', `nothing was heard of ${name} for ${ms} ms: ${cause}`);
     } else if (this.isStalled(link)) {
-      const text = `the bulk connection has delivered nothing for ${this.stalledMsOf(nodeId)} ms`;
-      link.end('lossy', `${text}: a firewall dropped it, or large packets are lost (check the MTU)`);
+      const ms = this.stalledMsOf(nodeId);
+      const cause = this.causeOfLoss(name, ms, 'a firewall dropped it or large packets are lost (check the MTU)');
+      link.end('lossy', `the bulk connection has delivered nothing for ${ms} ms: ${cause}`);
     }
+  }
+
+  /** Explains why data of node `name` has not arrived for `ms`. Only that node knows whether it is overloaded. */
+  causeOfLoss(name: string, ms: number, networkCause: string): string {
+    return this.pauses.overloadWithin(ms) ?? `unless the log of ${name} reports overload, ${networkCause}`;
   }
 
   private isSilent(link: PeerLink): boolean {

@@ -35,6 +35,8 @@ export interface LinkHost {
   readonly codec: LinkCodec;
   readonly turn: TurnQueue;
   monotonicMs(): number;
+  /** See `LinkHealth.causeOfLoss`. */
+  causeOfLoss(name: string, ms: number, networkCause: string): string;
   /** Called for the link messages `ready`, `holds`, `held` and `adopt`. */
   onStep(link: PeerLink, message: LinkMessage): void;
   /** Called when full packets arrive on both connections, in both directions. */
@@ -119,8 +121,13 @@ export class PeerLink implements Flushable {
   }
 
   private probe(withinMs: number): void {
-    const lost = `messages of several packets do not arrive on both connections within ${withinMs} ms: check the MTU`;
-    this.provingTimer = setTimeout(() => this.end('lossy', lost), withinMs);
+    const judge = (): void => {
+      if (this.isProved) return;
+      const cause = this.host.causeOfLoss(this.card.name, withinMs, 'check the MTU');
+      this.end('lossy', `messages of several packets do not arrive on both connections within ${withinMs} ms: ${cause}`);
+    };
+    // Judge later, so that data that arrived during a pause of this process is read first.
+    this.provingTimer = setTimeout(() => setImmediate(judge), withinMs);
     this.bulk.resume(); // paused again when the probe has arrived
     this.sendStep({ step: 'probe' });
     this.sendStep({ step: 'probe' }, PeerChannel.bulk);

@@ -1,0 +1,9 @@
+/** Derives the other time-outs of a cluster from `cluster.node_timeout`, so that one setting adapts it to slow machines. */
+
+/** The node time-out for which the time-outs of links and elections are chosen. */
+const USUAL_NODE_TIMEOUT_MS = 1500;
+
+/** Returns the factor for these time-outs. They never shrink, because the intervals of signs of life are fixed. */
+export function patienceOf(nodeTimeoutMs: number): number {
+  return Math.max(1, nodeTimeoutMs / USUAL_NODE_TIMEOUT_MS);
+}
