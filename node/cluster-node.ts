@@ -10,8 +10,8 @@
 import { ClusterMember } from '../cluster/drivers/cluster-member.ts';
 import type { Founding } from '../cluster/drivers/metadata-driver.ts';
 import { votersMissingText } from '../cluster/drivers/missing-voters.ts';
-import type { PeerAddress } from '../cluster/drivers/peer/address.ts';
 import { patienceOf } from '../cluster/drivers/patience.ts';
+import type { PeerAddress } from '../cluster/drivers/peer/address.ts';
 import { linkTimings, PeerLinks } from '../cluster/drivers/peer-links.ts';
 import { RelayedLinks } from '../cluster/drivers/relay/relayed-links.ts';
 import { StartRefused } from '../cluster/drivers/start-refused.ts';

@@ -146,7 +146,12 @@ export class PeerLinks implements PeerNetwork, LinkHost {
       isCandidate: (nodeId, linkToken) => this.connections.isCandidate(nodeId, linkToken),
       takeUp: (link) => this.takeUp(link),
     });
-    this.health = new LinkHealth(options.clock, timings, this.linkByNode, new OwnPauses(options.clock, options.node.name, options.log));
+    this.health = new LinkHealth(
+      options.clock,
+      timings,
+      this.linkByNode,
+      new OwnPauses(options.clock, options.node.name, options.log),
+    );
     this.connections = new PeerConnections(options, timings, {
       isLinked: (nodeId) => this.linkByNode.has(nodeId),
       host: this,

@@ -108,7 +108,10 @@ export class PeerDial implements HandshakeListener {
 
 function openStream(address: PeerAddress, tls: PeerTls | null, path: string, handshakeMs: number): PeerStream {
   keepGrpcQuiet();
-  const client = new Client(dialTarget(address), dialerCredentials(tls), { ...dialerOptions, ...keepaliveOptions(handshakeMs) });
+  const client = new Client(dialTarget(address), dialerCredentials(tls), {
+    ...dialerOptions,
+    ...keepaliveOptions(handshakeMs),
+  });
   const call = client.makeBidiStreamRequest(path, passThrough, passThrough);
   return new PeerStream(call, addressText(address), () => client.close());
 }

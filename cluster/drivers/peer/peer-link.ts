@@ -124,7 +124,10 @@ export class PeerLink implements Flushable {
     const judge = (): void => {
       if (this.isProved) return;
       const cause = this.host.causeOfLoss(this.card.name, withinMs, 'check the MTU');
-      this.end('lossy', `messages of several packets do not arrive on both connections within ${withinMs} ms: ${cause}`);
+      this.end(
+        'lossy',
+        `messages of several packets do not arrive on both connections within ${withinMs} ms: ${cause}`,
+      );
     };
     // Judge later, so that data that arrived during a pause of this process is read first.
     this.provingTimer = setTimeout(() => setImmediate(judge), withinMs);

@@ -97,7 +97,7 @@ export const clusterSettings = {
     type: integer(500, 60_000),
     default: 1500,
     unit: 'milliseconds',
-    doc: 'Time without a message from a node after which the cluster considers it dead and other nodes take over its replicated queues. Use the same value on every node.',
+    doc: 'Time without a message from a node after which the cluster considers it dead and other nodes take over its replicated queues. Above the default, the time-outs of links between nodes grow in proportion. Use the same value on every node.',
   }),
   clusterReplicaLagMaxMs: scalar({
     key: 'cluster.replica_lag_max',

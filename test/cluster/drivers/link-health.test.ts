@@ -3,16 +3,21 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { patienceOf } from '../../../cluster/drivers/patience.ts';
 import { LinkHealth } from '../../../cluster/drivers/peer/link-health.ts';
 import { OwnPauses } from '../../../cluster/drivers/peer/own-pauses.ts';
-import { patienceOf } from '../../../cluster/drivers/patience.ts';
 import { linkTimings } from '../../../cluster/drivers/peer-links.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 
 test('the silence time-out is doubled for a minute after a node was silent, and only for that node', () => {
   let nowMs = 5000;
   const clock = { monotonicMs: () => nowMs } as Clock;
-  const life = new LinkHealth(clock, { lifeMs: 300, silenceMs: 600, stalledMs: 1000 }, new Map(), new OwnPauses(clock, 'a', assert.fail));
+  const life = new LinkHealth(
+    clock,
+    { lifeMs: 300, silenceMs: 600, stalledMs: 1000 },
+    new Map(),
+    new OwnPauses(clock, 'a', assert.fail),
+  );
   assert.equal(life.silenceMsOf('b'), 600);
   life.onSilence('b');
   assert.deepEqual([life.silenceMsOf('b'), life.silenceMsOf('c')], [1200, 600]);
@@ -22,7 +27,12 @@ test('the silence time-out is doubled for a minute after a node was silent, and 
 
 test('the stall time-out of a slow bulk connection is doubled, unless full-size packets were lost', () => {
   const clock = { monotonicMs: () => 5000 } as Clock;
-  const life = new LinkHealth(clock, { lifeMs: 300, silenceMs: 600, stalledMs: 1000 }, new Map(), new OwnPauses(clock, 'a', assert.fail));
+  const life = new LinkHealth(
+    clock,
+    { lifeMs: 300, silenceMs: 600, stalledMs: 1000 },
+    new Map(),
+    new OwnPauses(clock, 'a', assert.fail),
+  );
   life.onStalled('b');
   assert.deepEqual([life.stalledMsOf('b'), life.stalledMsOf('c')], [2000, 1000]);
   life.onLossy('b');
