@@ -31,8 +31,8 @@ const ours = [
   'LICENSE',
   'NOTICE',
 ];
-/** Folders of packages that no program loads. `deps` has the source of LevelDB. */
-const notLoaded = /node_modules[\\/].*[\\/](tests?|benchmarks?|examples?|docs|deps|\.github)$/;
+/** Folders of packages that no program loads. The last one has the source of LevelDB. */
+const notLoaded = /node_modules[\\/](.*[\\/](tests?|bench(marks?)?|examples?|docs|\.github)|classic-level[\\/]deps)$/;
 const warrenctl = `#!/bin/sh
 # Addresses the node of this machine, unless the caller passes another --data-dir.
 . "$(dirname "$0")/../lib/warren/environment.sh"

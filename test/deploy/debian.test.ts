@@ -65,7 +65,9 @@ test('the package contains its description, dependencies, programs, unit, config
   }
   assert.ok(unit('Documentation').every((place) => paths.includes(place.replace('file:', '.'))));
   assert.deepEqual(
-    paths.filter((path) => /^\.\/usr\/lib\/.*\/(test|bench|deps)\/|\.map$|\/(win32|darwin|android)/.test(path)),
+    paths.filter((path) =>
+      /^\.\/usr\/lib\/.*\/(test|bench|classic-level\/deps)\/|\.map$|\/(win32|darwin|android)/.test(path),
+    ),
     [],
   );
 });
@@ -74,6 +76,13 @@ test('the installed documentation has no broken link', { skip }, () => {
   assert.deepEqual(brokenLinks(join(scratch, 'files/usr/share/doc/warren')), []);
   const [path] = /\/usr\/share\/doc\S+\.md/.exec(readFileSync(join(scratch, 'files/etc/warren/warren.conf'), 'utf8'))!;
   assert.ok(existsSync(join(scratch, 'files', path)), path);
+});
+
+test('every dependency loads from the files of the package', { skip }, () => {
+  const program = "for (const name in require('./package.json').dependencies) import(name)";
+  execFileSync(process.execPath, ['--input-type=commonjs', '-e', program], {
+    cwd: join(scratch, 'files/usr/lib/warren'),
+  });
 });
 
 test('the included configuration is valid, and so are its commented examples', () => {
