@@ -1,0 +1,3 @@
+{{- define "warren.hasDefinitions" -}}
+{{- if or .Values.definitions .Values.policies .Values.definitionsSecret }}true{{ end -}}
+{{- end }}

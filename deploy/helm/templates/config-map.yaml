@@ -1,0 +1,61 @@
+{{- if and .Release.IsInstall (gt (int .Values.replicas) 0) (lt (int .Values.replicas) (int .Values.foundingReplicas)) }}
+{{- fail (printf "replicas is %v, expected at least foundingReplicas (%v): lower that value too" .Values.replicas .Values.foundingReplicas) }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    app.kubernetes.io/name: {{ .Release.Name }}
+data:
+  warren.conf: |
+    # Nodes are called rabbit@{{ .Release.Name }}-0.{{ .Release.Name }}-nodes and so on.
+    cluster_formation.peer_discovery_backend = k8s
+    cluster_formation.k8s.service_name = {{ .Release.Name }}-nodes
+    # The number of nodes that form the initial cluster. Do not change it when you scale.
+    cluster_formation.target_cluster_size_hint = {{ int .Values.foundingReplicas }}
+    # By default, the entry point of the image accepts guest from other hosts.
+    loopback_users.guest = true
+    # For HTTP publishing: warren.http_publish.port = 15680
+    {{- if .Values.tls.secretName }}
+    listeners.ssl.default = 5671
+    {{- range $name, $port := dict "mqtt" 8883 "stomp" 61614 }}
+    {{- if or (has (print "rabbitmq_" $name) $.Values.plugins) (has (print "rabbitmq_web_" $name) $.Values.plugins) }}
+    {{ $name }}.listeners.ssl.default = {{ $port }}
+    {{- end }}
+    {{- end }}
+    {{- $prefixes := list "ssl_options" }}
+    {{- range $name := list "management" "web_mqtt" "web_stomp" }}
+    {{- if has (print "rabbitmq_" $name) $.Values.plugins }}
+    {{- $prefixes = append $prefixes (print $name ".ssl") }}
+    {{- end }}
+    {{- end }}
+    {{- range $prefixes }}
+    {{ . }}.certfile = /etc/warren-tls/tls.crt
+    {{ . }}.keyfile = /etc/warren-tls/tls.key
+    {{- end }}
+    {{- end }}
+    {{- if include "warren.hasDefinitions" . }}
+    load_definitions = /etc/warren-definitions
+    {{- end }}
+    {{- with .Values.config }}
+    {{- trim . | nindent 4 }}
+    {{- end }}
+  enabled_plugins: |
+    [{{ join "," .Values.plugins }}].
+{{- if include "warren.hasDefinitions" . }}
+{{- $policies := list }}
+{{- range .Values.policies }}
+{{- $policies = append $policies (mergeOverwrite (dict "vhost" "/") .) }}
+{{- end }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-definitions
+  labels:
+    app.kubernetes.io/name: {{ .Release.Name }}
+data:
+  chart-definitions.json: {{ toJson .Values.definitions | quote }}
+  chart-policies.json: {{ toJson (dict "policies" $policies) | quote }}
+{{- end }}

@@ -1,0 +1,21 @@
+{{- if .Values.serviceMonitor.enabled }}
+{{- if not (has "rabbitmq_prometheus" .Values.plugins) }}
+{{- fail "serviceMonitor is enabled, expected rabbitmq_prometheus in plugins" }}
+{{- end }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    app.kubernetes.io/name: {{ .Release.Name }}
+    {{- range $key, $value := .Values.serviceMonitor.labels }}
+    {{ $key }}: {{ quote $value }}
+    {{- end }}
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: {{ .Release.Name }}
+  endpoints:
+    - port: prometheus
+      interval: {{ .Values.serviceMonitor.interval }}
+{{- end }}

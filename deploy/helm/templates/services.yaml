@@ -1,0 +1,74 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    app.kubernetes.io/name: {{ .Release.Name }}
+spec:
+  selector:
+    app.kubernetes.io/name: {{ .Release.Name }}
+  ports:
+    - name: amqp
+      port: 5672
+      targetPort: amqp
+    - name: amqps
+      port: 5671
+      targetPort: amqps
+    - name: mqtt
+      port: 1883
+      targetPort: mqtt
+    - name: mqtts
+      port: 8883
+      targetPort: mqtts
+    - name: web-mqtt
+      port: 15675
+      targetPort: web-mqtt
+    - name: web-mqtt-tls
+      port: 15676
+      targetPort: web-mqtt-tls
+    - name: stomp
+      port: 61613
+      targetPort: stomp
+    - name: stomps
+      port: 61614
+      targetPort: stomps
+    - name: web-stomp
+      port: 15674
+      targetPort: web-stomp
+    - name: web-stomp-tls
+      port: 15673
+      targetPort: web-stomp-tls
+    - name: http-publish
+      port: 15680
+      targetPort: http-publish
+    - name: https-publish
+      port: 15681
+      targetPort: https-publish
+    - name: management
+      port: 15672
+      targetPort: management
+    - name: management-tls
+      port: 15671
+      targetPort: management-tls
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-nodes
+  labels:
+    app.kubernetes.io/name: {{ .Release.Name }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: {{ .Release.Name }}
+  ports:
+    - name: peers
+      port: 25672
+      targetPort: peers
+    - name: prometheus
+      port: 15692
+      targetPort: prometheus
+    - name: prometheus-tls
+      port: 15691
+      targetPort: prometheus-tls

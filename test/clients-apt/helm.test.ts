@@ -1,0 +1,142 @@
+/** Renders the chart in deploy/helm with helm, and starts a node with the files that a pod would get. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import type { StatefulSet } from 'kubernetes-types/apps/v1.js';
+import type { ConfigMap } from 'kubernetes-types/core/v1.js';
+import { parseAllDocuments } from 'yaml';
+import { warrenVersion } from '../../node/base/version.ts';
+import { type Resource, readResources, readYaml } from '../deploy/support/manifests.ts';
+import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
+import { server } from '../tls/support/tls-node.ts';
+
+const chart = join(repositoryRoot, 'deploy/helm');
+
+function render(values: object, release = 'mq'): readonly Resource[] {
+  const options = { input: JSON.stringify(values), encoding: 'utf8', stdio: 'pipe' } as const;
+  const text = execFileSync('helm', ['template', release, chart, '--values', '-'], options);
+  return parseAllDocuments(text).map((document) => document.toJS());
+}
+
+function find<T>(resources: readonly Resource[], kind: string, name = 'mq'): T {
+  const found = resources.find((resource) => resource.kind === kind && resource.metadata.name === name);
+  assert.ok(found !== undefined, `no ${kind} ${name}`);
+  return found as T;
+}
+
+test('the default values give the plain manifests', () => {
+  const byName = (resources: readonly Resource[]) =>
+    Object.fromEntries(resources.map((resource) => [`${resource.kind} ${resource.metadata.name}`, resource]));
+  assert.deepEqual(byName(render({}, 'warren')), byName(readResources()));
+  assert.equal(readYaml<{ version: string }>(join(chart, 'Chart.yaml')).version, warrenVersion);
+});
+
+test('another release shares no name or label with the default one', () => {
+  const text = JSON.stringify(render({ serviceMonitor: { enabled: true } }));
+  // The name of the container and the program remain.
+  assert.deepEqual(text.match(/[^"]*":\[?"warren(-nodes)?"/g), ['name":"warren"', 'command":["warren"']);
+});
+
+test('the values reach the StatefulSet and the ServiceMonitor', () => {
+  const resources = render({
+    replicas: 5,
+    resources: { limits: { memory: '8Gi' } },
+    storage: { size: '1Ti', className: 'fast' },
+    cookieSecret: 'c',
+    userSecret: 'u',
+    nodeSelector: { disk: 'ssd' },
+    networkPolicy: { enabled: false },
+    serviceMonitor: { enabled: true, labels: { release: 'p' } },
+  });
+  const { replicas, template, volumeClaimTemplates } = find<StatefulSet>(resources, 'StatefulSet').spec!;
+  const { env, resources: needs } = template.spec!.containers[0]!;
+  const { storageClassName, resources: volume } = volumeClaimTemplates![0]!.spec!;
+  assert.deepEqual(
+    [replicas, needs!.limits, storageClassName, volume!.requests, template.spec!.nodeSelector],
+    [5, { memory: '8Gi' }, 'fast', { storage: '1Ti' }, { disk: 'ssd' }],
+  );
+  assert.deepEqual(
+    env!.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []),
+    [
+      { name: 'c', key: 'cookie' },
+      { name: 'u', key: 'username', optional: false },
+      { name: 'u', key: 'password', optional: false },
+    ],
+  );
+  assert.match(find<ConfigMap>(resources, 'ConfigMap').data!['warren.conf']!, /size_hint = 3$/m);
+  assert.ok(!resources.some(({ kind }) => kind === 'NetworkPolicy'));
+  const monitor = find<Resource & { spec: unknown }>(resources, 'ServiceMonitor');
+  const matchLabels = { 'app.kubernetes.io/name': 'mq' };
+  assert.deepEqual(monitor.metadata.labels, { ...matchLabels, release: 'p' });
+  assert.deepEqual(monitor.spec, { selector: { matchLabels }, endpoints: [{ port: 'prometheus', interval: '15s' }] });
+});
+
+test('each change of the configuration restarts the pods', () => {
+  const changes = [{}, { config: 'heartbeat = 5' }, { plugins: [] }, { definitions: { vhosts: [{ name: 'a' }] } }];
+  const pods = changes.map((values) => find<StatefulSet>(render(values), 'StatefulSet').spec!.template.metadata);
+  assert.equal(new Set(pods.map((pod) => JSON.stringify(pod))).size, changes.length);
+});
+
+test('wrong values are refused', () => {
+  for (const [values, message] of [
+    [{ replica: 5 }, /replica/],
+    [{ replicas: 1 }, /replicas is 1, expected at least foundingReplicas \(3\)/],
+    [{ policies: [{ name: 'ha', definition: {} }] }, /pattern/],
+    [{ plugins: [], serviceMonitor: { enabled: true } }, /expected rabbitmq_prometheus/],
+  ] as const) {
+    assert.throws(() => render(values), message);
+  }
+});
+
+test('a node serves with the TLS, plugins, definitions and policies of the values', async (context) => {
+  const resources = render({
+    tls: { secretName: 'tls' },
+    plugins: ['rabbitmq_management', 'rabbitmq_mqtt'],
+    definitions: { vhosts: [{ name: 'shop' }] },
+    definitionsSecret: 'users',
+    policies: [{ name: 'ha', pattern: '^ha\\.', definition: { 'ha-mode': 'all' } }],
+    config: 'management.ssl.port = 0\nmqtt.listeners.tcp = none\n',
+  });
+  const secrets: Record<string, object> = {
+    tls: { 'tls.crt': server.cert, 'tls.key': server.key },
+    users: { 'users.json': JSON.stringify({ users: [{ name: 'lena', password: 'secret', tags: [] }] }) },
+  };
+  const root = temporaryFolder('helm');
+  const { containers, volumes } = find<StatefulSet>(resources, 'StatefulSet').spec!.template.spec!;
+  for (const { name, configMap, secret, projected } of volumes!) {
+    const folder = join(root, containers[0]!.volumeMounts!.find((mount) => mount.name === name)!.mountPath);
+    mkdirSync(folder, { recursive: true });
+    for (const source of projected?.sources ?? [{ configMap, secret: { name: secret?.secretName } }]) {
+      const files = source.configMap
+        ? find<ConfigMap>(resources, 'ConfigMap', source.configMap.name).data
+        : secrets[source.secret!.name!];
+      for (const [file, text] of Object.entries(files!)) {
+        // A single node on free ports stands in for the pod.
+        const local = String(text)
+          .replaceAll('/etc/', `${root}/etc/`)
+          .replace(/^cluster_formation.*$/gm, '')
+          .replace(/= (5671|8883)$/gm, '= 0');
+        writeFileSync(join(folder, file), local);
+      }
+    }
+  }
+  const dataDir = join(root, 'data');
+  const node = await WarrenProcess.start({
+    dataDir,
+    words: ['--config', join(root, 'etc/warren/warren.conf')],
+    environment: { RABBITMQ_ENABLED_PLUGINS_FILE: join(root, 'etc/warren/enabled_plugins') },
+  });
+  context.after(() => node.kill());
+  const control = (command: string) =>
+    execFileSync(join(repositoryRoot, 'bin/warrenctl'), ['--data-dir', dataDir, '-s', command], { encoding: 'utf8' });
+  const status = control('status');
+  for (const protocol of ['amqp/ssl', 'mqtt/ssl', 'https'])
+    assert.ok(status.includes(`protocol: ${protocol},`), status);
+  assert.match(control('list_vhosts'), /^shop$/m);
+  assert.match(control('list_users'), /^lena\t/m);
+  assert.match(control('list_policies'), /^\/\tha\t.*"ha-mode":"all"/m);
+});
