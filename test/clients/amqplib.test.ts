@@ -2,11 +2,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, describe, test } from 'node:test';
-import { type ChannelModel, connect } from 'amqplib';
+import { type ChannelModel, type ConsumeMessage, connect } from 'amqplib';
 import { startBroker, type TestScope } from '../support/broker/broker.ts';
 import { uniqueName } from '../support/raw-client/channel.ts';
 import { Output } from './output.ts';
-import { textOf } from './tutorials.ts';
 
 const broker = await startBroker();
 const restartable = await startBroker({ isDurable: true });
@@ -29,6 +28,26 @@ describe('amqplib', { concurrency: true }, () => {
       confirmed.sort((a, b) => a - b),
       Array.from({ length: 500 }, (_, index) => index),
     );
+  });
+
+  test('a durable queue has all messages that were confirmed one by one or in batches', async (t) => {
+    const channel = await (await open(t)).createConfirmChannel();
+    const { queue } = await channel.assertQueue(uniqueName('confirms'), { durable: true });
+    for (const batch of [1, 1, 100, 100]) {
+      for (let count = 0; count < batch; count += 1) channel.sendToQueue(queue, Buffer.from('a'), { persistent: true });
+      await channel.waitForConfirms();
+    }
+    assert.equal((await channel.deleteQueue(queue)).messageCount, 202);
+  });
+
+  test('a reply reaches a caller through direct reply-to', async (t) => {
+    const [server, caller] = [await (await open(t)).createChannel(), await (await open(t)).createChannel()];
+    const { queue } = await server.assertQueue('', { exclusive: true });
+    const replies = new Output();
+    await server.consume(queue, (request) => server.sendToQueue(request?.properties.replyTo, Buffer.from('pong')));
+    await caller.consume('amq.rabbitmq.reply-to', (reply) => replies.print(textOf(reply)), { noAck: true });
+    caller.sendToQueue(queue, Buffer.from('ping'), { replyTo: 'amq.rabbitmq.reply-to' });
+    assert.deepEqual(await replies.take(1), ['pong']);
   });
 
   test('a full queue nacks', async (t) => {
@@ -150,4 +169,9 @@ async function open(scope: TestScope, heartbeat = 0): Promise<ChannelModel> {
     connection.close().catch(() => {}); // expected: the test has closed it already
   });
   return connection;
+}
+
+function textOf(message: ConsumeMessage | null): string {
+  if (message === null) throw new Error('the broker cancelled the consumer');
+  return message.content.toString();
 }

@@ -1,5 +1,5 @@
 /**
- * Collects the lines that a tutorial prints, so that a test can wait for them.
+ * Collects the messages that a consumer receives, so that a test can wait for them.
  */
 import { Inbox } from '../support/raw-client/inbox.ts';
 
@@ -16,10 +16,5 @@ export class Output {
     const taken: string[] = [];
     while (taken.length < count) taken.push(await this.lines.take(`line ${taken.length + 1} of ${count}`, WITHIN_MS));
     return taken;
-  }
-
-  /** Number of unread lines. */
-  get waiting(): number {
-    return this.lines.size;
   }
 }
