@@ -11,15 +11,15 @@ export const vhostDefaultSettings = {
     key: 'default_queue_type',
     type: { ...queueType, parse: (text) => queueType.parse(text.replace(/^rabbit_(\w+)_queue$/, '$1')) },
     default: 'classic',
-    doc: '[Type](../operating/vhost-defaults.md#queue-type) of a new durable queue if neither its declaration nor its vhost names one.',
+    doc: '[Type](../operating/definitions.md#queue-type) of a new durable queue if neither its declaration nor its vhost names one.',
   }),
   defaultUsers: textMap(
     'default_users',
-    '[Users](../operating/vhost-defaults.md#users) who get permissions in new vhosts.',
+    '[Users](../operating/definitions.md#users) who get permissions in new vhosts.',
   ),
   defaultPolicies: textMap(
     'default_policies.operator',
-    '[Operator policies](../operating/vhost-defaults.md#operator-policies) of new vhosts.',
+    '[Operator policies](../operating/definitions.md#operator-policies) of new vhosts.',
   ),
-  defaultLimits: textMap('default_limits.vhosts', '[Limits](../operating/vhost-defaults.md#limits) of new vhosts.'),
+  defaultLimits: textMap('default_limits.vhosts', '[Limits](../operating/definitions.md#limits) of new vhosts.'),
 };
