@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { exitWithUsage, readOptions } from './support/options.mjs';
 
 const usage = `node bench/chart.mjs [options]
-  --out FILE   where to write the chart (docs/images/speed.svg)`;
+  --print   prints the chart instead of writing docs/images/speed.svg`;
 
 /** The scenarios that are drawn, by their letter in the table. */
 const scenarios = {
@@ -20,11 +20,12 @@ const width = 760;
 const margin = 20;
 const bars = { left: 225, top: 76, lengthMax: 450, height: 14, step: 16, groupStep: 62 };
 
-const options = readOptions(usage, { out: { type: 'string' } });
+const options = readOptions(usage, { print: { type: 'boolean' } });
 const table = readFileSync(new URL('README.md', import.meta.url), 'utf8')
   .split('\n')
   .map((line) => line.split('|').map((cell) => cell.trim()));
-writeFileSync(options.out ?? new URL('../docs/images/speed.svg', import.meta.url), chart());
+if (options.print) process.stdout.write(chart());
+else writeFileSync(new URL('../docs/images/speed.svg', import.meta.url), chart());
 
 function rateOf(letter, broker) {
   const column = table.find((cells) => cells[1] === 'scenario')?.indexOf(broker);

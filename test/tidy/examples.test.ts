@@ -1,0 +1,29 @@
+/** Checks that the tutorial quotes the programs in examples/, and that the README's chart shows the recorded figures. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { repositoryRoot } from '../support/repository-root.ts';
+
+function read(path: string): string {
+  return readFileSync(join(repositoryRoot, path), 'utf8');
+}
+
+test('each section of the tutorial quotes the program that it links to', () => {
+  const sections = read('docs/getting-started/tutorial.md').split(/^## /m).slice(1);
+  assert.ok(sections.length >= 6, `${sections.length} sections`);
+  for (const section of sections) {
+    const program = read(/examples\/amqplib\/[\w-]+\.mjs/.exec(section)![0]);
+    const quoted = /```js\n(.*?)\n```/s.exec(section)?.[1]?.split('\n') ?? [];
+    for (const line of quoted) assert.ok(program.includes(line), line);
+  }
+});
+
+test('the chart is what bench/chart.mjs draws from bench/README.md', () => {
+  const script = join(repositoryRoot, 'bench/chart.mjs');
+  assert.equal(
+    execFileSync(process.execPath, [script, '--print'], { encoding: 'utf8' }),
+    read('docs/images/speed.svg'),
+  );
+});
