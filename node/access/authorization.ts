@@ -1,5 +1,8 @@
 /** Parses the header `Authorization`: Basic with name and password (RFC 7617), or Bearer with a token (RFC 6750). */
 
+/** Limit for the URL and all headers of an HTTP request. It has room for a large token, also in the Basic form. */
+export const HEADER_BYTES_MAX = 64 * 1024;
+
 export interface Credentials {
   /** Empty for a token. */
   readonly name: string;

@@ -5,11 +5,12 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import { HEADER_BYTES_MAX } from '../access/authorization.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted, AcceptSteps } from '../protocols/accept/acceptor.ts';
 import { Handshakes } from '../protocols/handshakes.ts';
 import { Listener, type ListenerAddress } from '../protocols/listener.ts';
-import { HEADER_BYTES_MAX, HttpConnection, type HttpContext } from './http/connection.ts';
+import { HttpConnection, type HttpContext } from './http/connection.ts';
 import { HttpRoom } from './http/room.ts';
 
 export type HttpClient = Pick<HttpConnection, 'address' | 'options' | 'transportOf'>;

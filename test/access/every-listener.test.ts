@@ -122,6 +122,11 @@ for (const [index, [listener, , logIn]] of LISTENERS.entries()) {
     assert.equal(await logIn(remote, await token()), ACCEPTED);
   });
 
+  test(`${listener}: a token of 20 KB is accepted`, async (t) => {
+    const large = await token({ groups: 'g'.repeat(15_000) });
+    assert.equal(await logIn(await portFrom(t, REMOTE, listener), large), ACCEPTED);
+  });
+
   test(`${listener}: an unknown user, a wrong password and an empty one get the same answer`, async (t) => {
     const [user] = await newUser(t, 'known');
     const port = await portFrom(t, `198.51.100.${index}`, listener);

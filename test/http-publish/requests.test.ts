@@ -149,7 +149,7 @@ test('a refused request gets a status and an explanation, and publishes nothing'
     [413, /the JSON object is too large/, path, Buffer.alloc(MIB + 1), JSON_TYPE],
     [415, /only for a raw body/, path, 'body=x', { ...FORM, 'content-encoding': 'gzip' }],
     [431, /at most 100 headers/, path, '', manyHeaders],
-    [431, /bytes of headers/, path, '', { large: 'x'.repeat(17_000) }],
+    [431, /bytes of headers/, path, '', { large: 'x'.repeat(66_000) }],
     [503, /a queue is full/, full, ''],
   ];
   for (const [status, reason, url, body, headers] of cases) {

@@ -118,7 +118,7 @@ export const networkSettings = {
   initialFrameMax: scalar({
     key: 'initial_frame_max',
     type: frameSize(16 * 1024 * 1024),
-    default: 8192,
+    default: 65_536,
     unit: 'bytes',
     doc: 'Largest frame that the node accepts before the client has answered `connection.tune`. A larger frame closes the connection.',
   }),

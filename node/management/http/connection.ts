@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
+import { HEADER_BYTES_MAX } from '../../access/authorization.ts';
 import type { HttpOptions } from '../../config/settings/http.ts';
 import type { AcceptContext, Accepted } from '../../protocols/accept/acceptor.ts';
 import type { PendingHandshake } from '../../protocols/handshakes.ts';
@@ -12,7 +13,6 @@ import type { TimerHandle } from '../../protocols/timers.ts';
 import { TlsSession } from '../../protocols/tls-client-socket.ts';
 import type { HttpRoom } from './room.ts';
 
-export const HEADER_BYTES_MAX = 16 * 1024;
 /** Time for the headers of the first request. */
 export const FIRST_REQUEST_MS = 10_000;
 /** The rest of a refused request is discarded for this time. Closing at once could destroy the response in transit. */

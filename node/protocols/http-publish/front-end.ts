@@ -9,6 +9,7 @@
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { HEADER_BYTES_MAX } from '../../access/authorization.ts';
 import { httpPublishSettingsOf } from '../../config/settings/http-publish.ts';
 import type { Acceptor } from '../accept/acceptor.ts';
 import { HttpInput } from '../input/http-input.ts';
@@ -23,8 +24,6 @@ import { badRequest, HttpRefusal } from './http-refusal.ts';
 import { peerOf } from './peer.ts';
 import { Stats } from './stats.ts';
 
-/** Limit of the request line and all headers together. */
-const HEADER_BYTES_MAX = 16 * 1024;
 /** Interval at which the deadlines of all connections are checked. A timer per request would cost more. */
 const CHECK_MS = 250;
 

@@ -44,8 +44,8 @@ test('an invalid body is refused with an explanation', async (t) => {
 
 const chunked = put('transfer-encoding: chunked');
 for (const [what, request, expected] of [
-  ['100,000 headers', put(`${'a: b\r\n'.repeat(99_999)}a: b`), / 431 .*at most 16384 bytes/s],
-  ['a very long URL', `GET /${'a'.repeat(20_000)} HTTP/1.1\r\n\r\n`, / 431 /],
+  ['100,000 headers', put(`${'a: b\r\n'.repeat(99_999)}a: b`), / 431 .*at most 65536 bytes/s],
+  ['a very long URL', `GET /${'a'.repeat(66_000)} HTTP/1.1\r\n\r\n`, / 431 /],
   ['another protocol', 'AMQP\0\0\x09\x01', / 400 .*expected a request of HTTP/s],
   ['a path that cannot be decoded', 'GET /%zz HTTP/1.1\r\nhost: x\r\n\r\n', / 400 .*nosniff.*"reason"/s],
   ['two lengths', put('content-length: 1', 'transfer-encoding: chunked'), / 400 .*"reason"/s],
