@@ -28,14 +28,21 @@ export interface RefusedLogin {
 
 export type PermissionKind = 'configure' | 'write' | 'read';
 
+/** What a protocol knows at the login besides the credentials. Backends may base their answers on it. */
+export interface LoginTarget {
+  readonly vhost?: string;
+  /** The client id of MQTT. */
+  readonly clientId?: string;
+}
+
 export interface Access {
   /**
    * Checks name and password, and that the user may connect from `peerAddress`. The password may be a token. Never
    * throws for a wrong login.
    */
-  authenticate(user: string, password: string, peerAddress: string): Promise<AuthResult>;
+  authenticate(user: string, password: string, peerAddress: string, target?: LoginTarget): Promise<AuthResult>;
   /** Checks the login of a client that has proven its name without a password, such as by certificate. */
-  authenticateProven(user: string, peerAddress: string): Promise<AuthResult>;
+  authenticateProven(user: string, peerAddress: string, target?: LoginTarget): Promise<AuthResult>;
 }
 
 /** The permissions of one login. The three checks throw `Undecided` if another server has to be asked first. */

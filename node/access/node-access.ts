@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from '../../proto/base/clock.ts';
-import type { Access, AuthResult } from './access.ts';
+import type { Access, AuthResult, LoginTarget } from './access.ts';
 import type { BackendContext, Login } from './backends/backend.ts';
 import { askInOrder, createBackends, type Entry } from './backends/chain.ts';
 import { isLoopbackAddress } from './loopback.ts';
@@ -28,12 +28,12 @@ export class NodeAccess implements Access {
     return new NodeAccess(await createBackends(authBackends, context), loopbackUsers, context.clock);
   }
 
-  authenticate(user: string, password: string, peerAddress: string): Promise<AuthResult> {
-    return this.login({ user, password, peerAddress });
+  authenticate(user: string, password: string, peerAddress: string, target?: LoginTarget): Promise<AuthResult> {
+    return this.login({ ...target, user, password, peerAddress });
   }
 
-  authenticateProven(user: string, peerAddress: string): Promise<AuthResult> {
-    return this.login({ user, password: null, peerAddress });
+  authenticateProven(user: string, peerAddress: string, target?: LoginTarget): Promise<AuthResult> {
+    return this.login({ ...target, user, password: null, peerAddress });
   }
 
   private async login(login: Login): Promise<AuthResult> {

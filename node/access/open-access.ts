@@ -99,11 +99,12 @@ function guarded(access: Access, protocol: string, limit: LoginLimit, attempts: 
     return result;
   };
   return {
-    authenticate: async (user, password, address) => {
-      const check = (): Promise<AuthResult> => access.authenticate(user, password, address);
+    authenticate: async (user, password, address, target) => {
+      const check = (): Promise<AuthResult> => access.authenticate(user, password, address, target);
       return counted(user, address, await limit.attempt(user, password, address, check));
     },
-    authenticateProven: async (user, address) => counted(user, address, await access.authenticateProven(user, address)),
+    authenticateProven: async (user, address, target) =>
+      counted(user, address, await access.authenticateProven(user, address, target)),
   };
 }
 

@@ -24,11 +24,18 @@ export function textList(prefix: string, doc: string): Setting<readonly string[]
   return {
     ...map,
     default: [],
-    resolve: (entries, problems) =>
-      [...map.resolve(entries, problems)]
-        .sort(([a], [b]) => Number(a) - Number(b) || (a < b ? -1 : 1))
-        .map(([, text]) => text),
+    resolve: (entries, problems) => listOf(map.resolve(entries, problems)),
   };
+}
+
+export function listOf(texts: TextMap): readonly string[] {
+  return [...texts].sort(([a], [b]) => Number(a) - Number(b) || (a < b ? -1 : 1)).map(([, text]) => text);
+}
+
+/** Returns the texts of the key `name` and of the keys below it, by the rest of their key. */
+export function below(texts: TextMap, name: string): TextMap {
+  const own = [...texts].filter(([key]) => key === name || key.startsWith(`${name}.`));
+  return new Map(own.map(([key, text]) => [key.slice(name.length + 1), text]));
 }
 
 /** Groups keys of the form `NAME.FIELD` by name. */

@@ -5,10 +5,15 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, test } from 'node:test';
 import { whenDecided } from '../../node/access/access.ts';
+import { hashPassword } from '../../node/access/password-hash.ts';
+import { startNode } from '../../node/index.ts';
+import { HttpPublisher, pathOf } from '../http-publish/support/client.ts';
+import { RawMqttClient } from '../mqtt/support/client.ts';
+import { RawStompClient } from '../stomp/support/client.ts';
 import { startBroker, type TestBroker } from '../support/broker/broker.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { AuthServer, HANG_UP } from './support/auth-server.ts';
-import { openTestAccess } from './support/test-access.ts';
+import { classicSettings, openTestAccess } from './support/test-access.ts';
 import { TestView } from './support/test-view.ts';
 
 let server: AuthServer;
@@ -164,4 +169,95 @@ test('an answer above 64 KiB refuses the login, and so does one that does not co
     assert.equal((await access.authenticate('anna', 'secret', '::1')).type, 'refused');
     assert.match(notes.join(), note);
   }
+});
+
+test('a comma in an answer does not separate tags', async () => {
+  const { access } = await openTestAccess(new TestView(), server.settings());
+  server.answer = () => 'allow a,administrator b\n';
+  const login = await access.authenticate('anna', 'secret', '::1');
+  assert.ok(login.type === 'accepted');
+  assert.deepEqual(login.tags, ['a,administrator', 'b']);
+});
+
+test('the server learns the client id of MQTT in every question, and the vhost of a login that names one', async (t) => {
+  const config = {
+    ...server.settings(),
+    ...classicSettings('[{rabbitmq_mqtt, [{ignore_colons_in_username, true}]}].'),
+  };
+  const node = await startNode({ mqtt: true, stomp: true, httpPublish: true, config });
+  t.after(() => node.stop());
+  const login = { clientId: 'lamp', username: '0a:1b', password: Buffer.from('p') };
+  const device = await RawMqttClient.connect(node.ports.mqtt!, login);
+  await device.publish('a/b', '1', { qos: 1 });
+  device.destroy();
+  const who = 'username=0a%3A1b&vhost=%2F';
+  const variables = 'variable_map.client_id=lamp&variable_map.username=0a%3A1b&variable_map.vhost=%2F';
+  assert.deepEqual(server.questions.splice(0), [
+    'GET /user?username=0a%3A1b&password=p&vhost=%2F&client_id=lamp',
+    `GET /vhost?${who}&ip=127.0.0.1&tags=&client_id=lamp`,
+    `GET /resource?${who}&resource=exchange&name=amq.topic&permission=write&tags=&client_id=lamp`,
+    `GET /topic?${who}&resource=topic&name=amq.topic&permission=write&tags=&routing_key=a.b&${variables}`,
+  ]);
+  (await RawStompClient.connect(node.ports.stomp!, { login: 's', passcode: 'p' })).destroy();
+  const publisher = new HttpPublisher(node.ports.httpPublish!, 'h', 'p');
+  await publisher.send('POST', pathOf('amq.direct', 'key')).finally(() => publisher.close());
+  assert.deepEqual(
+    server.questions.filter((question) => question.includes('/user')),
+    ['GET /user?username=s&password=p&vhost=%2F', 'GET /user?username=h&password=p&vhost=%2F'],
+  );
+});
+
+test('cached logins and permissions of one client id or vhost do not apply to another one', async () => {
+  const cached = { ...server.settings(), 'auth_backends.1': 'cache', 'auth_cache.cached_backend': 'http' };
+  const { access } = await openTestAccess(new TestView(), cached);
+  const outcome = async (vhost: string, clientId: string) => {
+    const login = await access.authenticate('anna', 'secret', '::1', { vhost, clientId });
+    return login.type === 'refused' ? 'refused' : whenDecided(() => login.rights.isAllowed('/', 'read', 'queue', 'q'));
+  };
+  server.answer = (question) => (/client_id=door|vhost=b|resource.*client_id=fan/.test(question) ? 'deny' : 'allow');
+  assert.deepEqual(
+    [await outcome('a', 'lamp'), await outcome('a', 'door'), await outcome('b', 'lamp'), await outcome('a', 'fan')],
+    [true, 'refused', 'refused', false],
+  );
+});
+
+test("as an authz backend, the server gets the password and the user's tags, and adds no tags", async () => {
+  const view = new TestView();
+  view.addUser('anna', hashPassword('secret'), ['monitoring']);
+  server.answer = (question) => (question.includes('/user') ? 'allow administrator' : 'allow');
+  const variants = [
+    { 'auth_backends.1.authz': 'http' },
+    { 'auth_backends.1.authz': 'cache', 'auth_cache.cached_backend': 'http' },
+    { 'auth_backends.1': 'cache', 'auth_cache.cached_backend': 'internal', 'auth_cache.cached_backend.authz': 'http' },
+  ];
+  for (const variant of variants) {
+    const { access } = await openTestAccess(view, { ...server.settings(), 'auth_backends.1': 'internal', ...variant });
+    const login = await access.authenticate('anna', 'secret', '::1');
+    assert.ok(login.type === 'accepted');
+    assert.deepEqual(login.tags, ['monitoring']);
+    await whenDecided(() => login.rights.mayEnterVhost('a'));
+    assert.deepEqual(server.questions.splice(0), [
+      'GET /user?username=anna&password=secret',
+      'GET /vhost?username=anna&vhost=a&ip=%3A%3A1&tags=monitoring',
+    ]);
+  }
+});
+
+test('a redirect is followed with the same question, but only within the origin and not for ever', async (t) => {
+  const other = await AuthServer.start();
+  t.after(() => other.stop());
+  const { access, notes } = await openTestAccess(new TestView(), server.settings('post'));
+  const cases = [
+    ['301 /moved', 'accepted', /^$/],
+    [`308 ${server.url}/moved`, 'accepted', /^$/],
+    ['303 /moved', 'refused', /status 303/],
+    ['302 /user', 'refused', /more than 5 redirects/],
+    [`307 ${other.url}/moved?secret`, 'refused', /redirects to http:[/\d.:]+, expected the same origin/],
+  ] as const;
+  for (const [redirect, expected, note] of cases) {
+    server.answer = (question) => (question === 'POST /moved username=anna&password=secret' ? 'allow' : redirect);
+    assert.equal((await access.authenticate('anna', 'secret', '::1')).type, expected);
+    assert.match(notes.splice(0).join(), note);
+  }
+  assert.deepEqual(other.questions, []);
 });

@@ -10,11 +10,18 @@ import { parseErlangTerm } from '../../node/config/classic/erlang-terms.ts';
 import { openTestAccess } from './support/test-access.ts';
 import { TestView } from './support/test-view.ts';
 
-const broken: Directory = { find: () => Promise.reject(new Error('down')), valuesOf: async () => ['one', 'two'] };
+const broken: Directory = {
+  find: () => Promise.reject(new Error('down')),
+  valuesOf: async () => ['one', 'two'],
+  lacks: async () => true,
+};
 
 function evaluate(query: string, directory = broken): Promise<boolean> {
   const variables = { username: '.*', user_dn: 'uid=a', name: 'orders', permission: 'read' };
-  return compileQuery(parseErlangTerm(`${query}.`)!)({ directory, variables, groupBase: '' });
+  return compileQuery(parseErlangTerm(`${query}.`)!)(
+    { directory, variables, groupBase: '', onUnknown: () => {} },
+    true,
+  );
 }
 
 test('a user name can not change the structure of a DN', () => {
@@ -35,6 +42,9 @@ test('queries combine constants, texts and attributes', async () => {
     [`{'or', [{constant, false}, {constant, true}]}`, true],
     ['{for, [{permission, write, {constant, false}}, {name, <<"orders">>, {constant, true}}]}', true],
     ['{for, [{permission, write, {constant, true}}]}', false],
+    [`{'not', {for, [{permission, write, {constant, false}}]}}`, false],
+    [`{'not', {for, [{permission, read, {constant, false}}]}}`, true],
+    ['{for, [{client_id, x, {constant, false}}, {permission, read, {constant, true}}]}', false],
     [`{equals, {attribute, "\${user_dn}", "cn"}, "two"}`, true],
     [`{equals, "\${name}", "order"}`, false],
     [`{match, {string, "\${name}"}, {string, "^ord"}}`, true],

@@ -1,5 +1,6 @@
 /** The OAuth 2 backend without a broker: which tokens it accepts, what they allow, and where its keys come from. */
 import assert from 'node:assert/strict';
+import { createPrivateKey, createSign, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
@@ -10,6 +11,7 @@ import { SignJWT, UnsecuredJWT } from 'jose';
 import { SCOPES_MAX } from '../../node/access/backends/oauth2/claims.ts';
 import { DOWNLOAD_PAUSE_MS, KEYS_AGE_MS_MAX } from '../../node/access/backends/oauth2/provider-keys.ts';
 import { Scopes } from '../../node/access/backends/oauth2/scopes.ts';
+import { hashPassword } from '../../node/access/password-hash.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { classicSettings, openTestAccess } from './support/test-access.ts';
@@ -101,6 +103,10 @@ test('scopes come from several claims and from aliases', async () => {
     [{ 'resource_servers.1.id': 'second' }, { aud: 'second', scope: 'mq.tag:a second.tag:b' }, 'b'],
     [{ resource_server_type: 'broker' }, details('cluster:m*/vhost:shop'), 'monitoring'],
     [{ resource_server_type: 'broker' }, details('cluster:mq2'), ''],
+    [{ resource_server_type: 'broker' }, details('cluster:mq/queue:a/exchange:b'), ''],
+    [{ resource_server_type: 'broker' }, details('vhost:a cluster:mq'), ''],
+    [{ additional_scopes_key: 'groups' }, { groups: ['my mq.tag:a'] }, ''],
+    [{}, { scope: { mq: ['tag:a'] }, authorization: { permissions: [{ scopes: 'my mq.tag:b' }] } }, ''],
   ];
   for (const [settings, claims, tags] of cases) {
     assert.equal(
@@ -113,7 +119,10 @@ test('scopes come from several claims and from aliases', async () => {
 
 test('a scope allows what its patterns match, and the values of variables match only themselves', () => {
   const cases: readonly (readonly [scope: string, name: string, routingKey: string | null, isAllowed: boolean])[] = [
-    ['read:*/*', 'any', 'key', true],
+    ['read:*/*', 'any', null, true],
+    ['read:*/*', 'any', 'key', false],
+    ['read:*/*/*', 'any', 'key', true],
+    ['read:*/%7Bsub%7D', '*', null, false],
     ['write:*/*', 'any', null, false],
     ['read:shop/*', 'any', null, false],
     ['read:%2F/q', 'q', null, true],
@@ -193,7 +202,7 @@ async function startProvider(t: TestContext) {
   const provider = { url: '', caFile: authority.certFile, keys: [signer.jwk], downloads: 0, status: 200 };
   const { cert, key } = authority.issue('provider', { subject: '/CN=provider', alternativeNames: 'IP:127.0.0.1' });
   const server = createServer({ cert, key }, ({ url }, response) => {
-    const isDiscovery = url === '/realm/.well-known/openid-configuration';
+    const isDiscovery = url === '/realm/.well-known/openid-configuration' || url === '/realm/other?appid=1';
     if (!isDiscovery) provider.downloads++;
     response
       .writeHead(provider.status)
@@ -213,7 +222,7 @@ test("the issuer's keys are discovered, follow a rotation, and outlast an outage
   );
   await Promise.all([accepted(signer.sign()), accepted(signer.sign())]);
   const next = new TestSigner('next');
-  assert.match(await outcome(next.sign()), /no applicable key/);
+  assert.match(await outcome(next.sign()), /unknown key id/);
   assert.equal(provider.downloads, 1);
 
   provider.keys.push(next.jwk);
@@ -222,7 +231,7 @@ test("the issuer's keys are discovered, follow a rotation, and outlast an outage
 
   provider.keys.shift();
   clock.nowMs += KEYS_AGE_MS_MAX;
-  assert.match(await outcome(signer.sign()), /no applicable key/);
+  assert.match(await outcome(signer.sign()), /unknown key id/);
 
   provider.status = 503;
   clock.nowMs += KEYS_AGE_MS_MAX;
@@ -242,6 +251,108 @@ test('keys are taken only from a verified server, and only for the audience of t
     withoutKeys,
   );
   await accepted(signer.sign({ aud: 'partners' }));
-  assert.match(await outcome(signer.sign()), /no applicable key/);
+  assert.match(await outcome(signer.sign()), /unknown key id/);
   assert.match(notes.join(), /certificate/);
+});
+
+test('as an authz backend, a token adds no tags', async () => {
+  const token = await signer.sign({ scope: 'mq.tag:administrator' });
+  const view = new TestView();
+  view.addUser('ignored', hashPassword(token), ['management']);
+  const base = { ...signer.settings, 'auth_backends.1': 'internal', 'auth_backends.1.authz': 'oauth2' };
+  assert.deepEqual((await (await open({}, base, view)).accepted(Promise.resolve(token))).tags, ['management']);
+});
+
+test('a provider and a resource server have their own keys, algorithms, user names and aliases', async () => {
+  const own = new TestSigner('own');
+  const { outcome, accepted, notes } = await open({
+    'scope_aliases.dev': 'b.tag:administrator',
+    'resource_servers.a.oauth_provider_id': 'rsa',
+    'oauth_providers.rsa.inline_signing_keys.own': own.pem,
+    'oauth_providers.rsa.algorithms.1': 'RS256',
+    'resource_servers.b.oauth_provider_id': 'ec',
+    'resource_servers.b.preferred_username_claims.1': 'email',
+    'resource_servers.b.scope_aliases.dev': 'b.tag:management',
+    'oauth_providers.ec.inline_signing_keys.own': own.pem,
+    'oauth_providers.ec.algoritms.1': 'RS256',
+  });
+  assert.match(await outcome(own.sign({ aud: 'a' })), /"alg".* not allowed/);
+  assert.match(await outcome(signer.sign({ aud: 'b' })), /unknown key id/);
+  const { user, tags } = await accepted(own.sign({ aud: 'b', email: 'e', scope: 'dev' }));
+  assert.deepEqual([user, tags], ['e', ['management']]);
+  assert.match(notes.join(), /^auth_oauth2.oauth_providers.ec.algoritms.1 has no effect[^,]*$/);
+});
+
+test('a resource server of advanced.config may have dots in its id, and its own key_config', async () => {
+  const own = new TestSigner('own');
+  const settings = classicSettings(`[{rabbitmq_auth_backend_oauth2, [{resource_servers, #{<<"mq.prod">> => [
+    {extra_scopes_source, <<"roles">>},
+    {scope_aliases, #{<<"dev">> => [<<"mq.prod.tag:a">>]}},
+    {key_config, [{signing_keys, #{<<"own">> => {pem, <<"${own.pem}">>}}}]}]}}]}].`);
+  const { accepted, outcome } = await open({}, { ...signer.settings, ...settings });
+  assert.deepEqual((await accepted(own.sign({ aud: 'mq.prod', roles: ['dev'] }))).tags, ['a']);
+  assert.match(await outcome(signer.sign({ aud: 'mq.prod' })), /unknown key id/);
+  assert.match(await outcome(own.sign()), /unknown key id/);
+});
+
+const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 });
+
+/** Signs without jose, which refuses short keys. */
+function signWithRsa(key: KeyObject): string {
+  const parts = [{ alg: 'RS256', kid: 'rsa' }, VALID_CLAIMS];
+  const text = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+  return `${text}.${createSign('sha256').update(text).sign(key, 'base64url')}`;
+}
+
+test('key sets are read as providers publish them', async (t) => {
+  const provider = await startProvider(t);
+  const jwk = { ...rsa.publicKey.export({ format: 'jwk' }), kid: 'rsa' };
+  const padded = Buffer.concat([Buffer.of(0), Buffer.from(jwk.n!, 'base64url')]).toString('base64');
+  const cases: readonly (readonly [keys: unknown[], expected: RegExp])[] = [
+    [[jwk, jwk], /^accepted/],
+    [[{ ...signer.jwk, kid: 'rsa' }, jwk], /^accepted/],
+    [[null, { kty: 'new' }, { kty: 'RSA', kid: 'rsa' }, jwk], /^accepted/],
+    [[{ ...jwk, n: padded, alg: 'SHA256withRSA', key_ops: ['sign', 'verify'] }], /^accepted/],
+    [[{ ...jwk, use: 'enc' }], /unknown key id/],
+  ];
+  const discovery = { discovery_endpoint_path: 'other', 'discovery_endpoint_params.appid': '1' };
+  const settings = { issuer: `${provider.url}/realm`, ...discovery, 'https.cacertfile': provider.caFile };
+  for (const [keys, expected] of cases) {
+    Object.assign(provider, { keys });
+    assert.match(await (await open(settings, withoutKeys)).outcome(signWithRsa(rsa.privateKey)), expected);
+  }
+  Object.assign(provider, { keys: [{ kty: 'oct', kid: 'public', k: btoa('a published secret') }] });
+  const { outcome } = await open(settings, withoutKeys);
+  assert.match(await outcome(signWithSecret('a published secret', { kid: 'public' })), /unknown key id/);
+});
+
+test('key files are read as people write them, and a short RSA key is refused with the remedy', async () => {
+  const file = join(temporaryFolder('oauth2'), 'key.pem');
+  const pem = String(rsa.publicKey.export({ type: 'spki', format: 'pem' }));
+  const der = rsa.publicKey.export({ type: 'spki', format: 'der' });
+  const contents = [
+    `\ufeffBag Attributes\r\n${pem.replaceAll('\n', '\r\n  ')}`,
+    pem.replaceAll('\n', ' '),
+    pem.replaceAll('\n', '\\n'),
+    pem.replaceAll('PUBLIC', 'RSA PUBLIC'),
+    rsa.publicKey.export({ type: 'pkcs1', format: 'pem' }),
+    rsa.privateKey.export({ type: 'pkcs8', format: 'pem' }),
+    der.toString('base64'),
+    der,
+    JSON.stringify({ keys: [rsa.publicKey.export({ format: 'jwk' })] }),
+  ];
+  for (const content of contents) {
+    writeFileSync(file, content);
+    assert.equal(await (await open({ 'signing_keys.rsa': file })).outcome(signWithRsa(rsa.privateKey)), 'accepted');
+  }
+  const certificate = TestAuthority.create().issue('signer', { subject: '/CN=signer', isRsa: true });
+  const certified = await open({ 'signing_keys.rsa': certificate.certFile });
+  assert.equal(await certified.outcome(signWithRsa(createPrivateKey(certificate.key))), 'accepted');
+
+  const short = generateKeyPairSync('rsa', { modulusLength: 1024 });
+  writeFileSync(file, short.publicKey.export({ type: 'spki', format: 'pem' }));
+  const { outcome, notes } = await open({ 'signing_keys.rsa': file });
+  const remedy = /RSA key of 1024 bits, expected at least 2048: create a longer key/;
+  assert.match(await outcome(signWithRsa(short.privateKey)), remedy);
+  assert.match(notes.join(), new RegExp(`key.pem.*${remedy.source}`));
 });

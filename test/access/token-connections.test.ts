@@ -8,7 +8,7 @@ import { TestSigner } from './support/tokens.ts';
 const signer = new TestSigner();
 const config = { ...signer.settings, 'auth_backends.2': 'internal', 'management.disable_basic_auth': true };
 const { amqpUrl, api } = await startApiNode({ after }, { config });
-const ALL = 'mq.configure:*/* mq.write:*/* mq.read:*/*';
+const ALL = 'mq.configure:*/* mq.write:*/*/* mq.read:*/*/*';
 
 async function connect(claims: Readonly<Record<string, unknown>>) {
   const connection = await amqp.connect(amqpUrl, {

@@ -4,6 +4,7 @@ import { once, setMaxListeners } from 'node:events';
 import { createServer } from 'node:net';
 import { after, test } from 'node:test';
 import amqp from 'amqplib';
+import { whenDecided } from '../../node/access/access.ts';
 import { classicSettings, openTestAccess } from '../access/support/test-access.ts';
 import { TestView } from '../access/support/test-view.ts';
 import { startApiNode } from '../management/support/api.ts';
@@ -25,6 +26,9 @@ const slapd = new Slapd([
   group('shop', 'anna', 'admins'),
   group('admins', 'shop'),
   group('others', 'bert'),
+  group('hidden', 'anna'),
+  group('veiled', 'anna'),
+  'dn: cn=away,o=test\nobjectClass: referral\nobjectClass: extensibleObject\nref: ldap://ldap.invalid/cn=away,o=test',
 ]);
 await slapd.start();
 const stopping = new AbortController();
@@ -111,12 +115,88 @@ test('queries read entries, attributes and nested groups', async () => {
   assert.equal(await login('bert'), 'accepted other twin');
 });
 
+test('an unknown result is not true, nor is its negation, and it does not affect other queries', async () => {
+  const member = (cn: string, kind = 'in_group') => `{${kind}, "cn=${cn},o=test"}`;
+  const cases = [
+    [`{'not', ${member('others')}}`, true],
+    [`{'not', ${member('others', 'in_group_nested')}}`, true],
+    [`{'not', ${member('admins', 'in_group_nested')}}`, false],
+    [`{'not', {equals, {attribute, "\${user_dn}", "description"}, "banned"}}`, true],
+    [`{'not', {equals, {attribute, "cn=veiled,o=test", "member"}, "\${user_dn}"}}`, false],
+    ...['hidden', 'veiled', 'missing', 'away'].flatMap((cn) => [
+      [member(cn), false],
+      [`{'not', ${member(cn)}}`, false],
+      [`{'not', ${member(cn, 'in_group_nested')}}`, false],
+      [`{'or', [${member(cn)}, ${member('shop')}]}`, true],
+      [`{'not', {'or', [${member(cn)}, {constant, false}]}}`, false],
+      [`{'not', {'and', [${member(cn)}, {constant, false}]}}`, true],
+    ]),
+    [`{'not', ${member('hidden', 'exists')}}`, false],
+  ];
+  for (const [query, isTrue] of cases) {
+    const login = await open({ group_lookup_base: 'o=test', 'queries.tags': `[{a, ${query}}, {b, {constant, true}}]` });
+    assert.equal(await login('anna'), isTrue ? 'accepted a b' : 'accepted b', String(query));
+  }
+});
+
+test('if the search finds no entry, the DN of the pattern is used', async () => {
+  const lookup = {
+    dn_lookup_attribute: 'sn',
+    dn_lookup_base: 'o=test',
+    'queries.tags': '[{shop, {in_group, "cn=shop,o=test"}}]',
+  };
+  for (const searcher of [{}, account('dn_lookup_bind')]) {
+    const login = await open({ ...lookup, ...searcher, ...account('other_bind') });
+    assert.equal(await login('anna'), 'accepted shop');
+    assert.match(await login('anna', 'wrong'), /refused the name or password/);
+    assert.equal(await login('anna', null), 'accepted shop');
+    assert.match(await login('nobody', null), /'cn=nobody,o=test' cannot be read/);
+  }
+});
+
+test('the refusal of a locked account is final', async (t) => {
+  // Answers the bind with result 19 (constraintViolation). The fifth byte is the id of the message.
+  const locking = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .once('data', (bind) => socket.end(Buffer.of(48, 12, 2, 1, bind[4]!, 97, 7, 10, 1, 19, 4, 0, 4, 0))),
+  );
+  await once(locking.listen(slapd.port, '127.0.0.2'), 'listening');
+  t.after(() => locking.close());
+  const login = await open({ 'servers.0': '127.0.0.2' });
+  for (const _attempt of [1, 2]) assert.match(await login('anna'), /refused the name or password.*result 19/);
+});
+
+test('queries get the vhost and the client id of a login', async () => {
+  const settings = classicSettings(`[{rabbit, [{auth_backends, [ldap]}]}, {rabbitmq_auth_backend_ldap, [
+    {servers, ["127.0.0.1"]}, {port, ${slapd.port}}, {timeout, infinity}, {user_dn_pattern, "cn=\${username},o=test"},
+    {tag_queries, [{local, {in_group, "cn=\${vhost},o=test"}}]},
+    {vhost_access_query, {equals, "\${client_id}", "lamp"}},
+    {resource_access_query, {for, [{client_id, <<"lamp">>, {constant, true}}]}},
+    {topic_access_query, {equals, "\${routing_key}", "\${variable_map.username}.\${variable_map.client_id}"}}]}].`);
+  const { access } = await openTestAccess(new TestView(), settings, stopping.signal);
+  for (const clientId of ['lamp', 'door']) {
+    const login = await access.authenticate('anna', 'secret', '::1', { vhost: 'shop', clientId });
+    assert.ok(login.type === 'accepted');
+    const answers = await whenDecided(() => [
+      login.rights.mayEnterVhost('shop'),
+      login.rights.isAllowed('shop', 'read', 'queue', 'q'),
+      login.rights.isTopicAllowed('shop', 'amq.topic', 'write', 'anna.lamp', clientId),
+    ]);
+    assert.deepEqual([login.tags, answers], [['local'], Array(3).fill(clientId === 'lamp')]);
+  }
+});
+
 test("LDAPS and StartTLS verify the server's certificate and name", async () => {
   for (const tls of [{ use_ssl: 'true', port: String(slapd.tlsPort) }, { use_starttls: 'true' }]) {
     const loginWith = async (options: Settings) => (await open({ ...tls, ...options }))('anna');
     assert.equal(await loginWith(caFile), 'accepted');
     assert.match(await loginWith({}), /certificate/);
     assert.match(await loginWith({ ...caFile, 'ssl_options.sni': 'other.invalid' }), /does not match/);
+    assert.match(
+      await loginWith({ ...caFile, 'ssl_options.sni': 'other.invalid', 'ssl_options.hostname_verification': 'none' }),
+      /does not match/,
+    );
     assert.equal(await loginWith({ 'ssl_options.verify': 'verify_none' }), 'accepted');
   }
 });

@@ -32,6 +32,9 @@ export class Slapd {
       'database mdb',
       'suffix o=test',
       `directory ${this.authority.folder}`,
+      // Nobody may read the group `hidden`, or the members of `veiled`.
+      'access to dn.exact=cn=hidden,o=test by * none',
+      'access to dn.exact=cn=veiled,o=test attrs=member by * none',
       'access to * by users read by anonymous auth',
     ];
     writeFileSync(this.configFile, `${lines.join('\n')}\n`);

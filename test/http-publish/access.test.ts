@@ -125,7 +125,7 @@ test('an HTTP backend decides about logins and exchanges, and a Bearer token is 
   const user = new HttpPublisher(other.port, 'remote', 'secret');
   assert.deepEqual([await statusOf(user), await statusOf(user, pathOf('amq.direct', 'k'))], [204, 403]);
   const bearer = async (claims: Record<string, unknown>) => {
-    const token = await signer.sign({ ...VALID_CLAIMS, scope: 'mq.write:*/*', ...claims });
+    const token = await signer.sign({ ...VALID_CLAIMS, scope: 'mq.write:*/*/*', ...claims });
     return user.post(path, 'x', { authorization: `Bearer ${token}` });
   };
   assert.equal((await bearer({})).status, 204);

@@ -8,11 +8,11 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { NodeConfig } from '../../config/config.ts';
-import type { AuthResult } from '../access.ts';
+import type { AuthResult, LoginTarget } from '../access.ts';
 import type { AnswerCache } from '../answer-cache.ts';
 import type { InternalPermissions } from '../internal-permissions.ts';
 
-export interface Login {
+export interface Login extends LoginTarget {
   readonly user: string;
   /** Password or token. Null if the client has proven its name in another way. */
   readonly password: string | null;
@@ -22,8 +22,11 @@ export interface Login {
 /** Neither method throws. If a server does not answer, the result is a refusal with a reason for the log. */
 export interface Backend {
   authenticate(login: Login): Promise<AuthResult>;
-  /** Returns the rights and tags of a user that another backend has authenticated. */
-  authorise(login: Login): Promise<AuthResult>;
+  /**
+   * Returns the rights of a user that another backend has authenticated, and the tags to add.
+   * @param tags those that the other backend has given
+   */
+  authorise(login: Login, tags: readonly string[]): Promise<AuthResult>;
 }
 
 /** The parts of the node that backends use. */

@@ -5,11 +5,10 @@
  * without a server, and each connection renews its own.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { AuthResult } from '../access.ts';
 import { dropOldest } from '../drop-oldest.ts';
 import type { Backend, BackendContext, Login } from './backend.ts';
-import { askInOrder, createBackends } from './chain.ts';
+import { askInOrder, createBackends, type Entry } from './chain.ts';
 
 /** Maximum number of remembered logins. The oldest are dropped first. */
 const LOGINS_MAX = 10_000;
@@ -26,30 +25,37 @@ export async function createCache(context: BackendContext): Promise<CacheBackend
   if (cached.authn === 'cache' || cached.authz === 'cache') {
     throw new Error('auth_cache.cached_backend = cache: expected another backend, such as http');
   }
-  const entries = await createBackends([cached], context);
-  return new CacheBackend(context, (login) => askInOrder(entries, login, context.clock));
+  return new CacheBackend(context, (await createBackends([cached], context))[0]!);
 }
 
 export class CacheBackend implements Backend {
   private readonly context: BackendContext;
-  private readonly ask: (login: Login) => Promise<AuthResult>;
+  private readonly cached: Entry;
   private readonly salt = randomBytes(16);
   private readonly remembered = new Map<string, Remembered>();
 
-  constructor(context: BackendContext, ask: (login: Login) => Promise<AuthResult>) {
+  constructor(context: BackendContext, cached: Entry) {
     this.context = context;
-    this.ask = ask;
+    this.cached = cached;
     context.answers.onCleared(() => this.remembered.clear());
   }
 
-  async authenticate(login: Login): Promise<AuthResult> {
+  authenticate(login: Login): Promise<AuthResult> {
+    return this.remember(this.keyOf(login, ['authn']), () => askInOrder([this.cached], login, this.context.clock));
+  }
+
+  authorise(login: Login, tags: readonly string[]): Promise<AuthResult> {
+    const backend = this.cached.authorisation ?? this.cached.authentication;
+    return this.remember(this.keyOf(login, ['authz', ...tags]), () => backend.authorise(login, tags));
+  }
+
+  private async remember(key: string, ask: () => Promise<AuthResult>): Promise<AuthResult> {
     const { clock, config } = this.context;
-    const key = this.keyOf(login);
     const known = this.remembered.get(key);
     if (known !== undefined && known.untilMs > clock.monotonicMs()) return known.result;
     this.remembered.delete(key);
     const { clears } = this.context.answers;
-    const result = await this.ask(login);
+    const result = await ask();
     const isKept =
       result.type === 'accepted' ? result.rights.expiresAtMs === Number.POSITIVE_INFINITY : config.authCacheRefusals;
     if (!isKept || clears !== this.context.answers.clears) return result;
@@ -58,12 +64,8 @@ export class CacheBackend implements Backend {
     return result;
   }
 
-  authorise(login: Login): Promise<AuthResult> {
-    return this.authenticate({ ...login, password: null });
-  }
-
-  private keyOf({ user, password, peerAddress }: Login): string {
-    const text = rowKey(user, password === null ? 'proven' : 'password', password ?? '', peerAddress);
+  private keyOf({ user, password, peerAddress, vhost, clientId }: Login, question: readonly string[]): string {
+    const text = JSON.stringify([user, password, peerAddress, vhost, clientId, question]);
     return createHash('sha256').update(this.salt).update(text).digest('base64');
   }
 }

@@ -57,7 +57,7 @@ async function askEntry({ authentication, authorisation }: Entry, login: Login, 
   const authenticated = await authentication.authenticate(login);
   if (authenticated.type === 'refused' || authorisation === null) return authenticated;
   const { user, tags } = authenticated;
-  const authorised = await authorisation.authorise({ ...login, user });
+  const authorised = await authorisation.authorise({ ...login, user }, tags);
   if (authorised.type === 'refused') return authorised;
   const isToken = authenticated.rights.expiresAtMs !== Number.POSITIVE_INFINITY;
   const rights = isToken

@@ -1,13 +1,12 @@
 /**
  * Requests to the servers of backends, over HTTP or verified TLS. Connections are kept open between requests. Answers are
- * short texts; a longer one is an error.
+ * short texts; a longer one is an error. Redirects are followed within the origin, because requests contain secrets.
  */
-import { readFile } from 'node:fs/promises';
 import * as http from 'node:http';
 import * as https from 'node:https';
-import type { SecureContextOptions } from 'node:tls';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 import { messageOf } from './backend.ts';
+import { checkSupported, secureOptions } from './secure-options.ts';
 
 export interface HttpLimits {
   readonly connectionTimeoutMs: number;
@@ -28,10 +27,12 @@ export interface HttpRequest {
 export interface HttpAnswer {
   readonly status: number;
   readonly text: string;
+  readonly location: string | null;
 }
 
 /** Maximum number of connections to one server. Further requests wait. */
 const CONNECTIONS_MAX = 50;
+const REDIRECTS_MAX = 5;
 
 export class HttpClient {
   private readonly tls: TlsClientOptions;
@@ -39,7 +40,9 @@ export class HttpClient {
   private readonly plainAgent = new http.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX });
   private secureAgent: https.Agent | null = null;
 
+  /** @throws Error for a TLS option that can't be obeyed */
   constructor(tls: TlsClientOptions, limits: HttpLimits) {
+    checkSupported(tls);
     this.tls = tls;
     this.limits = limits;
   }
@@ -51,7 +54,22 @@ export class HttpClient {
       const options = await secureOptions(this.tls);
       this.secureAgent ??= new https.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX, ...options });
     }
-    return this.exchange(request, (isSecure ? this.secureAgent : null) ?? this.plainAgent, isSecure);
+    const agent = (isSecure ? this.secureAgent : null) ?? this.plainAgent;
+    const where = `${request.url.origin}${request.url.pathname}`;
+    let { url } = request;
+    for (let count = 0; count <= REDIRECTS_MAX; count++) {
+      const answer = await this.exchange({ ...request, url }, agent, isSecure);
+      // The request is repeated unchanged, because a GET in place of a POST would not contain the question.
+      const isRedirect =
+        [301, 302, 307, 308].includes(answer.status) || (answer.status === 303 && request.method === 'GET');
+      const next = isRedirect && answer.location !== null ? URL.parse(answer.location, url.href) : null;
+      if (next === null) return answer;
+      if (next.origin !== url.origin) {
+        throw new Error(`${where} redirects to ${next.origin}, expected the same origin: configure the new URL`);
+      }
+      url = next;
+    }
+    throw new Error(`${where}: more than ${REDIRECTS_MAX} redirects`);
   }
 
   private exchange(request: HttpRequest, agent: http.Agent, isSecure: boolean): Promise<HttpAnswer> {
@@ -71,7 +89,8 @@ export class HttpClient {
         response.on('error', fail);
         response.on('end', () => {
           clearTimeout(timer);
-          resolve({ status: response.statusCode ?? 0, text: Buffer.concat(parts).toString('utf8') });
+          const text = Buffer.concat(parts).toString('utf8');
+          resolve({ status: response.statusCode ?? 0, text, location: response.headers.location ?? null });
         });
       });
       const timer = setTimeout(() => fail(new Error(`no answer within ${requestTimeoutMs} ms`)), requestTimeoutMs);
@@ -97,28 +116,4 @@ export class HttpClient {
       sent.end(body ?? undefined);
     });
   }
-}
-
-/** @throws Error for a file that cannot be read */
-export async function secureOptions(tls: TlsClientOptions): Promise<
-  SecureContextOptions & {
-    readonly rejectUnauthorized: boolean;
-    readonly servername?: string;
-    readonly checkServerIdentity?: () => undefined;
-  }
-> {
-  const [ca, cert, key] = await Promise.all([tls.caFile, tls.certFile, tls.keyFile].map(readIfSet));
-  return {
-    rejectUnauthorized: tls.isVerified,
-    ...(ca === undefined ? {} : { ca }),
-    ...(cert === undefined ? {} : { cert }),
-    ...(key === undefined ? {} : { key }),
-    ...(tls.keyPassword === null ? {} : { passphrase: tls.keyPassword.expose() }),
-    ...(tls.serverName === null ? {} : { servername: tls.serverName }),
-    ...(tls.isHostVerified ? {} : { checkServerIdentity: () => undefined }),
-  };
-}
-
-function readIfSet(file: string | null): Promise<Buffer | undefined> {
-  return file === null ? Promise.resolve(undefined) : readFile(file);
 }

@@ -4,12 +4,13 @@
  *
  * Source: RabbitMQ 3.13's requests, recorded with a real node.
  */
-import type { AuthResult, PermissionKind } from '../access.ts';
-import { AskedRights, type PermissionServer, type TopicQuestion } from '../asked-rights.ts';
+import type { AuthResult } from '../access.ts';
+import { AskedRights, type PermissionServer } from '../asked-rights.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from './backend.ts';
 import { HttpClient } from './http-client.ts';
 
-type Parameters = readonly (readonly [name: string, value: string])[];
+/** A parameter without a value is not sent. */
+type Parameters = Readonly<Record<string, string | null | undefined>>;
 
 const ANSWER_BYTES_MAX = 64 * 1024;
 
@@ -17,6 +18,7 @@ export class HttpBackend implements Backend {
   private readonly context: BackendContext;
   private readonly client: HttpClient;
 
+  /** @throws Error for a TLS option that can't be obeyed */
   constructor(context: BackendContext) {
     const { authHttpTls, authHttpConnectionTimeoutMs, authHttpRequestTimeoutMs } = context.config;
     this.context = context;
@@ -27,27 +29,59 @@ export class HttpBackend implements Backend {
     });
   }
 
-  async authenticate({ user, password, peerAddress }: Login): Promise<AuthResult> {
-    const parameters: Parameters = [
-      ['username', user],
-      ...(password === null ? [] : [['password', password] as const]),
-    ];
+  authenticate(login: Login): Promise<AuthResult> {
+    return this.logIn(login, null);
+  }
+
+  authorise(login: Login, tags: readonly string[]): Promise<AuthResult> {
+    return this.logIn(login, tags);
+  }
+
+  /** @param knownTags the tags from another backend. They take the place of those in the server's answer. */
+  private async logIn(login: Login, knownTags: readonly string[] | null): Promise<AuthResult> {
+    const { user, password, peerAddress, vhost, clientId } = login;
+    const parameters = { username: user, password, vhost, client_id: clientId };
     const answer = await this.ask(this.context.config.authHttpUserPath, parameters);
     if (answer === null) return { type: 'refused', reason: `user '${user}': the HTTP server gave no valid answer` };
-    const tags = tagsOf(answer);
-    if (tags === null) return { type: 'refused', reason: `user '${user}': denied by the HTTP server` };
-    const server = new HttpPermissions(this, this.context, user, tags, peerAddress);
-    const rights = new AskedRights(this.context.answers, ['http', user, tags.join(' '), peerAddress], server);
+    if (!isAllow(answer)) return { type: 'refused', reason: `user '${user}': denied by the HTTP server` };
+    const tags = knownTags ?? answer.split(/\s+/).slice(1);
+    const who = ['http', user, tags.join(' '), peerAddress, clientId ?? ''];
+    const rights = new AskedRights(this.context.answers, who, this.permissionsOf(user, peerAddress, clientId, tags));
     return { type: 'accepted', user, tags, rights };
   }
 
-  authorise(login: Login): Promise<AuthResult> {
-    return this.authenticate({ ...login, password: null });
+  private permissionsOf(
+    username: string,
+    ip: string,
+    loginClientId: string | undefined,
+    tagList: readonly string[],
+  ): PermissionServer {
+    const { authHttpVhostPath, authHttpResourcePath, authHttpTopicPath } = this.context.config;
+    const tags = tagList.join(' ');
+    const ask = async (path: string, question: Parameters) => isAllow(await this.ask(path, { username, ...question }));
+    return {
+      mayEnterVhost: (vhost) => ask(authHttpVhostPath, { vhost, ip, tags, client_id: loginClientId }),
+      isAllowed: (vhost, permission, resource, name) =>
+        ask(authHttpResourcePath, { vhost, resource, name, permission, tags, client_id: loginClientId }),
+      isTopicAllowed: ({ vhost, exchange, kind, routingKey, clientId }) =>
+        ask(authHttpTopicPath, {
+          vhost,
+          resource: 'topic',
+          name: exchange,
+          permission: kind,
+          tags,
+          routing_key: routingKey,
+          'variable_map.client_id': clientId,
+          'variable_map.username': username,
+          'variable_map.vhost': vhost,
+        }),
+    };
   }
 
   /** Returns the answer, `allow...` or `deny`. If there is no valid answer, it logs the reason and returns null. */
-  async ask(path: string, parameters: Parameters): Promise<string | null> {
-    const query = new URLSearchParams(parameters.map(([name, value]): [string, string] => [name, value])).toString();
+  private async ask(path: string, parameters: Parameters): Promise<string | null> {
+    const given = Object.entries(parameters).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
+    const query = new URLSearchParams(given).toString();
     const isPost = this.context.config.authHttpMethod === 'post';
     const url = new URL(path);
     if (!isPost) url.search = url.search === '' ? query : `${url.search}&${query}`;
@@ -71,66 +105,6 @@ export class HttpBackend implements Backend {
   }
 }
 
-/** Returns the tags in an `allow` answer, or null if the login is denied. */
-function tagsOf(answer: string): readonly string[] | null {
-  const [verdict = '', ...tags] = answer.split(/[\s,]+/);
-  return verdict.toLowerCase() === 'allow' ? tags.filter((tag) => tag !== '') : null;
-}
-
-/** The permissions of one login. */
-class HttpPermissions implements PermissionServer {
-  private readonly backend: HttpBackend;
-  private readonly context: BackendContext;
-  private readonly user: string;
-  private readonly tags: string;
-  private readonly peerAddress: string;
-
-  constructor(
-    backend: HttpBackend,
-    context: BackendContext,
-    user: string,
-    tags: readonly string[],
-    peerAddress: string,
-  ) {
-    this.backend = backend;
-    this.context = context;
-    this.user = user;
-    this.tags = tags.join(' ');
-    this.peerAddress = peerAddress;
-  }
-
-  mayEnterVhost(vhost: string): Promise<boolean> {
-    return this.ask(this.context.config.authHttpVhostPath, vhost, [['ip', this.peerAddress]]);
-  }
-
-  isAllowed(vhost: string, kind: PermissionKind, resource: 'exchange' | 'queue', name: string): Promise<boolean> {
-    return this.ask(this.context.config.authHttpResourcePath, vhost, [
-      ['resource', resource],
-      ['name', name],
-      ['permission', kind],
-    ]);
-  }
-
-  isTopicAllowed({ vhost, exchange, kind, routingKey, clientId }: TopicQuestion): Promise<boolean> {
-    const topic: Parameters = [
-      ['resource', 'topic'],
-      ['name', exchange],
-      ['permission', kind],
-    ];
-    return this.ask(this.context.config.authHttpTopicPath, vhost, topic, [
-      ['routing_key', routingKey],
-      ['variable_map.username', this.user],
-      ['variable_map.vhost', vhost],
-      ...(clientId === null ? [] : [['variable_map.client_id', clientId] as const]),
-    ]);
-  }
-
-  private async ask(path: string, vhost: string, question: Parameters, more: Parameters = []): Promise<boolean> {
-    const who: Parameters = [
-      ['username', this.user],
-      ['vhost', vhost],
-    ];
-    const answer = await this.backend.ask(path, [...who, ...question, ['tags', this.tags], ...more]);
-    return answer !== null && tagsOf(answer) !== null;
-  }
+function isAllow(answer: string | null): boolean {
+  return /^allow(\s|$)/i.test(answer ?? '');
 }

@@ -23,12 +23,20 @@ const renamedKeys: ReadonlyMap<string, string> = new Map([
   ['auth_ldap.tag_queries', 'auth_ldap.queries.tags'],
   ['auth_ldap.ssl_options.server_name_indication', 'auth_ldap.ssl_options.sni'],
   ['auth_http.ssl_options.server_name_indication', 'auth_http.ssl_options.sni'],
-  ['auth_oauth2.extra_scopes_source', 'auth_oauth2.additional_scopes_key'],
-  ['auth_oauth2.key_config', 'auth_oauth2'],
-  ['auth_oauth2.cacertfile', 'auth_oauth2.https.cacertfile'],
-  ['auth_oauth2.peer_verification', 'auth_oauth2.https.peer_verification'],
-  ['auth_oauth2.hostname_verification', 'auth_oauth2.https.hostname_verification'],
+  ['auth_ldap.ssl_hostname_verification', 'auth_ldap.ssl_options.hostname_verification'],
+  ['auth_http.ssl_hostname_verification', 'auth_http.ssl_options.hostname_verification'],
 ]);
+
+/** The renamed keys of OAuth 2, most of which also exist for each resource server. */
+function oauthKeyOf(key: string): string {
+  return key
+    .replace(/^(auth_oauth2(?:\.resource_servers\.[^.]+)?)\.extra_scopes_source$/, '$1.additional_scopes_key')
+    .replace(/^(auth_oauth2(?:\.resource_servers\.[^.]+)?)\.key_config$/, '$1')
+    .replace(
+      /^auth_oauth2\.(cacertfile|verify|\w+_verification|depth|crl_check|fail_if_no_peer_cert)$/,
+      'auth_oauth2.https.$1',
+    );
+}
 
 export function isAuthApplication(application: string): boolean {
   return prefixByApplication.has(application);
@@ -45,11 +53,15 @@ export function backendListEntries(list: ErlangTerm): readonly KeyAndText[] {
 }
 
 function entriesOf(classicKey: string, value: ErlangTerm): readonly KeyAndText[] {
-  const key = renamedKeys.get(classicKey) ?? classicKey;
+  const key = renamedKeys.get(classicKey) ?? oauthKeyOf(classicKey);
   if (key.startsWith('auth_ldap.queries.')) return [[key, sourceOf(value)]];
   if (key === 'auth_cache.cached_backend') return backendEntries(key, value);
-  if (key.startsWith('auth_oauth2.scope_aliases.')) return [[key, itemsOf(value).map(textOf).join(' ')]];
-  if (key.startsWith('auth_oauth2.signing_keys.')) return [signingKeyEntry(key, value)];
+  if (key === 'auth_oauth2.resource_servers') return itemsOf(value).flatMap((server) => serverEntries(key, server));
+  if (key.includes('.scope_aliases.')) {
+    const scopes = itemsOf(value).map((scope) => textOf(scope).replaceAll(' ', '%20'));
+    return [[key, scopes.join(' ')]];
+  }
+  if (key.includes('.signing_keys.')) return [signingKeyEntry(key, value)];
   if (key.endsWith('_bind') && 'items' in value) {
     const [dn = '', password = ''] = value.items.map(textOf);
     return [
@@ -62,6 +74,13 @@ function entriesOf(classicKey: string, value: ErlangTerm): readonly KeyAndText[]
     const [name, inner] = pairOf(item) ?? [index + 1, item];
     return entriesOf(`${key}.${name}`, inner);
   });
+}
+
+/** Translates `Id => Settings`. An id may contain dots, but the name in a key may not. */
+function serverEntries(prefix: string, server: ErlangTerm): readonly KeyAndText[] {
+  const [id, settings] = pairOf(server) ?? [textOf(server), null];
+  const key = `${prefix}.${id.replaceAll('.', '%2E')}`;
+  return [[`${key}.id`, id], ...(settings === null ? [] : entriesOf(key, settings))];
 }
 
 function backendEntries(key: string, backend: ErlangTerm): readonly KeyAndText[] {

@@ -1,6 +1,6 @@
 /**
- * Translates the classic names of clustering, logging, definitions, defaults, statistics and events into keys of
- * rabbitmq.conf. The forms of these settings differ between versions of RabbitMQ, so an unusable one is only a warning.
+ * Translates the classic names of clustering, logging, definitions, defaults, statistics, events and MQTT logins into
+ * keys of rabbitmq.conf. Their forms differ between versions of RabbitMQ, so an unusable one is only a warning.
  *
  * Source: the mappings in the schema files of RabbitMQ 3.13.
  */
@@ -37,6 +37,8 @@ export function optionalRulesOf(application: string): Rules {
       };
     case 'rabbitmq_management_agent':
       return { ...statisticsRules(), ...values('management_agent.', 'disable_metrics_collector') };
+    case 'rabbitmq_mqtt':
+      return values('mqtt.', 'ignore_colons_in_username');
     case 'rabbitmq_event_exchange':
       return values('event_exchange.', 'vhost', 'protocol');
     case 'rabbitmq_tracing':

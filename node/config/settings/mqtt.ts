@@ -39,6 +39,12 @@ const mqtt = settingGroup('mqtt', {
     default: '/',
     doc: 'Vhost of a client, unless its user name (`vhost:user`), its certificate or the port selects another one.',
   }),
+  isColonIgnored: scalar({
+    key: 'mqtt.ignore_colons_in_username',
+    type: boolean,
+    default: false,
+    doc: 'Whether a colon is an ordinary character of a user name, as in a MAC address. The name then selects no vhost.',
+  }),
   exchange: scalar({
     key: 'mqtt.exchange',
     type: filledText,

@@ -9,6 +9,8 @@ import { textList, textMap } from '../setting-collections.ts';
 import { boolean, oneOf, secret, text } from '../values.ts';
 import { tlsClientSetting } from './tls-client.ts';
 
+export const DISCOVERY_PATH = '.well-known/openid-configuration';
+
 function optionalText(key: string, doc: string): Setting<string | null> {
   return scalar({ key, type: text, default: null, doc });
 }
@@ -87,14 +89,24 @@ export const oauth2Settings = {
     'auth_oauth2.issuer',
     'The https URL of the provider. Without `jwks_url`, the URL of the keys is read from its OpenID configuration.',
   ),
+  oauthDiscoveryPath: scalar({
+    key: 'auth_oauth2.discovery_endpoint_path',
+    type: text,
+    default: DISCOVERY_PATH,
+    doc: 'Path of the OpenID configuration below `issuer`, for finding the signing keys.',
+  }),
+  oauthDiscoveryParams: textMap(
+    'auth_oauth2.discovery_endpoint_params',
+    'Parameters for the URL of the OpenID configuration: `discovery_endpoint_params.appid = 1234`.',
+  ),
   oauthTls: tlsClientSetting('auth_oauth2.https', 'the OAuth 2 provider'),
   oauthResourceServers: textMap(
     'auth_oauth2.resource_servers',
-    'Further audiences: `resource_servers.NAME.id`, with optional `scope_prefix`, `additional_scopes_key`, `resource_server_type` and `oauth_provider_id`.',
+    'Further audiences: `resource_servers.NAME.id`, with optional `scope_prefix`, `additional_scopes_key`, `resource_server_type`, `preferred_username_claims.*`, `scope_aliases.*` and `oauth_provider_id`.',
   ),
   oauthProviders: textMap(
     'auth_oauth2.oauth_providers',
-    'Further providers: `oauth_providers.NAME.issuer`, `jwks_uri` and `https.*`.',
+    'Further providers: `oauth_providers.NAME.issuer`, `jwks_uri`, `https.*`, `algorithms.*`, `signing_keys.*`, `default_key` and `discovery_endpoint_*`.',
   ),
   oauthDefaultProvider: optionalText(
     'auth_oauth2.default_oauth_provider',

@@ -87,7 +87,9 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
   /** Checks the credentials of a request, and opens a session if necessary. @throws HttpRefusal, Refusal */
   async logIn(call: Call, vhost: string): Promise<HttpClient> {
     try {
-      const login = await logIn(this.context, this.peer, call.request.headers.authorization, refusedConnection);
+      const login = await logIn(this.context, this.peer, call.request.headers.authorization, refusedConnection, {
+        vhost,
+      });
       return await whenDecided(() => this.openClient(call, login, vhost));
     } catch (error) {
       if (this.current === call) this.endClient();

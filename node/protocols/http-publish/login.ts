@@ -3,7 +3,7 @@
  * for requests with the same `Authorization` header. A change of an internal user invalidates the result immediately.
  */
 
-import type { AuthResult } from '../../access/access.ts';
+import type { AuthResult, LoginTarget } from '../../access/access.ts';
 import { parseAuthorization } from '../../access/authorization.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
 import { reportLogin } from '../login-report.ts';
@@ -38,6 +38,7 @@ export async function logIn(
   peer: Peer,
   authorization: string | undefined,
   refusalOf: (reason: string) => HttpRefusal,
+  target?: LoginTarget,
 ): Promise<Login> {
   const credentials = authorization === undefined ? null : parseAuthorization(authorization);
   if (authorization === undefined || credentials === null) {
@@ -45,7 +46,7 @@ export async function logIn(
   }
   const { clock, events } = node.broker;
   const { name: connectionName, ends, isTls } = peer;
-  const result = await node.access.authenticate(credentials.name, credentials.password, ends.accessHost);
+  const result = await node.access.authenticate(credentials.name, credentials.password, ends.accessHost, target);
   if (result.type === 'accepted') {
     const validMs = Math.min(VALID_MS, result.rights.expiresAtMs - clock.wallMs());
     return { ...result, authorization, usersVersion, validUntilMs: clock.monotonicMs() + validMs };

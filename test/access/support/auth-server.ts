@@ -8,7 +8,7 @@ export const HANG_UP = 'hang up';
 export class AuthServer {
   /** `GET /user?username=...`, or the form after the path for POST. */
   readonly questions: string[] = [];
-  /** The answer to a question; null holds it back until `answerHeld`. */
+  /** The answer to a question; null holds it back until `answerHeld`, and `301 URL` is a redirect. */
   answer: (question: string) => string | null = () => 'allow';
   private held: ServerResponse[] = [];
   private readonly waiters: (() => void)[] = [];
@@ -21,8 +21,10 @@ export class AuthServer {
       const question = `${request.method} ${request.url}${form === '' ? '' : ` ${form}`}`;
       this.questions.push(question);
       const answer = this.answer(question);
+      const redirect = /^(30\d) (.*)/.exec(answer ?? '');
       if (answer === null) this.held.push(response);
       else if (answer === HANG_UP) response.destroy();
+      else if (redirect !== null) response.writeHead(Number(redirect[1]), { location: redirect[2] }).end();
       else response.end(answer);
       for (const wake of this.waiters.splice(0)) wake();
     });

@@ -10,17 +10,22 @@ import {
   Client,
   type Entry,
   EqualityFilter,
-  InvalidCredentialsError,
   InvalidDNSyntaxError,
   NoSuchObjectError,
+  NotFilter,
+  PresenceFilter,
+  ResultCodeError,
   SASL_MECHANISMS,
   type SearchOptions,
 } from 'ldapts';
 import type { LdapCredentials } from '../../../config/settings/ldap.ts';
-import type { Directory } from './queries.ts';
+import { type Directory, Unreadable } from './queries.ts';
 
 /** The attribute list that requests no attributes (RFC 4511, section 4.5.1.8). */
 const NO_ATTRIBUTES = ['1.1'];
+/** The results `busy` and `unavailable`. With any other result, the server has decided (RFC 4511, appendix A). */
+const UNDECIDED_RESULTS = [51, 52];
+const REFERRAL_RESULT = 10;
 
 export interface ConnectionSettings {
   readonly port: number;
@@ -30,10 +35,12 @@ export interface ConnectionSettings {
   readonly idleTimeoutMs: number;
 }
 
-/** The server works, but does not accept the name or the password. */
+/** The server works, but does not accept the name or the password, or the account is locked. */
 export class BindRefused extends Error {
-  constructor(dn: string) {
-    super(`the LDAP server refused the name or password of '${dn}'`);
+  constructor(dn: string, resultCode: number | null = null) {
+    super(
+      `the LDAP server refused the name or password of '${dn}'${resultCode === null ? '' : ` (result ${resultCode})`}`,
+    );
   }
 }
 
@@ -75,7 +82,7 @@ export class LdapConnection implements Directory {
     try {
       await this.request(() => this.client.bind(dn, password.expose()));
     } catch (error) {
-      throw error instanceof InvalidCredentialsError || isMissing(error) ? new BindRefused(dn) : error;
+      throw isDecision(error) ? new BindRefused(dn, error.code) : error;
     }
   }
 
@@ -89,6 +96,13 @@ export class LdapConnection implements Directory {
     return entries.flatMap(({ dn: _dn, ...attributes }) => Object.values(attributes).flat().map(String));
   }
 
+  async lacks(dn: string, attribute: string, value: string | null): Promise<boolean> {
+    // A filter on an attribute that may not be searched is undefined, and so is its negation (RFC 4511, section 4.5.1.7).
+    const filter = value === null ? new PresenceFilter({ attribute }) : new EqualityFilter({ attribute, value });
+    const options = { scope: 'base', filter: new NotFilter({ filter }), attributes: NO_ATTRIBUTES } as const;
+    return (await this.search(dn, options)).length > 0;
+  }
+
   close(): void {
     this.socket.destroy();
   }
@@ -97,8 +111,12 @@ export class LdapConnection implements Directory {
     try {
       return (await this.request(() => this.client.search(base, options))).searchEntries;
     } catch (error) {
-      if (isMissing(error)) return [];
-      throw error;
+      if (!isDecision(error)) throw error;
+      if (isMissing(error)) throw new Unreadable(base, 'it does not exist, or the searching user may not see it', true);
+      throw new Unreadable(
+        base,
+        error.code === REFERRAL_RESULT ? 'referrals are not followed' : `result ${error.code}`,
+      );
     }
   }
 
@@ -115,6 +133,10 @@ export class LdapConnection implements Directory {
         .finally(() => clearTimeout(timer));
     });
   }
+}
+
+function isDecision(error: unknown): error is ResultCodeError {
+  return error instanceof ResultCodeError && !UNDECIDED_RESULTS.includes(error.code);
 }
 
 function isMissing(error: unknown): boolean {

@@ -10,7 +10,7 @@ import type { LdapCredentials } from '../../../config/settings/ldap.ts';
 import type { AuthResult } from '../../access.ts';
 import { AskedRights, type PermissionServer } from '../../asked-rights.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from '../backend.ts';
-import { secureOptions } from '../http-client.ts';
+import { checkSupported, secureOptions } from '../secure-options.ts';
 import { LdapPool } from './pool.ts';
 import { compileQuery, compileTagQueries, type Query, type QueryContext } from './queries.ts';
 import { fill, fillDn, userVariables, type Variables } from './templates.ts';
@@ -28,6 +28,7 @@ export async function createLdap(context: BackendContext): Promise<Backend> {
   if (config.ldapDnLookupAttribute !== '' && config.ldapDnLookupBase === '') {
     throw new Error('auth_ldap.dn_lookup_attribute is set: expected auth_ldap.dn_lookup_base');
   }
+  checkSupported(config.ldapTls);
   const pool = new LdapPool(context, {
     port: config.ldapPort,
     encryption: config.ldapUseTls ? 'tls' : config.ldapUseStartTls ? 'starttls' : 'none',
@@ -65,10 +66,11 @@ class LdapBackend implements Backend {
   }
 
   authorise(login: Login): Promise<AuthResult> {
-    return this.authenticate({ ...login, password: null });
+    // Without `other_bind`, the queries run as the user, which needs the password.
+    return this.authenticate(this.context.config.ldapOtherBind === 'as_user' ? login : { ...login, password: null });
   }
 
-  private async login({ user, password }: Login): Promise<AuthResult> {
+  private async login({ user, password, vhost, clientId }: Login): Promise<AuthResult> {
     // Servers treat these credentials as an anonymous bind, which succeeds (RFC 4513, section 5.1.2).
     if (user === '' || password === '' || password?.startsWith('\0')) throw new Error('empty name or password');
     const { config, answers } = this.context;
@@ -78,13 +80,19 @@ class LdapBackend implements Backend {
       : this.bindUser(names, new Secret(password)));
     const question: QueryContext = {
       directory: this.pool.as(searcher),
-      variables: { ...names, user_dn: dn },
+      variables: {
+        ...names,
+        user_dn: dn,
+        ...(vhost === undefined ? {} : { vhost }),
+        ...(clientId === undefined ? {} : { client_id: clientId }),
+      },
       groupBase: config.ldapGroupLookupBase || config.ldapDnLookupBase,
+      onUnknown: (reason) => this.context.onNote(`LDAP: a query for user '${user}' has no result: ${reason}`),
     };
     const tags: string[] = [];
-    for (const [tag, query] of this.tagQueries) if (await query(question)) tags.push(tag);
+    for (const [tag, query] of this.tagQueries) if (await query(question, true)) tags.push(tag);
     // Answers are cached per password, so that failed searches with an old password do not affect newer logins.
-    const who = ['ldap', user, dn, hash('sha256', searcher.password.expose(), 'base64')];
+    const who = ['ldap', user, dn, clientId ?? '', hash('sha256', searcher.password.expose(), 'base64')];
     return { type: 'accepted', user, tags, rights: new AskedRights(answers, who, this.permissionsOf(question)) };
   }
 
@@ -92,11 +100,11 @@ class LdapBackend implements Backend {
     const { ldapDnLookupAttribute, ldapDnLookupBind, ldapOtherBind, ldapUserBindPattern, ldapUserDnPattern } =
       this.context.config;
     const isLookupFirst = ldapDnLookupAttribute !== '' && ldapDnLookupBind !== 'as_user';
-    const foundDn = isLookupFirst ? await this.dnOf(names, ldapDnLookupBind) : null;
+    const foundDn = isLookupFirst ? await this.dnOf(names, ldapDnLookupBind, true) : null;
     const own = { dn: foundDn ?? fillDn(ldapUserBindPattern || ldapUserDnPattern, names), password };
     await this.pool.use(own, () => Promise.resolve());
     return {
-      dn: foundDn ?? (await this.dnOf(names, own)),
+      dn: foundDn ?? (await this.dnOf(names, own, true)),
       searcher: ldapOtherBind === 'as_user' ? own : ldapOtherBind,
     };
   }
@@ -105,14 +113,25 @@ class LdapBackend implements Backend {
   private async findUser(names: Variables): Promise<LdapUser> {
     const { ldapDnLookupBind, ldapOtherBind: searcher } = this.context.config;
     if (searcher === 'as_user') throw new Error('a login without a password needs auth_ldap.other_bind');
-    return { dn: await this.dnOf(names, ldapDnLookupBind === 'as_user' ? searcher : ldapDnLookupBind), searcher };
+    const dn = await this.dnOf(names, ldapDnLookupBind === 'as_user' ? searcher : ldapDnLookupBind, false);
+    return { dn, searcher };
   }
 
-  private async dnOf(names: Variables, searcher: LdapCredentials): Promise<string> {
+  /**
+   * Returns the DN that the search finds. If it finds none, returns the DN from the pattern, as RabbitMQ does.
+   * @param hasPassword true if a bind proves that the user exists
+   */
+  private async dnOf(names: Variables, searcher: LdapCredentials, hasPassword: boolean): Promise<string> {
     const { ldapDnLookupAttribute: attribute, ldapDnLookupBase: base, ldapUserDnPattern } = this.context.config;
-    if (attribute === '') return fillDn(ldapUserDnPattern, names);
+    const patternDn = fillDn(ldapUserDnPattern, names);
+    if (attribute === '') return patternDn;
     const value = fill(ldapUserDnPattern, names);
-    const found = await this.pool.as(searcher).find(base, 'sub', { attribute, value });
+    const directory = this.pool.as(searcher);
+    let found = await directory.find(base, 'sub', { attribute, value });
+    // With the default pattern, the client could name any DN, also one outside of the base.
+    if (found.length === 0 && value !== names['username']) {
+      found = hasPassword ? [patternDn] : await directory.find(patternDn, 'base', null);
+    }
     if (found.length !== 1)
       throw new Error(`${found.length} entries below '${base}' have this ${attribute}, expected 1`);
     return found[0]!;
@@ -121,7 +140,7 @@ class LdapBackend implements Backend {
   private permissionsOf(question: QueryContext): PermissionServer {
     const { queries, context } = this;
     const ask = (query: Query, more: Variables): Promise<boolean> =>
-      query({ ...question, variables: { ...question.variables, ...more } }).catch((error: unknown) => {
+      query({ ...question, variables: { ...question.variables, ...more } }, true).catch((error: unknown) => {
         // A fault of the server, or an invalid pattern.
         context.onNote(`LDAP: a query for user '${question.variables['username']}' failed: ${messageOf(error)}`);
         return false;
@@ -129,8 +148,17 @@ class LdapBackend implements Backend {
     return {
       mayEnterVhost: (vhost) => ask(queries.vhost, { vhost }),
       isAllowed: (vhost, permission, resource, name) => ask(queries.resource, { vhost, permission, resource, name }),
-      isTopicAllowed: ({ vhost, kind, exchange, routingKey }) =>
-        ask(queries.topic, { vhost, permission: kind, resource: 'topic', name: exchange, routing_key: routingKey }),
+      isTopicAllowed: ({ vhost, kind, exchange, routingKey, clientId }) =>
+        ask(queries.topic, {
+          vhost,
+          permission: kind,
+          resource: 'topic',
+          name: exchange,
+          routing_key: routingKey,
+          'variable_map.username': question.variables['username'] ?? '',
+          'variable_map.vhost': vhost,
+          ...(clientId === null ? {} : { 'variable_map.client_id': clientId }),
+        }),
     };
   }
 }

@@ -50,6 +50,7 @@ export class LdapPool {
     return {
       find: (base, scope, having) => this.use(credentials, (directory) => directory.find(base, scope, having)),
       valuesOf: (dn, attribute) => this.use(credentials, (directory) => directory.valuesOf(dn, attribute)),
+      lacks: (dn, attribute, value) => this.use(credentials, (directory) => directory.lacks(dn, attribute, value)),
     };
   }
 

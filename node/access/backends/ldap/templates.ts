@@ -16,7 +16,7 @@ export function userVariables(username: string): Variables {
  * variables.
  */
 export function fill(pattern: string, variables: Variables, encode = (value: string, _name: string) => value): string {
-  return pattern.replace(/\$\{(\w+)\}/g, (written, name: string) => {
+  return pattern.replace(/\$\{([\w.]+)\}/g, (written, name: string) => {
     const value = variables[name];
     return typeof value === 'string' ? encode(value, name) : written;
   });

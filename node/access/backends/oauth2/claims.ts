@@ -20,12 +20,13 @@ export interface ScopeRules {
 /** Returns the scopes of this audience without their prefix. @throws Error if there are too many */
 export function scopesOf(claims: Claims, rules: ScopeRules): readonly string[] {
   const { id, scopePrefix, additionalScopesKey, scopesByAlias } = rules;
-  const paths = ['scope', 'authorization.permissions.scopes', ...wordsOf(additionalScopesKey)];
-  const given = paths
+  const additional = wordsOf(additionalScopesKey)
     .flatMap((path) => valuesAt(claims, path))
     .flatMap((value) => (isObject(value) ? wordsOf(value[id]).map((scope) => scopePrefix + scope) : wordsOf(value)));
-  const own = [...new Set(given)]
-    .flatMap((scope) => wordsOf(scopesByAlias.get(scope) ?? scope))
+  const ofKeycloak = valuesAt(claims, 'authorization.permissions.scopes').flatMap(textsOf);
+  // An item of a list is never split: it may be the name of a group, which users can choose.
+  const own = [...new Set([...wordsOf(claims['scope']), ...ofKeycloak, ...additional])]
+    .flatMap((scope) => wordsOf(scopesByAlias.get(scope) ?? [scope]))
     .filter((scope) => scope.startsWith(scopePrefix))
     .map((scope) => scope.slice(scopePrefix.length));
   const scopes = [...new Set([...own, ...scopesOfDetails(claims, rules)])];
@@ -35,8 +36,11 @@ export function scopesOf(claims: Claims, rules: ScopeRules): readonly string[] {
 
 /** Returns the words of a string, or the strings of a list. */
 export function wordsOf(value: unknown): readonly string[] {
-  if (typeof value === 'string') return value.split(' ').filter((word) => word !== '');
-  return Array.isArray(value) ? value.filter((item) => typeof item === 'string') : [];
+  return typeof value === 'string' ? value.split(' ').filter((word) => word !== '') : textsOf(value);
+}
+
+function textsOf(value: unknown): readonly string[] {
+  return [value].flat().filter((item) => typeof item === 'string');
 }
 
 /** Follows a dotted path through objects and lists. The name of a claim may itself contain dots, as URLs do. */
@@ -59,15 +63,17 @@ function* scopesOfDetails(claims: Claims, { id, type }: ScopeRules): Generator<s
   if (type === null) return;
   for (const detail of [claims['authorization_details']].flat()) {
     if (!isObject(detail) || detail['type'] !== type) continue;
-    const actions = new Set(wordsOf(detail['actions']));
-    for (const location of wordsOf(detail['locations'])) {
+    const actions = new Set(textsOf(detail['actions']));
+    for (const location of textsOf(detail['locations'])) {
       const field = (name: string) =>
         location
           .split('/')
-          .find((part) => part.startsWith(`${name}:`))
+          .findLast((part) => part.startsWith(`${name}:`))
           ?.slice(name.length + 1);
       if (!new Wildcard(field('cluster') ?? '', {}).matches(id, '')) continue;
-      const patterns = [field('vhost'), field('queue') ?? field('exchange'), field('routing-key')];
+      const name = field('queue') ?? field('exchange');
+      if (name !== (field('exchange') ?? name)) continue;
+      const patterns = [field('vhost'), name, field('routing-key')];
       const target = patterns.map((pattern) => pattern ?? '*').join('/');
       for (const kind of PERMISSION_ACTIONS) if (actions.has(kind)) yield `${kind}:${target}`;
       for (const tag of TAG_ACTIONS) if (actions.has(tag)) yield `tag:${tag}`;

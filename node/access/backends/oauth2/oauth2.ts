@@ -5,12 +5,13 @@
  * Source: the documented behaviour of RabbitMQ's rabbit_auth_backend_oauth2.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { decodeJwt, errors, jwtVerify } from 'jose';
+import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVerifyOptions, jwtVerify } from 'jose';
 import type { AuthResult, PermissionKind, RefusedLogin, Rights } from '../../access.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from '../backend.ts';
 import { scopesOf, wordsOf } from './claims.ts';
 import { type ResourceServer, resourceServersOf } from './resource-servers.ts';
 import { Scopes } from './scopes.ts';
+import { weaknessOf } from './static-keys.ts';
 
 /** A new token is accepted even if the provider's clock is ahead by up to this much. Expiry has no tolerance. */
 const CLOCK_TOLERANCE_SECONDS = 60;
@@ -42,8 +43,10 @@ class Oauth2Backend implements Backend {
     return { type: 'accepted', user: token.user, tags: token.scopes.tags, rights: new TokenRights(this, token) };
   }
 
-  authorise(login: Login): Promise<AuthResult> {
-    return this.authenticate(login);
+  /** As in RabbitMQ, a token gives tags only to a user that it authenticates. */
+  async authorise(login: Login): Promise<AuthResult> {
+    const result = await this.authenticate(login);
+    return result.type === 'refused' ? result : { ...result, tags: [] };
   }
 
   verify(text: string): Promise<Token | RefusedLogin> {
@@ -58,12 +61,12 @@ class Oauth2Backend implements Backend {
   private async read(text: string): Promise<Token> {
     const { config, clock } = this.context;
     const server = this.serverFor(wordsOf(decodeJwt(text).aud));
-    const { payload: claims } = await jwtVerify(text, server.keyFor, {
+    const claims = await verifiedClaims(text, server, {
       currentDate: new Date(clock.wallMs()),
       clockTolerance: CLOCK_TOLERANCE_SECONDS,
       requiredClaims: config.oauthRequireExpiry ? ['exp'] : [],
       ...(server.issuer === null ? {} : { issuer: server.issuer }),
-      ...(config.oauthAlgorithms.length === 0 ? {} : { algorithms: [...config.oauthAlgorithms] }),
+      ...(server.algorithms.length === 0 ? {} : { algorithms: [...server.algorithms] }),
     });
     // Keep the expiry finite even if the token has none, so that the connection is watched: a renewal may bring a token
     // that expires.
@@ -71,7 +74,7 @@ class Oauth2Backend implements Backend {
     if (expiresAtMs <= clock.wallMs()) {
       throw new errors.JWTExpired(`it expired at ${new Date(expiresAtMs).toISOString()}`, claims);
     }
-    const names = [...config.oauthUsernameClaims, 'sub', 'client_id'].map((claim) => claims[claim]);
+    const names = server.usernameClaims.map((claim) => claims[claim]);
     const user = names.find((name): name is string => typeof name === 'string' && name !== '') ?? 'unknown';
     return { type: 'verified', user, scopes: new Scopes(scopesOf(claims, server), claims), expiresAtMs };
   }
@@ -84,6 +87,25 @@ class Oauth2Backend implements Backend {
     if (server !== undefined && named.length <= 1) return server;
     throw new Error(`expected exactly one of these in the claim "aud": ${this.servers.map(({ id }) => id).join(', ')}`);
   }
+}
+
+/** Tries each key that has the token's key id. @throws Error, for several keys that of the last one */
+async function verifiedClaims(text: string, server: ResourceServer, options: JWTVerifyOptions): Promise<JWTPayload> {
+  const { kid } = decodeProtectedHeader(text);
+  let refusal: unknown;
+  for (const key of await server.keysFor(kid)) {
+    try {
+      const weakness = weaknessOf(key);
+      if (weakness !== null)
+        throw new Error(`the signing key ${JSON.stringify(kid ?? 'default')} is refused: ${weakness}`);
+      return (await jwtVerify(text, key, options)).payload;
+    } catch (error) {
+      // Claims are checked after the signature, so this was the right key.
+      if (error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed) throw error;
+      refusal = error;
+    }
+  }
+  throw refusal;
 }
 
 /** The rights of one connection. They change when it renews its token. */

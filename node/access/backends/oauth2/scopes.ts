@@ -18,7 +18,8 @@ interface Permission {
   readonly kind: string;
   readonly vhost: Wildcard;
   readonly name: Wildcard;
-  readonly routingKey: Wildcard;
+  /** Null allows no routing key. */
+  readonly routingKey: Wildcard | null;
 }
 
 export class Scopes {
@@ -32,8 +33,9 @@ export class Scopes {
     for (const scope of scopes) {
       const match = /^(configure|write|read):([^/]*)\/([^/]*)(?:\/([^/]*))?$/.exec(scope);
       if (match === null) continue;
-      const [, kind = '', vhost = '', name = '', routingKey = '*'] = match;
-      this.permissions.push({ kind, vhost: compile(vhost), name: compile(name), routingKey: compile(routingKey) });
+      const [, kind = '', vhost = '', name = '', key] = match;
+      const routingKey = key === undefined ? null : compile(key);
+      this.permissions.push({ kind, vhost: compile(vhost), name: compile(name), routingKey });
     }
   }
 
@@ -48,7 +50,7 @@ export class Scopes {
         permission.kind === kind &&
         permission.vhost.matches(vhost, vhost) &&
         permission.name.matches(name, vhost) &&
-        (routingKey === null || permission.routingKey.matches(routingKey, vhost)),
+        (routingKey === null || permission.routingKey?.matches(routingKey, vhost) === true),
     );
   }
 }
@@ -60,9 +62,9 @@ export class Wildcard {
 
   constructor(pattern: string, claims: Claims) {
     const expand = (text: string): string =>
-      decodePercent(text).replace(/\{([^{}]+)\}/g, (variable, name: string) => {
-        const value = claims[name];
-        return typeof value === 'string' ? value : variable;
+      text.replace(/\{([^{}]+)\}|[^{]+/g, (written, name: string | undefined) => {
+        const value = name === undefined ? null : claims[decodePercent(name)];
+        return typeof value === 'string' ? value : decodePercent(written);
       });
     this.parts = pattern.split('*').map((part) => part.split('{vhost}').map(expand));
   }

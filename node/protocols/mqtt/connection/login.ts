@@ -3,13 +3,13 @@
  * is used:
  *
  *   user    name and password; the client's certificate (mqtt.ssl_cert_login); mqtt.default_user
- *   vhost   `vhost:user`; the mapping of certificates; the mapping of ports; mqtt.vhost
+ *   vhost   `vhost:user` (unless mqtt.ignore_colons_in_username); the mapping of certificates; that of ports; mqtt.vhost
  *
  * Source: the behaviour of RabbitMQ's MQTT plugin.
  */
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { Connect } from '../../../../proto/mqtt/packets.ts';
-import type { AuthResult } from '../../../access/access.ts';
+import type { AuthResult, LoginTarget } from '../../../access/access.ts';
 import type { Identity } from '../../../broker/session.ts';
 import { refusedLoginText } from '../../../logging/refused-login.ts';
 import { certificateUser } from '../../../tls/certificate-user.ts';
@@ -37,11 +37,13 @@ export class LoginRefused extends MqttError {
   }
 }
 
+/** Has the vhost that applies if the credentials do not select one. */
+type Target = Required<LoginTarget>;
+
 interface Attempt {
   readonly mechanism: Login['mechanism'];
   readonly user: string;
-  /** Null if the credentials do not select one. */
-  readonly vhost: string | null;
+  readonly vhost: string;
   readonly result: AuthResult | Promise<AuthResult>;
 }
 
@@ -56,16 +58,18 @@ export async function logIn(
     const text = 'authentication methods are not supported, expected a password, a token as password, or a certificate';
     throw new MqttError(ReasonCode.badAuthenticationMethod, text);
   }
+  const target = { vhost: mappedVhost(context, PORT_MAPPING, String(socket.port)) ?? context.settings.vhost, clientId };
   const attempt =
-    byPassword(context, socket, connect) ?? byCertificate(context, socket) ?? anonymously(context, socket);
+    byPassword(context, socket, connect, target) ??
+    byCertificate(context, socket, target) ??
+    anonymously(context, socket, target);
   const result = await attempt.result;
   const { broker } = context.node;
-  const { mechanism } = attempt;
+  const { mechanism, vhost } = attempt;
   const name = connectionName(socket);
   reportLogin(broker.events, socket, attempt, result);
   if (result.type === 'refused') throw new LoginRefused(refusedLoginText(attempt.user, result.reason));
   const { user, tags, rights } = result;
-  const vhost = attempt.vhost ?? mappedVhost(context, PORT_MAPPING, String(socket.port)) ?? context.settings.vhost;
   const connectionId = broker.nextConnectionId();
   const protocol = PROTOCOL_LABELS[connect.version];
   const identity = { user, tags, rights, vhost, connectionId, connectionName: name, clientId, protocol };
@@ -73,37 +77,55 @@ export async function logIn(
 }
 
 /** Checks a name and a password. The name may be missing if the password is a token, which contains the name. */
-function byPassword({ node }: MqttContext, socket: ClientSocket, { username, password }: Connect): Attempt | null {
+function byPassword(
+  { node, settings }: MqttContext,
+  socket: ClientSocket,
+  { username, password }: Connect,
+  target: Target,
+): Attempt | null {
   if (username === null && password === null) return null;
   const name = username ?? '';
-  const colon = name.lastIndexOf(':');
+  const colon = settings.isColonIgnored ? -1 : name.lastIndexOf(':');
+  const vhost = colon > 0 ? name.slice(0, colon) : target.vhost;
   const user = name.slice(colon + 1);
   const result =
     password === null
       ? refused(`user ${JSON.stringify(user)} gave no password`)
-      : node.access.authenticate(user, password.toString(), socket.accessHost);
-  return { mechanism: 'PLAIN', user, vhost: colon > 0 ? name.slice(0, colon) : null, result };
+      : node.access.authenticate(user, password.toString(), socket.accessHost, { ...target, vhost });
+  return { mechanism: 'PLAIN', user, vhost, result };
 }
 
-function byCertificate(context: MqttContext, socket: ClientSocket): Attempt | null {
+function byCertificate(context: MqttContext, socket: ClientSocket, target: Target): Attempt | null {
   const names = context.settings.isCertificateLogin ? socket.peerNames() : null;
   if (names === null) return null;
   const { access, settings } = context.node;
   const user = certificateUser(names, settings.certificateLogin);
   if (user === null) {
     const result = refused(`the certificate has no ${settings.certificateLogin.from} (ssl_cert_login_from)`);
-    return { mechanism: 'EXTERNAL', user: '', vhost: null, result };
+    return { mechanism: 'EXTERNAL', user: '', vhost: target.vhost, result };
   }
   const vhost =
-    mappedVhost(context, CERTIFICATE_MAPPING, user) ?? mappedVhost(context, CERTIFICATE_MAPPING, names.subject);
-  return { mechanism: 'EXTERNAL', user, vhost, result: access.authenticateProven(user, socket.accessHost) };
+    mappedVhost(context, CERTIFICATE_MAPPING, user) ??
+    mappedVhost(context, CERTIFICATE_MAPPING, names.subject) ??
+    target.vhost;
+  return {
+    mechanism: 'EXTERNAL',
+    user,
+    vhost,
+    result: access.authenticateProven(user, socket.accessHost, { ...target, vhost }),
+  };
 }
 
-function anonymously({ node, settings }: MqttContext, socket: ClientSocket): Attempt {
+function anonymously({ node, settings }: MqttContext, socket: ClientSocket, target: Target): Attempt {
   const result = settings.isAnonymousAllowed
-    ? node.access.authenticate(settings.defaultUser, settings.defaultPass.expose(), socket.accessHost)
+    ? node.access.authenticate(settings.defaultUser, settings.defaultPass.expose(), socket.accessHost, target)
     : refused('the client gave no credentials, and mqtt.allow_anonymous is false');
-  return { mechanism: 'ANONYMOUS', user: settings.isAnonymousAllowed ? settings.defaultUser : '', vhost: null, result };
+  return {
+    mechanism: 'ANONYMOUS',
+    user: settings.isAnonymousAllowed ? settings.defaultUser : '',
+    vhost: target.vhost,
+    result,
+  };
 }
 
 function refused(reason: string): AuthResult {

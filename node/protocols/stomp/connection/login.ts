@@ -75,22 +75,22 @@ export function termsOf(headers: Headers): Terms {
 /** @throws LoginRefused */
 export async function logIn(context: StompContext, socket: ClientSocket, headers: Headers): Promise<Login> {
   const { broker } = context.node;
-  const attempt = attemptOf(context, socket, headers);
+  const host = headers.get('host');
+  const vhost = host !== undefined && (await context.hasVhost(host)) ? host : context.settings.defaultVhost;
+  const attempt = attemptOf(context, socket, headers, vhost);
   const result = await attempt.result;
   reportLogin(broker.events, socket, attempt, result);
   if (result.type === 'refused') throw new LoginRefused(attempt.user, result.reason);
   const { user, tags, rights } = result;
-  const host = headers.get('host');
-  const vhost = host !== undefined && (await context.hasVhost(host)) ? host : context.settings.defaultVhost;
   const connection = { connectionId: broker.nextConnectionId(), connectionName: connectionName(socket) };
   return { mechanism: attempt.mechanism, identity: { user, tags, rights, vhost, ...connection, protocol: 'stomp' } };
 }
 
-function attemptOf({ node, settings }: StompContext, socket: ClientSocket, headers: Headers): Attempt {
+function attemptOf({ node, settings }: StompContext, socket: ClientSocket, headers: Headers, vhost: string): Attempt {
   const byPassword = (mechanism: Login['mechanism'], user: string, password: string): Attempt => ({
     mechanism,
     user,
-    result: node.access.authenticate(user, password, socket.accessHost),
+    result: node.access.authenticate(user, password, socket.accessHost, { vhost }),
   });
   const http = settings.isHttpAuthUsed ? parseAuthorization(socket.authorization ?? '') : null;
   if (http !== null) return byPassword('PLAIN', http.name, http.password);
@@ -102,7 +102,7 @@ function attemptOf({ node, settings }: StompContext, socket: ClientSocket, heade
     const user = certificateUser(names, node.settings.certificateLogin);
     const reason = `the certificate has no ${node.settings.certificateLogin.from} (ssl_cert_login_from)`;
     if (user === null) return { mechanism: 'EXTERNAL', user: '', result: { type: 'refused', reason } };
-    return { mechanism: 'EXTERNAL', user, result: node.access.authenticateProven(user, socket.accessHost) };
+    return { mechanism: 'EXTERNAL', user, result: node.access.authenticateProven(user, socket.accessHost, { vhost }) };
   }
   const user = login ?? settings.defaultUser;
   if (passcode !== undefined) return byPassword('PLAIN', user, passcode);
