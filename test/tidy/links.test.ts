@@ -74,3 +74,19 @@ test('every file that the documentation names exists', () => {
   const named = /`((?:node|proto|storage|cluster|test|bench|deploy|docs|bin)\/[\w./-]+\.(?:ts|mjs|md|proto))`/g;
   check(named, 5, () => ['', 'test']);
 });
+
+/** Returns the paths of the files that a page links to. */
+function linkedFrom(path: string): readonly string[] {
+  const { text } = pages.find((page) => page.path === path)!;
+  return [...text.matchAll(/\]\(([^)#:\s]+)/g)].map(([, target]) => join(dirname(path), target!).replaceAll('\\', '/'));
+}
+
+test('every page of the manual, and so every setting and limit, is at most two clicks from the README', () => {
+  const first = linkedFrom('README.md').filter((path) => pages.some((page) => page.path === path));
+  const reached = new Set([...first, ...first.flatMap(linkedFrom)]);
+  const manual = pages.map(({ path }) => path).filter((path) => /^docs\/(?!decisions\/)/.test(path));
+  assert.deepEqual(
+    manual.filter((path) => !reached.has(path)),
+    [],
+  );
+});
