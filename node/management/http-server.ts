@@ -12,7 +12,16 @@ import { RequestBodies } from './http/request-bodies.ts';
 import type { HttpClient, RequestHandler } from './http-listener.ts';
 import { parseBody } from './json-input.ts';
 import { checkTag, type Login, loginRequired } from './login.ts';
-import { ApiError, type ApiRequest, type ApiUser, NOBODY, notAuthorised, notFound, type Route } from './route.ts';
+import {
+  ApiError,
+  type ApiRequest,
+  type ApiUser,
+  headerText,
+  NOBODY,
+  notAuthorised,
+  notFound,
+  type Route,
+} from './route.ts';
 import type { Sessions } from './sessions/sessions.ts';
 import { SharedAnswers, TooLargeToShare } from './shared-answers.ts';
 
@@ -138,8 +147,8 @@ class Routes {
     try {
       if (route.tag !== null && route.tag !== 'any') checkTag(user, route.tag);
       await options.catchUp();
-      const { vhost } = paramsOf(request);
-      if (vhost !== undefined && route.takesAnyVhost !== true) this.checkVhost(user, vhost);
+      const { vhost } = paramsOf(route, request);
+      if (vhost !== undefined && route.takesAnyVhost !== true) this.checkVhost(route, user, vhost);
       const run = (body: Buffer) => this.run(route, reply, user, body);
       answer = await (isRead ? run(NO_BODY) : bodies.with(reply.raw, this.clientOf(request).options.requestMs, run));
     } catch (error) {
@@ -177,7 +186,7 @@ class Routes {
     const client = this.clientOf(request);
     const isCompressed = client.options.isCompressed && acceptsGzip(request.headers['accept-encoding']);
     const asked: ApiRequest = {
-      params: paramsOf(request),
+      params: paramsOf(route, request),
       query: queryOf(request),
       headers: request.headers,
       body: route.takesAnyBody === true ? {} : parseBody(rawBody),
@@ -188,7 +197,7 @@ class Routes {
       transport: () => client.transportOf(reply.raw),
     };
     if (route.isShared === true) {
-      const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url]);
+      const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url, asked.params]);
       const generation = this.options.generation() + this.changes;
       try {
         return await this.shared.get(key, generation, async () =>
@@ -226,9 +235,9 @@ class Routes {
     });
   }
 
-  private checkVhost(user: ApiUser, vhost: string): void {
+  private checkVhost(route: Route, user: ApiUser, vhost: string): void {
     if (!this.options.hasVhost(vhost)) throw notFound();
-    if (!user.has('administrator') && !user.mayEnter(vhost)) {
+    if (!(route.takesVisibleVhost === true ? user.maySee(vhost) : user.mayList(vhost))) {
       throw notAuthorised('User not authorised to access virtual host');
     }
   }
@@ -262,8 +271,10 @@ function authorizationInQuery(request: FastifyRequest): string | null {
   return query.has('auth') ? `Basic ${query.get('auth')?.replaceAll(' ', '+')}` : null;
 }
 
-function paramsOf(request: FastifyRequest): ApiRequest['params'] {
-  return request.params as ApiRequest['params']; // the router produces only strings
+function paramsOf(route: Route, request: FastifyRequest): ApiRequest['params'] {
+  const params = request.params as ApiRequest['params']; // the router produces only strings
+  const vhost = route.takesVhostHeader === true ? headerText(request.headers['x-vhost'] ?? '') : '';
+  return vhost === '' ? params : { vhost, ...params };
 }
 
 /** Returns the method and path for the log. Omits the query, which may contain secrets. */

@@ -127,6 +127,10 @@ class LoggedIn implements ApiUser {
     return this.vhosts?.has(vhost) ?? this.rights.mayEnterVhost(vhost);
   }
 
+  mayList(vhost: string): boolean {
+    return this.has('administrator') || this.mayEnter(vhost);
+  }
+
   maySee(vhost: string): boolean {
     return this.has('monitoring') || this.mayEnter(vhost);
   }

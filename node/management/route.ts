@@ -25,7 +25,9 @@ export interface ApiUser {
   has(tag: UserTag): boolean;
   /** Returns whether the user may connect to the virtual host. */
   mayEnter(vhost: string): boolean;
-  /** Returns whether lists show the objects of the virtual host. This needs access to it, or the tag `monitoring`. */
+  /** Returns whether the user may read the queues, exchanges, bindings, policies and parameters of the virtual host. */
+  mayList(vhost: string): boolean;
+  /** Returns whether the user may read the name, totals and limits of the virtual host. `monitoring` is enough. */
   maySee(vhost: string): boolean;
 }
 
@@ -37,11 +39,12 @@ export const NOBODY: ApiUser = {
   rightsKey: '',
   has: () => false,
   mayEnter: () => false,
+  mayList: () => false,
   maySee: () => false,
 };
 
 export interface ApiRequest {
-  /** Decoded parameters of the path. */
+  /** Decoded parameters of the path. See also `takesVhostHeader`. */
   readonly params: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
   /** Names in lower case. */
@@ -56,6 +59,11 @@ export interface ApiRequest {
   readonly isHttps: boolean;
   /** Returns the connection of the request, for a route that must know when its response ends. */
   transport(): RequestTransport;
+}
+
+/** Returns the text of a header. Node.js decodes headers as Latin-1, but clients send UTF-8. */
+export function headerText(value: string | readonly string[]): string {
+  return Buffer.from(String(value), 'latin1').toString();
 }
 
 export type AnswerBody =
@@ -129,10 +137,14 @@ export interface Route {
    */
   readonly tag: UserTag | 'any' | null;
   /**
-   * By default, the server checks that the `vhost` of the path exists, and that the user is an administrator or may
-   * enter it. If true, the route does these checks itself.
+   * By default, the server checks that the `vhost` of the request exists, and that the user may list its objects. If
+   * true, the route does these checks itself.
    */
   readonly takesAnyVhost?: boolean;
+  /** The user only needs to see the `vhost` (`maySee`). */
+  readonly takesVisibleVhost?: boolean;
+  /** If the path has no `vhost`, the header X-Vhost sets this parameter. RabbitMQ's web UI filters lists with it. */
+  readonly takesVhostHeader?: boolean;
   /** One sentence for the OpenAPI document. */
   readonly summary: string;
   readonly body?: Readonly<Record<string, BodyField>>;

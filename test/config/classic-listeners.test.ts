@@ -31,6 +31,11 @@ test('classic names become keys of rabbitmq.conf that have an effect', () => {
     ['rabbitmq_management', '{ssl_config, [{backlog, 64}]}', 'management.ssl.backlog=64'],
     ['rabbitmq_prometheus', '{ssl_config, [{backlog, 64}]}', 'prometheus.ssl.backlog=64'],
     ['rabbitmq_management', '{cors_allow_origins, ["*"]}', 'management.cors.allow_origins.1=*'],
+    [
+      'rabbitmq_management',
+      '{restrictions, [{operator_policy_changes, [{disabled, true}]}]}',
+      'management.restrictions.operator_policy_changes.disabled=true',
+    ],
     ['rabbitmq_prometheus', '{ssl_config, [{ssl_opts, [{certfile, "c"}]}]}', 'prometheus.ssl.certfile=c'],
     ['rabbitmq_trust_store', '{refresh_interval, {seconds, 5}}', 'trust_store.refresh_interval=5'],
   ]) {

@@ -23,6 +23,9 @@ const GRANTS: Readonly<Record<string, readonly UserTag[]>> = {
   administrator: ['management', 'policymaker', 'monitoring', 'administrator'],
 };
 
+/** The routes that show a monitoring user something of a virtual host without a permission. */
+const MONITORED = /^\/api\/(vhosts$|vhost-limits|connections|channels|consumers|explain\/connection)/;
+
 const ODD_NAMES = ['__proto__', 'constructor', '<img src=x>"', '../\r\n\0%ü', 'n'.repeat(300), ''];
 const ODD_VALUES = [
   null,
@@ -107,15 +110,16 @@ test('a route refuses users who lack its tag, and only GET routes may be public'
   assert.deepEqual(failures, []);
 });
 
-test('no route lets a user change a foreign virtual host, and only monitoring users can see it', async (t) => {
+test('no route lets a user change a foreign virtual host, and monitoring users see only its clients and totals', async (t) => {
   const { api, channel, send, names } = await startSample(t);
   const before = await api.ok('GET', '/api/definitions/team');
   const failures: string[] = [];
   for (const route of apiRoutes) {
     for (const user of ['management', 'policymaker', 'monitoring']) {
-      if (user === 'monitoring' && route.method === 'GET') continue;
+      if (user === 'monitoring' && route.method === 'GET' && MONITORED.test(route.path)) continue;
       const response = await send(user, route.method, samplePath(route.path, names), validBody(route));
-      const isSafe = route.path.includes(':vhost') ? response.status === 401 : !/\bteam\b/.test(response.text);
+      const isRefused = route.path === '/api/consumers/:vhost' ? response.text === '[]' : response.status === 401;
+      const isSafe = route.path.includes(':vhost') ? isRefused : !/\bteam\b/.test(response.text);
       if (!isSafe)
         failures.push(`${user}: ${route.method} ${route.path}: ${response.status} ${response.text.slice(0, 200)}`);
     }

@@ -1,7 +1,7 @@
 /**
  * Translates the classic names of socket, TLS, proxy, HTTP, MQTT and STOMP settings into keys of rabbitmq.conf.
  */
-import { each, group, list, type Rule, type Rules, value, values } from './classic-rules.ts';
+import { each, group, list, named, type Rule, type Rules, value, values } from './classic-rules.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
 import type { ErlangTerm } from './erlang-terms.ts';
 
@@ -118,6 +118,7 @@ export function listenerRulesOf(application: string): Rules {
         ...values('management.', 'path_prefix', 'disable_basic_auth', 'enable_queue_totals'),
         disable_management_stats: value('management.disable_stats'),
         max_http_body_size: value('management.http.max_body_size'),
+        restrictions: named((name) => group(values(`management.restrictions.${name}.`, 'disabled'))),
         cors_allow_origins: list('management.cors.allow_origins'),
         cors_max_age: value('management.cors.max_age', (term) => (term.type === 'number' ? scalarText(term) : null)),
         content_security_policy: value('management.csp.policy'),

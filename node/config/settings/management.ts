@@ -2,7 +2,7 @@
  * Declares the settings of the management API over HTTP. The names are those of RabbitMQ 3.13.
  */
 import { family, type Setting, scalar } from '../setting.ts';
-import { byteSize, filledText, integer, port, type ValueType } from '../values.ts';
+import { boolean, byteSize, filledText, integer, port, type ValueType } from '../values.ts';
 import { managementListenerSettings } from './http.ts';
 
 const pathPrefix: ValueType<string> = {
@@ -64,6 +64,18 @@ export const managementSettings = {
     type: filledText,
     default: null,
     doc: "Folder with the files of [RabbitMQ's web UI](../operating/rabbitmq-ui.md), which the node then serves instead of its own.",
+  }),
+  areOperatorPoliciesLocked: scalar({
+    key: 'management.restrictions.operator_policy_changes.disabled',
+    type: boolean,
+    default: false,
+    doc: 'Whether the management API [refuses](management-api.md#restrictions) to set and delete operator policies.',
+  }),
+  areQuorumReplicasLocked: scalar({
+    key: 'management.restrictions.quorum_queue_replica_operations.disabled',
+    type: boolean,
+    default: false,
+    doc: 'Whether the management API [refuses](management-api.md#restrictions) to add and remove members of quorum queues.',
   }),
   managementCorsOrigins: family<readonly string[]>({
     key: 'management.cors.allow_origins.*',

@@ -19,12 +19,12 @@ const NAME_BYTES_MAX = 255;
 /** The default `frame_max`. */
 const ARGUMENTS_BYTES_MAX = 128 * 1024;
 
-/** Returns the virtual host of the path, or else all that the user may see, sorted. */
+/** Returns the virtual host of the request, or else all whose objects the user may list, sorted. */
 export async function listedVhosts({ params, user }: ApiRequest, { objects }: BrokerOperations): Promise<string[]> {
   if (params['vhost'] !== undefined) return [params['vhost']];
   const names: string[] = [];
   for (const { name } of [...objects.declared.rows('vhosts')]) {
-    if (await whenDecided(() => user.maySee(name))) names.push(name);
+    if (await whenDecided(() => user.mayList(name))) names.push(name);
   }
   return names.sort();
 }

@@ -22,6 +22,12 @@ export const LIST_PARAMETERS: Readonly<Record<string, string>> = {
   totals: 'With page: the fields to sum over all items that pass the filter, separated by commas.',
 };
 
+const VHOST_HEADER = {
+  name: 'X-Vhost',
+  in: 'header',
+  description: 'Only this virtual host.',
+  schema: { type: 'string' },
+};
 const PATH_PARAMETER = /:(\w+)/g;
 
 const COMPONENTS = {
@@ -83,6 +89,7 @@ function operationOf(route: Route): JsonObject {
         required: true,
         schema: { type: 'string' },
       })),
+      ...(route.takesVhostHeader === true && !path.includes(':vhost') ? [VHOST_HEADER] : []),
       ...Object.entries(query).map(queryParameter),
       ...listParameters.map((name) => ({ $ref: `#/components/parameters/${name}` })),
     ],

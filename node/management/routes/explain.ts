@@ -9,9 +9,10 @@ import { whenDecided } from '../../access/access.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
 import { removeWithoutLoss } from '../../admin/peers/node-removal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
-import type { Explanation, Viewer } from '../explain/finding.ts';
+import type { Explanation, Finding, Viewer } from '../explain/finding.ts';
 import type { RouteWalk } from '../explain/route/route-walk.ts';
 import { parseJson } from '../json-input.ts';
+import { textFilter } from '../objects/node-texts.ts';
 import { ObjectReader } from '../objects/object-reader.ts';
 import { exchangeName, listedVhosts } from '../objects/requests.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, notAuthorised, type Route } from '../route.ts';
@@ -30,7 +31,10 @@ export const explainRoutes: readonly Route[] = [
     path: '/api/explain/node/:node',
     tag: 'monitoring',
     summary: 'Says what is wrong with a node, and what its failure means for the queues.',
-    handle: async (request, { explain }) => answerOf(await explain.node(request.params['node'] ?? '')),
+    handle: async (request, operations) => {
+      const { subject, findings } = await operations.explain.node(request.params['node'] ?? '');
+      return json({ subject, findings: filtered(findings, request, operations) });
+    },
   },
   {
     method: 'DELETE',
@@ -125,10 +129,20 @@ function clusterRoute(path: string, summary: string): Route {
         nodes: found.nodeCount,
         queues: found.queueCount,
         longest_wait_ms: found.longestWaitMs,
-        findings: found.findings,
+        findings: filtered(found.findings, request, operations),
       });
     },
   };
+}
+
+/** Removes the names of foreign objects from the findings of nodes. */
+function filtered(findings: readonly Finding[], { user }: ApiRequest, operations: BrokerOperations): Finding[] {
+  const shown = textFilter(user, operations);
+  return findings.map((one) => ({
+    ...one,
+    sentence: shown(one.sentence),
+    evidence: [...new Set(one.evidence.map(shown))],
+  }));
 }
 
 async function viewerOf(request: ApiRequest, operations: BrokerOperations): Promise<Viewer> {

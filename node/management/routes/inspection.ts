@@ -42,14 +42,14 @@ export const inspectionRoutes: readonly Route[] = [
     tag: 'monitoring',
     summary: 'Returns the numbers of queue leaders and followers on each node, and how far the followers are behind.',
     isShared: true,
-    handle: async (_request, { inspection }) => {
+    handle: async ({ user }, { inspection }) => {
       const { items, silentNodes } = await (await inspection()).replication();
       const nodes = items.map(({ name, leaders, followers, outOfSync, outOfSyncQueues, entriesBehind }) => ({
         node: name,
         leaders,
         followers,
         out_of_sync: outOfSync,
-        out_of_sync_queues: outOfSyncQueues,
+        out_of_sync_queues: outOfSyncQueues.filter(({ vhost }) => user.mayList(vhost)),
         entries_behind: entriesBehind,
       }));
       return withSilentNodes(json(nodes), silentNodes);

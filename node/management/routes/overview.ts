@@ -58,7 +58,7 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
     erlang_full_version: runtime,
     release_series_support_status: 'supported',
     disable_stats: !hasStatistics,
-    is_op_policy_updating_enabled: true,
+    is_op_policy_updating_enabled: !node.config.values.areOperatorPoliciesLocked,
     enable_queue_totals: hasQueueTotals,
     object_totals: { ...totals.objectTotals },
     statistics_db_event_queue: 0,

@@ -4,6 +4,7 @@ import type { JsonObject } from '../../../proto/base/json.ts';
 import type { ListenerStatus } from '../../admin/operations.ts';
 import { expiryText, MS_BY_UNIT } from '../../tls/certificate-expiry.ts';
 import { withSilentNodes } from '../list-query.ts';
+import { textFilter } from '../objects/node-texts.ts';
 import { badRequest, json, type Route } from '../route.ts';
 
 export const warningRoutes: readonly Route[] = [
@@ -13,10 +14,11 @@ export const warningRoutes: readonly Route[] = [
     tag: 'monitoring',
     summary: 'Lists the warnings of all nodes, such as a certificate that expires within 14 days.',
     isShared: true,
-    handle: async (_request, { cluster }) => {
-      const { members } = await cluster.status();
+    handle: async ({ user }, operations) => {
+      const { members } = await operations.cluster.status();
+      const shown = textFilter(user, operations);
       const warnings = members.flatMap(({ name, report }) =>
-        (report?.warnings ?? []).map((text) => ({ node: name, text })),
+        (report?.warnings ?? []).map((text) => ({ node: name, text: shown(text) })),
       );
       const silentNodes = members.filter(({ report }) => report === null).map(({ name }) => name);
       return withSilentNodes(json(warnings), silentNodes);

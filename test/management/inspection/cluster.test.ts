@@ -47,12 +47,19 @@ test('a member of a cluster', async (context) => {
     );
     await eventually([0, 0, 0], async () => valuesOf(await get('replication'), 'out_of_sync'));
 
+    await new ApiClient(b.ports.management).ok('PUT', '/api/queues/%2F/single', {});
+
     await control(b, 'stop_app');
     const types = async (path: string) => valuesOf(await get(path), 'type');
     await eventually(true, async () => (await types('timeline')).includes('node_down'));
     await eventually(true, async () => (await types('queues/%2F/moved/timeline')).includes('leader_changed'));
     assert.ok(!(await types('queues/%2F/stayed/timeline')).includes('leader_changed'));
     await eventually([{ vhost: '/', name: 'moved' }], async () => (await figures()).out_of_sync_queues);
+    await api.ok('PUT', '/api/users/monitor', { password: 'pw', tags: 'monitoring' });
+    for (const path of ['replication', `explain/node/${b.nodeName}`, 'explain/cluster']) {
+      assert.match(JSON.stringify(await get(path)), /moved|single/);
+      assert.doesNotMatch(JSON.stringify(await api.as('monitor', 'pw').ok('GET', `/api/${path}`)), /moved|single/);
+    }
     assert.equal((await api.request('GET', `/api/nodes/${b.nodeName}/log`)).status, 503);
     assert.equal((await api.request('GET', '/api/timeline?age=9')).headers.get('x-silent-nodes'), b.nodeName);
 

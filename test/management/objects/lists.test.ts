@@ -80,10 +80,10 @@ test('lists of queues', async (context) => {
     assert.ok(json.item_count === 0 || /too complex/.test(json.reason));
   });
 
-  await context.test('show only the virtual hosts of the user, unless the user has the tag monitoring', async () => {
+  await context.test('show only the virtual hosts of the user, but the tag monitoring gets all totals', async () => {
     for (const [user, vhosts, count] of [
       ['plain', ['v'], 600],
-      ['monitor', ['other', 'v'], 601],
+      ['monitor', ['v'], 601],
     ] as const) {
       const client = api.as(user, PASSWORD);
       for (const kind of ['queues', 'exchanges', 'bindings']) {

@@ -24,7 +24,7 @@ export const definitionRoutes: readonly Route[] = [
 ];
 
 function routesAt(path: string, scope: string, sections: readonly string[]): readonly Route[] {
-  const common = { path, tag: 'administrator', takesAnyVhost: true } as const;
+  const common = { path, tag: 'administrator', takesAnyVhost: true, takesVhostHeader: true } as const;
   return [
     {
       ...common,

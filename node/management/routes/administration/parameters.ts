@@ -1,8 +1,9 @@
 /** Routes for the parameters of virtual hosts and for global parameters. */
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { isOperatorComponent } from '../../../admin/parameters/parameter-operations.ts';
-import { CLUSTER_NAME, type Parameter } from '../../../admin/parameters/stored-parameters.ts';
+import { CLUSTER_NAME, OPERATOR_POLICY, type Parameter } from '../../../admin/parameters/stored-parameters.ts';
 import { checkTag } from '../../login.ts';
+import { checkUnrestricted } from '../../restrictions.ts';
 import { type ApiRequest, json, NO_CONTENT, type Route } from '../../route.ts';
 import { existing, putAnswer, unpagedList } from './answers.ts';
 import { required } from './fields.ts';
@@ -26,7 +27,7 @@ export const parameterRoutes: readonly Route[] = [
     body: { value: { type: 'object', isRequired: true, text: 'The value, in the form that the component expects.' } },
     handle: async (request, operations) => {
       const { component = '', vhost = '', name = '' } = request.params;
-      if (isOperatorComponent(component)) checkTag(request.user, 'administrator');
+      checkChange(request, operations);
       const isNew = selected(request, operations).length === 0;
       await operations.parameters.set({ component, vhost, name }, JSON.stringify(required(request.body, 'value')));
       return putAnswer(isNew);
@@ -37,9 +38,10 @@ export const parameterRoutes: readonly Route[] = [
     path: '/api/parameters/:component/:vhost/:name',
     tag: 'policymaker',
     summary: 'Deletes a parameter. The components vhost-limits and operator_policy need the tag administrator.',
-    handle: async ({ params: { component = '', vhost = '', name = '' }, user }, { parameters }) => {
-      if (isOperatorComponent(component)) checkTag(user, 'administrator');
-      await parameters.clear({ component, vhost, name });
+    handle: async (request, operations) => {
+      const { component = '', vhost = '', name = '' } = request.params;
+      checkChange(request, operations);
+      await operations.parameters.clear({ component, vhost, name });
       return NO_CONTENT;
     },
   },
@@ -81,11 +83,18 @@ export const parameterRoutes: readonly Route[] = [
   },
 ];
 
+/** Applies the rules of the routes for limits and operator policies, which are parameters too. @throws ApiError */
+function checkChange({ params: { component = '' }, user }: ApiRequest, { node }: BrokerOperations): void {
+  if (isOperatorComponent(component)) checkTag(user, 'administrator');
+  if (component === OPERATOR_POLICY) checkUnrestricted('areOperatorPoliciesLocked', node);
+}
+
 function listRoute(path: string, summary: string): Route {
   return {
     method: 'GET',
     path,
     tag: 'policymaker',
+    takesVhostHeader: path.includes(':component'), // as in RabbitMQ
     summary,
     handle: (request, operations) => unpagedList(selected(request, operations), request.query),
   };
@@ -101,5 +110,5 @@ function selected(
     .filter(
       (row) => (component === undefined || row.component === component) && (name === undefined || row.name === name),
     )
-    .filter((row) => user.has('administrator') || user.mayEnter(row.vhost));
+    .filter((row) => user.mayList(row.vhost));
 }

@@ -3,6 +3,7 @@ import { rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { POLICY_SUBJECTS } from '../../../../cluster/metadata/policy-rules.ts';
 import { policyFromJson } from '../../../admin/policy-operations.ts';
 import { policyJson } from '../../../admin/records.ts';
+import { checkUnrestricted } from '../../restrictions.ts';
 import { json, NO_CONTENT, type Route } from '../../route.ts';
 import { existing, putAnswer, sortedByName, unpagedList } from './answers.ts';
 import { required, requiredText } from './fields.ts';
@@ -30,12 +31,19 @@ export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag,
   const path = `${base}/:vhost/:name`;
   const list: Route['handle'] = ({ params: { vhost }, user, query }, { records }) => {
     const found = [...records.rows(table)].filter((row) =>
-      vhost === undefined ? user.maySee(row.vhost) : row.vhost === vhost,
+      vhost === undefined ? user.mayList(row.vhost) : row.vhost === vhost,
     );
     return unpagedList(found.map(policyJson), sortedByName(query));
   };
   return [
-    { method: 'GET', path: base, tag: 'management', summary: `Lists the ${many}.`, handle: list },
+    {
+      method: 'GET',
+      path: base,
+      tag: 'management',
+      takesVhostHeader: true,
+      summary: `Lists the ${many}.`,
+      handle: list,
+    },
     {
       method: 'GET',
       path: `${base}/:vhost`,
@@ -57,7 +65,8 @@ export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag,
       tag,
       summary: `Creates or replaces ${one}.`,
       body: BODY,
-      handle: async ({ params: { vhost = '', name = '' }, body }, { records, policies }) => {
+      handle: async ({ params: { vhost = '', name = '' }, body }, { node, records, policies }) => {
+        if (isOperator) checkUnrestricted('areOperatorPoliciesLocked', node);
         const value = { ...body, pattern: requiredText(body, 'pattern'), definition: required(body, 'definition') };
         const isNew = records.get(table, rowKey(vhost, name)) === null;
         await policies.set(policyFromJson(vhost, name, value), isOperator);
@@ -69,7 +78,8 @@ export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag,
       path,
       tag,
       summary: `Deletes ${one}.`,
-      handle: async ({ params: { vhost = '', name = '' } }, { policies }) => {
+      handle: async ({ params: { vhost = '', name = '' } }, { node, policies }) => {
+        if (isOperator) checkUnrestricted('areOperatorPoliciesLocked', node);
         await policies.clear(vhost, name, isOperator);
         return NO_CONTENT;
       },

@@ -19,7 +19,11 @@ type Ends = Pick<BindingDefinition, 'vhost' | 'source' | 'destinationKind' | 'de
 const BETWEEN = '/api/bindings/:vhost/e/:source/:dtype/:destination';
 
 export const bindingRoutes: readonly Route[] = [
-  bindingList('/api/bindings', 'Lists the bindings of all virtual hosts that the user may see.', allBindings),
+  bindingList(
+    '/api/bindings',
+    'Lists the bindings of all virtual hosts in which the user has a permission.',
+    allBindings,
+  ),
   bindingList('/api/bindings/:vhost', 'Lists the bindings of a virtual host.', allBindings),
   bindingList(
     '/api/exchanges/:vhost/:exchange/bindings/source',
@@ -87,7 +91,7 @@ function bindingList(
       },
       withoutPaging(request.query),
     );
-  return { method: 'GET', path, tag: 'management', summary, handle };
+  return { method: 'GET', path, tag: 'management', takesVhostHeader: true, summary, handle };
 }
 
 async function bind(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {

@@ -31,6 +31,7 @@ import {
   type Answer,
   type ApiRequest,
   type ApiUser,
+  headerText,
   NO_CONTENT,
   notAuthorised,
   type Route,
@@ -40,6 +41,8 @@ import { historyParameters } from '../../statistics-json.ts';
 
 const DEFAULT_REASON = 'Closed via management plugin';
 const CLOSED_AT_ONCE = 20;
+/** As in RabbitMQ, the header only selects clients. It may name any virtual host. */
+const FILTER_BY_HEADER = { takesVhostHeader: true, takesAnyVhost: true } as const;
 
 const KINDS = {
   connections: { objectsOf: connectionObjects, query: historyParameters('data_rates') },
@@ -83,6 +86,7 @@ export const clientRoutes: readonly Route[] = [
     method: 'GET',
     path: '/api/connections/username/:username',
     tag: 'management',
+    ...FILTER_BY_HEADER,
     summary: 'Lists name, virtual host and node of the connections of a user.',
     handle: async (request, operations) => {
       const reader = new ObjectReader(request.query, operations);
@@ -155,7 +159,17 @@ function clientList(kind: ClientKind, path: string, summary: string): Route {
       query,
     );
   };
-  return { method: 'GET', path, tag: 'management', summary, query: KINDS[kind].query, isShared: true, handle };
+  const filter = path.includes(':vhost') ? {} : FILTER_BY_HEADER;
+  return {
+    method: 'GET',
+    path,
+    tag: 'management',
+    ...filter,
+    summary,
+    query: KINDS[kind].query,
+    isShared: true,
+    handle,
+  };
 }
 
 async function showChannel(
@@ -197,11 +211,12 @@ export async function ownClient(
 
 async function connectionsOfUser(
   reader: ObjectReader,
-  { params: { username = '' }, user }: ApiRequest,
+  { params: { username = '', vhost }, user }: ApiRequest,
   tag: UserTag,
 ): Promise<readonly Client[]> {
   checkOwner(user, username, tag);
-  return (await findClients(reader, 'connections', null)).filter((client) => client.user === username);
+  const clients = await findClients(reader, 'connections', null);
+  return clients.filter((client) => client.user === username && (vhost === undefined || client.vhost === vhost));
 }
 
 function checkOwner(user: ApiUser, owner: string, tag: UserTag): void {
@@ -214,8 +229,7 @@ async function close(
   { headers }: ApiRequest,
   { connections }: BrokerOperations,
 ): Promise<void> {
-  // Node.js decodes headers as Latin-1; clients send UTF-8.
-  const reason = Buffer.from(String(headers['x-reason'] ?? DEFAULT_REASON), 'latin1').toString();
+  const reason = headerText(headers['x-reason'] ?? DEFAULT_REASON);
   const failures: unknown[] = [];
   for await (const batch of new Slices().batches(clients, CLOSED_AT_ONCE)) {
     await Promise.all(batch.map(({ pid }) => connections.close(pid, reason).catch((error) => failures.push(error))));

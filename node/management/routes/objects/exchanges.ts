@@ -23,7 +23,7 @@ const EXCHANGE = '/api/exchanges/:vhost/:exchange';
 const READ_PARAMETERS = { disable_stats: 'true omits counts and rates.', ...historyParameters('msg_rates') };
 
 export const exchangeRoutes: readonly Route[] = [
-  exchangeList('/api/exchanges', 'Lists the exchanges of all virtual hosts that the user may see.'),
+  exchangeList('/api/exchanges', 'Lists the exchanges of all virtual hosts in which the user has a permission.'),
   exchangeList('/api/exchanges/:vhost', 'Lists the exchanges of a virtual host.'),
   {
     method: 'GET',
@@ -93,7 +93,16 @@ function exchangeList(path: string, summary: string): Route {
       request.query,
     );
   };
-  return { method: 'GET', path, tag: 'management', summary, query: READ_PARAMETERS, isShared: true, handle };
+  return {
+    method: 'GET',
+    path,
+    tag: 'management',
+    takesVhostHeader: true,
+    summary,
+    query: READ_PARAMETERS,
+    isShared: true,
+    handle,
+  };
 }
 
 async function exchangeObjects(

@@ -2,7 +2,16 @@
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../../cluster/metadata/internal-queue.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
-import { flagOf, isWanted, listAnswer, objectAnswer, objectList, wantedOf, withoutPaging } from '../../list-query.ts';
+import {
+  flagOf,
+  isWanted,
+  listAnswer,
+  objectAnswer,
+  objectList,
+  valueAt,
+  wantedOf,
+  withoutPaging,
+} from '../../list-query.ts';
 import { consumerObjects, ownerFields } from '../../objects/client-objects.ts';
 import { ObjectReader } from '../../objects/object-reader.ts';
 import { type QueueForm, queueObjects } from '../../objects/queue-objects.ts';
@@ -25,7 +34,7 @@ const READ_PARAMETERS = {
 };
 
 export const queueRoutes: readonly Route[] = [
-  queueList('/api/queues', 'Lists the queues of all virtual hosts that the user may see.', 'brief'),
+  queueList('/api/queues', 'Lists the queues of all virtual hosts in which the user has a permission.', 'brief'),
   queueList('/api/queues/detailed', 'Lists the queues with all keys.', 'detailed'),
   queueList('/api/queues/:vhost', 'Lists the queues of a virtual host.', 'brief'),
   {
@@ -74,8 +83,8 @@ export const queueRoutes: readonly Route[] = [
       return NO_CONTENT;
     },
   },
-  consumerList('/api/consumers', 'Lists the consumers of all virtual hosts that the user may see.'),
-  consumerList('/api/consumers/:vhost', 'Lists the consumers of a virtual host.'),
+  consumerList('/api/consumers', 'Lists the consumers of the user. With the tag monitoring, of all users.'),
+  consumerList('/api/consumers/:vhost', 'Lists the consumers that the user may see in a virtual host.'),
 ];
 
 /** Returns the queue of the path. @throws ApiError 404 */
@@ -88,7 +97,7 @@ export function queueOf(
   return found;
 }
 
-/** Returns the queues in the virtual host of the path, or else in all that the user may see. */
+/** Returns the queues in the virtual host of the request, or else in all whose objects the user may list. */
 export async function listedQueues(
   request: ApiRequest,
   operations: BrokerOperations,
@@ -113,16 +122,32 @@ function queueList(path: string, summary: string, form: QueueForm): Route {
       request.query,
     );
   };
-  return { method: 'GET', path, tag: 'management', summary, query: READ_PARAMETERS, isShared: true, handle };
+  return {
+    method: 'GET',
+    path,
+    tag: 'management',
+    takesVhostHeader: true,
+    summary,
+    query: READ_PARAMETERS,
+    isShared: true,
+    handle,
+  };
 }
 
 function consumerList(path: string, summary: string): Route {
-  const handle: Route['handle'] = async (request, operations) => {
-    const reader = new ObjectReader(request.query, operations);
-    const consumers = await consumerObjects(reader, await listedQueues(request, operations));
-    return objectList(consumers, withoutPaging(request.query), reader.silentNodes());
+  const handle: Route['handle'] = async ({ params: { vhost }, query, user }, operations) => {
+    if (vhost !== undefined && operations.objects.declared.get('vhosts', vhost) === null) throw notFound();
+    const queues = (await operations.objects.sortedQueues()).filter(
+      (queue) => (vhost === undefined || queue.vhost === vhost) && user.maySee(queue.vhost) && !isInternalQueue(queue),
+    );
+    const reader = new ObjectReader(query, operations);
+    const consumers = (await consumerObjects(reader, queues)).filter(
+      (consumer) => user.has('monitoring') || valueAt(consumer, 'channel_details.user') === user.name,
+    );
+    return objectList(consumers, withoutPaging(query), reader.silentNodes());
   };
-  return { method: 'GET', path, tag: 'management', summary, isShared: true, handle };
+  const vhostRules = { takesAnyVhost: true, takesVhostHeader: true };
+  return { method: 'GET', path, tag: 'management', ...vhostRules, summary, isShared: true, handle };
 }
 
 async function showQueue(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {

@@ -8,6 +8,7 @@ import {
   type QuorumMember,
 } from '../../../admin/operations.ts';
 import { textField } from '../../objects/requests.ts';
+import { checkUnrestricted } from '../../restrictions.ts';
 import { type Answer, ApiError, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../route.ts';
 import { queueOf } from './queues.ts';
 
@@ -65,7 +66,8 @@ export const replicaRoutes: readonly Route[] = [
       queue_pattern: { type: 'string', isRequired: true, text: 'Regular expression for queue names.' },
       strategy: { type: 'string', isRequired: true, text: 'all, or even for queues with an even number of members.' },
     },
-    handle: async ({ params: { node: nodeName = '' }, body }, { members, cluster }) => {
+    handle: async ({ params: { node: nodeName = '' }, body }, { members, cluster, node }) => {
+      checkUnrestricted('areQuorumReplicasLocked', node);
       const vhostPattern = textField(body, 'vhost_pattern');
       const queuePattern = textField(body, 'queue_pattern');
       const strategy = textField(body, 'strategy');
@@ -80,8 +82,9 @@ export const replicaRoutes: readonly Route[] = [
     path: '/api/queues/quorum/replicas/on/:node/shrink',
     tag: 'administrator',
     summary: 'Removes the node from the members of all quorum queues.',
-    handle: async ({ params: { node = '' } }, { members }) => {
-      checkOutcomes(await members.shrink(node));
+    handle: async ({ params: { node: nodeName = '' } }, { members, node }) => {
+      checkUnrestricted('areQuorumReplicasLocked', node);
+      checkOutcomes(await members.shrink(nodeName));
       return ACCEPTED;
     },
   },
@@ -117,6 +120,7 @@ async function changeMember(
   request: ApiRequest,
   operations: BrokerOperations,
 ): Promise<void> {
+  checkUnrestricted('areQuorumReplicasLocked', operations.node);
   const { vhost, name } = quorumQueueOf(request, operations);
   try {
     await operations.members[change](vhost, name, textField(request.body, 'node'));
