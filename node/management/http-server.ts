@@ -6,7 +6,14 @@ import type { IncomingMessage } from 'node:http';
 import { type FastifyBaseLogger, type FastifyReply, type FastifyRequest, fastify, type HTTPMethods } from 'fastify';
 import type { BrokerOperations } from '../admin/operations.ts';
 import { answerOfError } from './errors.ts';
-import { type BrowserPolicy, checkOrigin, checkOriginOfGet, responseHeaders } from './http/browser-policy.ts';
+import {
+  type BrowserPolicy,
+  checkEncodedSlashes,
+  checkOrigin,
+  checkOriginOfGet,
+  responseHeaders,
+  UI_HEADER,
+} from './http/browser-policy.ts';
 import { acceptsGzip, complete, type EncodedAnswer, streamed, withoutBody } from './http/encoding.ts';
 import { RequestBodies } from './http/request-bodies.ts';
 import type { HttpClient, RequestHandler } from './http-listener.ts';
@@ -52,8 +59,6 @@ const PARAMETER_CHARACTERS_MAX = 4096;
 const METHODS: readonly HTTPMethods[] = ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'];
 /** Limit for the body of a request without login. It has room for a large token. */
 const LOGIN_BODY_BYTES_MAX = 128 * 1024;
-/** Sent by the web UI. A page of another origin cannot add a header without the consent of the server. */
-const UI_HEADER = 'x-warren-ui';
 const NO_BODY = Buffer.alloc(0);
 
 export async function createRequestHandler(options: HttpServerOptions): Promise<RequestHandler> {
@@ -68,6 +73,10 @@ export async function createRequestHandler(options: HttpServerOptions): Promise<
   // Fastify would read bodies before the login. `RequestBodies` reads them later, whatever their content type.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', (_request, _stream, done) => done(null));
+  app.addHook('onRequest', (request, _reply, done) => {
+    checkEncodedSlashes(request.raw);
+    done();
+  });
   app.setErrorHandler((error, request, reply) => server.sendError(error, request, reply));
   app.setNotFoundHandler((request, reply) => server.sendError(notFound(), request, reply));
   for (const [path, routes] of byPath(options.routes)) {

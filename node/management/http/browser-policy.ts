@@ -6,6 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { NodeConfig } from '../../config/config.ts';
+import { pageOriginOf } from '../../protocols/page-origin.ts';
 import { ApiError } from '../route.ts';
 
 type Headers = Readonly<Record<string, string>>;
@@ -20,6 +21,11 @@ export interface BrowserPolicy {
 }
 
 export const DEFAULT_POLICY: BrowserPolicy = { allowedOrigins: [], preflightSeconds: 0, headers: {} };
+
+/** Sent by the web UI. Its value is `encoded-slash` if the path of the request has `%2F`. */
+export const UI_HEADER = 'x-warren-ui';
+/** Headers that only scripts add. RabbitMQ's web UI sends X-Vhost with its uploads. */
+const SCRIPT_HEADERS = [UI_HEADER, 'x-requested-with', 'x-vhost'];
 
 const DEFAULT_HEADERS: Headers = {
   'cache-control': 'no-cache',
@@ -70,14 +76,13 @@ function corsHeaders(policy: BrowserPolicy, { method, headers }: Request, method
 
 /** Checks a request that changes something. @throws ApiError 403 */
 export function checkOrigin(policy: BrowserPolicy, request: Request): void {
-  if (!isCrossOrigin(request) || isNamedOrigin(policy, request.headers.origin ?? '')) return;
-  // The origin `*` is safe only for requests that need a preflight: the browser then sends no remembered password.
-  // The POST of a form needs no preflight.
-  const hadPreflight =
-    request.method !== 'POST' || /^application\/json(;[^,]*)?$/i.test(request.headers['content-type'] ?? '');
-  if (hadPreflight && policy.allowedOrigins.includes('*')) return;
-  const expected = 'expected an origin that is named in management.cors.allow_origins';
-  throw new ApiError(403, 'forbidden', `a page of another site may not change anything: ${expected}`);
+  const { headers } = request;
+  if (pageOriginOf(headers, headers.origin) === 'own' || isNamedOrigin(policy, headers.origin ?? '')) return;
+  // Such a request comes from another page only if a preflight has allowed it. With the origin `*`, the browser then
+  // sends no remembered password. Without Sec-Fetch-Site, this is also how an own page behind a proxy is recognised.
+  const trustsPreflight = policy.allowedOrigins.includes('*') || headers['sec-fetch-site'] === undefined;
+  if (trustsPreflight && needsPreflight(request)) return;
+  throw refusal('change anything', '');
 }
 
 /**
@@ -86,29 +91,46 @@ export function checkOrigin(policy: BrowserPolicy, request: Request): void {
  */
 export function checkOriginOfGet(policy: BrowserPolicy, request: Request): void {
   const { headers } = request;
-  // A browser never adds these headers by itself. A page of another site needs a preflight to send them.
-  if (headers['x-requested-with'] !== undefined || /^bearer /i.test(headers.authorization ?? '')) return;
+  if (needsPreflight(request) || isNamedOrigin(policy, headers.origin ?? '')) return;
   // Without HTTPS, only the Referer identifies the page. A page can suppress the Referer, but it cannot hide the
   // browser's User-Agent.
   const isUnlabelled = headers.origin === undefined && headers['user-agent']?.startsWith('Mozilla/') === true;
-  const origin = isUnlabelled ? (/^https?:\/\/[^/]+/.exec(headers.referer ?? '')?.[0] ?? 'null') : headers.origin;
-  if (!isCrossOrigin({ headers: { ...headers, origin } }) || isNamedOrigin(policy, headers.origin ?? '')) return;
-  const expected = 'expected an origin that is named in management.cors.allow_origins, or the header X-Requested-With';
-  throw new ApiError(403, 'forbidden', `a page of another site may not take messages: ${expected}`);
+  if (pageOriginOf(headers, isUnlabelled ? (headers.referer ?? 'null') : headers.origin) === 'own') return;
+  throw refusal('take messages', ', or the header X-Requested-With');
+}
+
+function refusal(action: string, alternative: string): ApiError {
+  const expected = `expected an origin that is named in management.cors.allow_origins${alternative}`;
+  const hint = 'a proxy must keep the header Host or set X-Forwarded-Host';
+  return new ApiError(403, 'forbidden', `a page of another site may not ${action}: ${expected}; ${hint}`);
 }
 
 function isNamedOrigin({ allowedOrigins }: BrowserPolicy, origin: string): boolean {
   return origin !== '*' && allowedOrigins.includes(origin);
 }
 
+/** Returns whether a browser would ask the server before it sends this request for a page of another origin. */
+function needsPreflight({ method, headers }: Request): boolean {
+  return (
+    method === 'PUT' ||
+    method === 'DELETE' ||
+    SCRIPT_HEADERS.some((name) => headers[name] !== undefined) ||
+    /^bearer /i.test(headers.authorization ?? '') ||
+    /^application\/json(;[^,]*)?$/i.test(headers['content-type'] ?? '')
+  );
+}
+
 /**
- * Returns whether a page of another origin sent the request. Browsers send Sec-Fetch-Site only over HTTPS and to
- * localhost. Other programs send neither that header nor Origin.
+ * Refuses a request of the web UI whose `%2F` a proxy has decoded. Its path would name another object: a purge of the
+ * queue `q` in the virtual host `/` would delete the queue `contents` in the virtual host `q`.
+ * @throws ApiError 400
  */
-function isCrossOrigin({ headers }: Pick<Request, 'headers'>): boolean {
-  const site = headers['sec-fetch-site'];
-  if (site !== undefined) return site !== 'same-origin' && site !== 'none';
-  if (headers.origin === undefined) return false;
-  const host = headers.origin.replace(/^https?:\/\//, '');
-  return host !== headers.host && host !== headers['x-forwarded-host'];
+export function checkEncodedSlashes({ url = '', headers }: Pick<IncomingMessage, 'url' | 'headers'>): void {
+  if (headers[UI_HEADER] !== 'encoded-slash' || /^[^?]*%2f/i.test(url)) return;
+  const remedy = 'With nginx, remove the path after the address in proxy_pass, and set management.path_prefix.';
+  throw new ApiError(
+    400,
+    'bad_request',
+    `A proxy has decoded %2F in the path, so names with a slash do not work. ${remedy}`,
+  );
 }

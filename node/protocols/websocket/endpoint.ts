@@ -1,5 +1,6 @@
 /** Describes the WebSocket of a protocol, and decides which HTTP requests may open it. Source: RFC 6455, 4.2 and 10.2. */
 import type { IncomingMessage } from 'node:http';
+import { pageOriginOf } from '../page-origin.ts';
 
 export interface WebSocketEndpoint {
   /** Prefix of its settings, for messages: `web_mqtt`. */
@@ -34,8 +35,10 @@ export function refusalOf(
   if (![path, `${path}/`].includes(url.split('?', 1)[0]!)) return { status: 404, reason: `expected the path ${path}` };
   // Version 8 of the protocol has its own name for the header.
   const origin = headers.origin ?? headers['sec-websocket-origin']?.toString();
-  if (origin !== undefined && !isOriginAllowed(origin, headers.host ?? '', origins)) {
-    return { status: 403, reason: `origin ${JSON.stringify(origin.slice(0, 200))} is not in ${prefix}.allow_origins` };
+  // Pages usually come from another port of the host, so that is allowed.
+  if (origin !== undefined && !isConfigured(origin, origins) && pageOriginOf(headers, origin) === 'other') {
+    const problem = `origin ${JSON.stringify(origin.slice(0, 200))} is not in ${prefix}.allow_origins`;
+    return { status: 403, reason: `${problem}; a proxy must keep the header Host or set X-Forwarded-Host` };
   }
   const offered = headers['sec-websocket-protocol']?.split(',') ?? [];
   if (offered.length === 0 && !endpoint.isSubProtocolRequired) return null;
@@ -43,23 +46,6 @@ export function refusalOf(
   return { status: 400, reason: `expected the sub-protocol ${subProtocols.join(' or ')}` };
 }
 
-/**
- * Returns whether an origin is configured or has the host name of the request. The port may differ, because pages
- * usually come from another port.
- */
-function isOriginAllowed(origin: string, host: string, allowed: readonly string[]): boolean {
-  if (allowed.some((entry) => entry === '*' || entry.replace(/\/$/, '').toLowerCase() === origin.toLowerCase()))
-    return true;
-  const name = hostNameOf(origin);
-  return name !== null && name === hostNameOf(`http://${host}`);
-}
-
-/** Does not use `URL.canParse`: in optimised code, Node.js 20 accepts texts with it that `new URL` refuses. */
-function hostNameOf(url: string): string | null {
-  try {
-    const { hostname } = new URL(url);
-    return hostname === '127.0.0.1' || hostname === '[::1]' ? 'localhost' : hostname;
-  } catch {
-    return null; // expected: not a URL
-  }
+function isConfigured(origin: string, allowed: readonly string[]): boolean {
+  return allowed.some((entry) => entry === '*' || entry.replace(/\/$/, '').toLowerCase() === origin.toLowerCase());
 }

@@ -23,8 +23,21 @@ test('only pages of the same or an allowed origin may change something', () => {
     [[], 'POST', { origin, 'sec-fetch-site': 'same-site' }, false],
     [[], 'POST', { origin: 'http://mq:8080' }, false],
     [[], 'POST', { origin: 'null' }, false],
+    [[], 'POST', { origin, 'x-forwarded-host': 'tools.example:443, inner' }, true],
+    [[], 'POST', { origin, forwarded: 'for=10.0.0.1;host="tools.example"' }, true],
+    [[], 'POST', { origin, 'x-forwarded-host': 'tools.example.org' }, false],
+    [[], 'POST', { origin: 'http://mq:8080', host: 'mq' }, true],
+    [[], 'POST', { origin: 'http://mq:8080', host: 'mq', 'sec-fetch-site': 'same-site' }, false],
+    [[], 'POST', { origin: 'http://localhost:8080', host: '127.0.0.1' }, false],
+    // Behind a proxy that hides the host, only what a form cannot send is accepted.
+    [[], 'PUT', { origin }, true],
+    [[], 'PUT', { origin, 'sec-fetch-site': 'cross-site' }, false],
+    [[], 'POST', { origin, 'content-type': 'application/json' }, true],
+    [[], 'POST', { origin, 'content-type': 'multipart/form-data', 'x-warren-ui': '1' }, true],
+    [[], 'POST', { origin, 'content-type': 'multipart/form-data', authorization: 'Basic YTpi' }, false],
+    [[], 'POST', { origin, 'content-type': 'application/json;a=b,text/plain' }, false],
     [[origin], 'POST', { origin, 'sec-fetch-site': 'cross-site' }, true],
-    [['*'], 'PUT', { origin }, true],
+    [['*'], 'PUT', { origin, 'sec-fetch-site': 'cross-site' }, true],
     [['*'], 'POST', { origin, 'content-type': 'application/json; charset=utf-8' }, true],
     [['*'], 'POST', { origin, 'content-type': 'text/plain' }, false],
   ] as const) {
@@ -37,7 +50,12 @@ test('only pages of the same or an allowed origin may change something', () => {
 
 test('by default, another site gets no CORS headers and changes nothing', async (t) => {
   const { api, changes } = await startServer(t);
-  const response = await api.request('PUT', '/echo', {}, { origin });
+  const preflight = await api.request('OPTIONS', '/echo', undefined, {
+    origin,
+    'access-control-request-method': 'PUT',
+  });
+  assert.deepEqual(cors(preflight), {});
+  const response = await api.request('PUT', '/echo', {}, { origin, 'sec-fetch-site': 'cross-site' });
   assert.deepEqual([response.status, cors(response), changes], [403, {}, []]);
   assert.equal(response.headers.get('content-security-policy'), "default-src 'none'; frame-ancestors 'none'");
 });

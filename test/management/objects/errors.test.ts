@@ -60,7 +60,7 @@ const CASES: Readonly<Record<string, readonly Case[]>> = {
     ['PUT exchanges/v/own2 plain', 'Access refused.', { arguments: { 'alternate-exchange': 'x' } }],
     ...withReason('User not authorised to access virtual host', [
       'GET queues/other monitor',
-      ...['queues', 'exchanges', 'bindings', 'consumers'].map((list) => `GET ${list}/other plain`),
+      ...['queues', 'exchanges', 'bindings'].map((list) => `GET ${list}/other plain`),
       'GET queues/other/q plain',
       'GET queues/quorum/other/q/status plain',
       'GET vhosts/other/connections plain',

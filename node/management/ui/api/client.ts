@@ -74,9 +74,11 @@ export async function request(method: string, target: string, options: RequestOp
   }
   const { body } = options;
   const isJson = body !== undefined && !(body instanceof FormData || body instanceof Blob);
+  // This lets the node notice a proxy that decodes the path.
+  const mark = /^[^?]*%2f/i.test(target) ? 'encoded-slash' : '1';
   const response = await fetch(apiUrl(target), {
     method,
-    headers: { 'x-warren-ui': '1', ...(isJson && { 'content-type': 'application/json' }), ...options.headers },
+    headers: { 'x-warren-ui': mark, ...(isJson && { 'content-type': 'application/json' }), ...options.headers },
     body: isJson ? JSON.stringify(body) : (body ?? null),
     signal: options.signal ?? null,
     cache: 'no-store',
