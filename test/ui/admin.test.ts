@@ -169,6 +169,19 @@ for (const [noun, base] of [
   });
 }
 
+test('a TTL removes waiting messages only after a confirmation that counts them', async (t) => {
+  const length = await filledQueue(t, 'mortal');
+  await api.ok('PUT', '/api/policies/%2F/ttl', { pattern: '^mortal$', definition: { 'message-ttl': 3_600_000 } });
+  await open('#/policies/%2F/ttl');
+  await click('Edit…');
+  await fill({ 'Value 1': '50' });
+  await click('Apply');
+  await sees('Apply and drop up to 10 messages');
+  assert.equal(await length(), 10);
+  await submit('Apply and drop up to 10 messages');
+  await eventually(0, length);
+});
+
 test('limits are compared with the current use, set, edited and cleared', async (t) => {
   await clientOf(t, nodes[1]);
   await open('#/limits');

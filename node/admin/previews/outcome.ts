@@ -49,6 +49,10 @@ export function droppedFrom(objects: readonly PreviewedObject[]): number {
   return objects.reduce((sum, object) => sum + object.dropped_messages, 0);
 }
 
+export function expiringIn(objects: readonly PreviewedObject[]): number {
+  return objects.reduce((sum, object) => sum + (object.expiring_messages ?? 0), 0);
+}
+
 export async function previewOf({ summary, effects, objects }: Outcome, comparison: Comparison): Promise<Preview> {
   const sorted = await comparison.slices.sorted(objects, mostAffectedFirst);
   const silent = [...comparison.survey.silentNodes];
@@ -59,6 +63,7 @@ export async function previewOf({ summary, effects, objects }: Outcome, comparis
     objects: sorted.slice(0, OBJECTS_MAX),
     object_count: objects.length,
     dropped_messages: droppedFrom(objects),
+    expiring_messages: expiringIn(objects),
     silent_nodes: silent,
   };
 }
@@ -67,6 +72,7 @@ function mostAffectedFirst(a: PreviewedObject, b: PreviewedObject): number {
   return (
     weightOf(b) - weightOf(a) ||
     b.dropped_messages - a.dropped_messages ||
+    (b.expiring_messages ?? 0) - (a.expiring_messages ?? 0) ||
     b.changes.length - a.changes.length ||
     compareTexts(b.kind, a.kind) || // queues before exchanges
     compareTexts(a.name, b.name)

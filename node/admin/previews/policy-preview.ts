@@ -15,6 +15,7 @@ import {
   differences,
   droppedFrom,
   effect,
+  expiringIn,
   type Outcome,
   previewOf,
   type Settings,
@@ -38,15 +39,31 @@ interface Match extends Omit<PreviewedObject, 'dropped_messages'> {
 /** Returns null for an object that the change does not concern. */
 type Matcher = (subject: PolicySubject) => Match | null;
 
+type Total = (objects: readonly PreviewedObject[]) => string;
+
 /** Summary sentences. Each one describes all objects that have the effect with the given code. */
-const TOTALS: readonly (readonly [Effect['severity'], code: string, (objects: number) => string])[] = [
-  ['problem', 'unknown', (n) => `The messages of ${count(n, 'unavailable queue')} cannot be counted, and may be lost.`],
-  ['problem', 'expires', (n) => `${count(n, 'queue')} without consumers will expire, possibly immediately.`],
-  ['warning', 'refuses', (n) => `${count(n, 'queue')} will be full and refuse new messages.`],
-  ['warning', 'unmirrored', (n) => `${count(n, 'queue')} will not be mirrored any more.`],
-  ['warning', 'too-complex', (n) => `The pattern takes too many steps for ${count(n, 'name')}.`],
-  ['note', 'overruled', (n) => `Another policy wins for ${count(n, 'matching object')}.`],
-  ['note', 'ttl', () => 'The lower TTL drops no waiting messages. It applies to messages that arrive later.'],
+const TOTALS: readonly (readonly [Effect['severity'], code: string, Total])[] = [
+  [
+    'problem',
+    'unknown',
+    (all) => `The messages of ${count(all.length, 'unavailable queue')} cannot be counted, and may be lost.`,
+  ],
+  [
+    'problem',
+    'expires',
+    (all) =>
+      `${countedByKind(all)} without consumers will expire with ${count(expiringIn(all), 'message')}, possibly immediately.`,
+  ],
+  [
+    'problem',
+    'ttl',
+    (all) =>
+      `${count(expiringIn(all), 'waiting message')} in ${countedByKind(all)} will expire unless consumed in time.`,
+  ],
+  ['warning', 'refuses', (all) => `${countedByKind(all)} will be full and refuse new messages.`],
+  ['warning', 'unmirrored', (all) => `${countedByKind(all)} will not be mirrored any more.`],
+  ['warning', 'too-complex', (all) => `The pattern takes too many steps for ${count(all.length, 'name')}.`],
+  ['note', 'overruled', (all) => `Another policy wins for ${count(all.length, 'matching object')}.`],
 ];
 
 export async function comparePolicies(key: PolicyKey, comparison: Comparison): Promise<Outcome> {
@@ -68,9 +85,11 @@ export async function previewImportedPolicies(vhosts: Iterable<string>, comparis
 async function compareObjects(
   vhost: string,
   matchOf: Matcher,
-  { before, survey, slices }: Comparison,
+  { before, after, survey, slices }: Comparison,
 ): Promise<readonly PreviewedObject[]> {
   const objects: PreviewedObject[] = [];
+  const hasExchange = (name: string): boolean =>
+    [before, after].some((view) => view.get('exchanges', rowKey(vhost, name)) !== null);
   for await (const batch of slices.batches([...before.queuesOf(vhost)])) {
     const matched = [];
     for (const queue of batch) {
@@ -83,7 +102,7 @@ async function compareObjects(
       CONTENT_COLUMNS,
     );
     for (const [index, { queue, match }] of matched.entries()) {
-      objects.push(combined(match, queueOutcome(queue, match, contents[index]!)));
+      objects.push(combined(match, queueOutcome(queue, match, contents[index]!, hasExchange)));
       await slices.pause();
     }
   }
@@ -102,8 +121,9 @@ async function outcomeOf(objects: readonly PreviewedObject[], { slices }: Compar
   const effects = dropTotals(objects);
   for (const [severity, code, sentence] of TOTALS) {
     await slices.pause();
-    const { length } = withEffect(objects, code);
-    if (length > 0) effects.push(effect(severity, code, sentence(length)));
+    // A TTL matters only where messages wait.
+    const affected = withEffect(objects, code).filter((object) => code !== 'ttl' || expiringIn([object]) > 0);
+    if (affected.length > 0) effects.push(effect(severity, code, sentence(affected)));
   }
   return { summary: summaryOf(objects), effects, objects };
 }
@@ -164,9 +184,7 @@ function dropTotals(objects: readonly PreviewedObject[]): Effect[] {
   if (queues.length === 0) return [];
   const about = withEffect(queues, 'drops-estimated').length > 0 ? 'About ' : '';
   const messages = `${about}${count(droppedFrom(queues), 'message')}`;
-  return [
-    effect('problem', 'drops', `${messages} will be dropped from ${count(queues.length, 'queue')}, the oldest first.`),
-  ];
+  return [effect('problem', 'drops', `${messages} will be dropped from ${count(queues.length, 'queue')}.`)];
 }
 
 function summaryOf(objects: readonly PreviewedObject[]): string {

@@ -21,8 +21,10 @@ export type PreviewedObject = {
   readonly vhost?: string;
   readonly changes: readonly SettingChange[];
   readonly effects: readonly Effect[];
-  /** Ready messages that a length limit would remove immediately. */
+  /** Ready messages that the change would remove immediately. */
   readonly dropped_messages: number;
+  /** Only for a queue: further messages that a lower `message-ttl` or `expires` removes unless they are consumed. */
+  readonly expiring_messages?: number;
 };
 
 export type Preview = {
@@ -33,5 +35,6 @@ export type Preview = {
   readonly objects: readonly PreviewedObject[];
   readonly object_count: number;
   readonly dropped_messages: number;
+  readonly expiring_messages: number;
   readonly silent_nodes: readonly string[];
 };

@@ -13,11 +13,19 @@ export const CONTENT_COLUMNS = ['state', 'messages', 'messages_ready', 'message_
 
 export type ObjectOutcome = Omit<PreviewedObject, 'kind' | 'name'>;
 
+/** The settings that become stricter. Null: this one does not. */
+interface Stricter {
+  readonly hasNewLimit: boolean;
+  readonly expiresMs: number | null;
+  readonly ttlMs: number | null;
+}
+
 /** @param contents the `CONTENT_COLUMNS` of the queue */
 export function queueOutcome(
   queue: QueueDefinition,
   policy: { readonly before: Settings; readonly after: Settings },
   contents: Fields,
+  hasExchange: (name: string) => boolean,
 ): ObjectOutcome {
   const before = effectiveSettings(queue, policy.before);
   const after = effectiveSettings(queue, policy.after);
@@ -25,38 +33,60 @@ export function queueOutcome(
   const changes = differences(byPolicyKey(queue, policy.before, before), values);
   const isChanged = (...keys: string[]): boolean => changes.some(({ setting }) => keys.includes(setting));
   const hasLimit = after.maxLength !== null || after.maxBytes !== null;
-  const hasNewLimit = hasLimit && isChanged('max-length', 'max-length-bytes', 'overflow');
-  const expiresMs = lowered(before.expiresMs, after.expiresMs);
-  const ttlMs = lowered(before.messageTtlMs, after.messageTtlMs);
-  const effects: Effect[] = [];
-  let dropped = 0;
-
-  if (contents['state'] === 'down') {
-    if (hasNewLimit || expiresMs !== null)
-      effects.push(effect('problem', 'unknown', 'The queue is down. It may lose messages when it returns.'));
-  } else {
-    const overflow = hasNewLimit ? overflowOf(after, contents) : null;
-    effects.push(...(overflow?.effects ?? []));
-    dropped = overflow?.dropped ?? 0;
-    if (expiresMs !== null && contents['consumers'] === 0) {
-      const messages = count(Number(contents['messages']), 'message');
-      effects.push(effect('problem', 'expires', `Deleted with ${messages} once unused for ${duration(expiresMs)}.`));
-    }
-  }
-  if (ttlMs === 0 && contents['state'] !== 'down') dropped = Number(contents['messages_ready']);
-  if (ttlMs !== null) effects.push(ttlEffect(ttlMs, contents));
+  const stricter = {
+    hasNewLimit: hasLimit && isChanged('max-length', 'max-length-bytes', 'overflow'),
+    expiresMs: lowered(before.expiresMs, after.expiresMs),
+    ttlMs: lowered(before.messageTtlMs, after.messageTtlMs),
+  };
+  const { effects, ...counts } = lossOf(stricter, after, contents, hasExchange);
+  if (isChanged('message-ttl') && stricter.ttlMs === null && Number(contents['messages_ready']) > 0)
+    effects.push(effect('note', 'ttl-kept', 'Messages that arrived under the old TTL keep their deadline.'));
   if (isChanged('ha-mode') && values['ha-mode'] === undefined)
     effects.push(effect('warning', 'unmirrored', 'Loses its mirrors.'));
   const declared = Object.keys(policy.after).filter((key) => key in values && values[key] !== policy.after[key]);
   if (declared.length > 0) effects.push(effect('note', 'argument', `Keeps its declared ${declared.join(', ')}.`));
-  return { changes, effects, dropped_messages: dropped };
+  return { changes, effects, ...counts };
 }
 
-function ttlEffect(ttlMs: number, contents: Fields): Effect {
-  const sentence = `Messages expire after ${duration(ttlMs)}`;
-  const waiting = Number(contents['messages']);
-  if (!(waiting > 0)) return effect('note', 'ttl', `${sentence}.`);
-  return effect('problem', 'ttl', `${sentence}, including ${count(waiting, 'waiting message')}.`);
+/** Returns which messages the stricter settings remove. Each message is counted once. */
+function lossOf(
+  { hasNewLimit, expiresMs, ttlMs }: Stricter,
+  settings: QueueSettings,
+  contents: Fields,
+  hasExchange: (name: string) => boolean,
+): { effects: Effect[]; dropped_messages: number; expiring_messages: number } {
+  const effects: Effect[] = [];
+  if (contents['state'] === 'down') {
+    if (hasNewLimit || expiresMs !== null || ttlMs !== null)
+      effects.push(effect('problem', 'unknown', 'The queue is down. It may lose messages when it returns.'));
+    return { effects, dropped_messages: 0, expiring_messages: 0 };
+  }
+  const ready = Number(contents['messages_ready']);
+  const excess = ttlMs === 0 ? { count: ready, isEstimate: false } : hasNewLimit ? excessOf(settings, contents) : null;
+  const isRefusing = excess !== null && ttlMs !== 0 && settings.overflow !== 'drop-head';
+  const dropped = isRefusing ? 0 : (excess?.count ?? 0);
+  if (isRefusing) {
+    effects.push(effect('warning', 'refuses', `Is full with ${count(ready, 'ready message')}, and refuses new ones.`));
+  } else if (excess !== null && dropped > 0) {
+    const share = `${excess.isEstimate ? 'about ' : ''}${dropped} of ${count(ready, 'ready message')}`;
+    const exchange = settings.deadLetterExchange;
+    const isKept = exchange !== null && hasExchange(exchange);
+    const sentence = isKept ? `Dead-letters ${share} to exchange '${exchange}'.` : `Drops ${share}.`;
+    effects.push(effect('problem', excess.isEstimate ? 'drops-estimated' : 'drops', sentence));
+  }
+  let expiring = ttlMs === null ? 0 : ready - dropped;
+  if (ttlMs !== null) {
+    const waiting = expiring === 0 ? '' : `, including ${count(expiring, 'waiting message')}`;
+    effects.push(
+      effect(expiring === 0 ? 'note' : 'problem', 'ttl', `Messages expire after ${duration(ttlMs)}${waiting}.`),
+    );
+  }
+  if (expiresMs !== null && contents['consumers'] === 0) {
+    expiring = Number(contents['messages']) - dropped;
+    const sentence = `Deleted with ${count(expiring, 'message')} once unused for ${duration(expiresMs)}.`;
+    effects.push(effect('problem', 'expires', sentence));
+  }
+  return { effects, dropped_messages: dropped, expiring_messages: expiring };
 }
 
 /** Returns the values that apply to the queue. */
@@ -83,24 +113,15 @@ function lowered(before: number | null, after: number | null): number | null {
 }
 
 /**
- * Returns the effect of the length limits. The excess over a limit in bytes is estimated from the average size, because
- * the sizes may be on disk.
+ * Returns how many ready messages exceed the length limits, or null if the queue has room. The excess over a limit in
+ * bytes is estimated from the average size, because the sizes may be on disk.
  */
-function overflowOf(settings: QueueSettings, contents: Fields): { dropped: number; effects: Effect[] } | null {
+function excessOf(settings: QueueSettings, contents: Fields): { count: number; isEstimate: boolean } | null {
   const ready = Number(contents['messages_ready']);
   const bytes = Number(contents['message_bytes_ready']);
   const excessCount = ready - (settings.maxLength ?? Infinity);
   const excessBytes = bytes - (settings.maxBytes ?? Infinity);
   if (excessCount < 0 && excessBytes < 0) return null;
-  if (settings.overflow !== 'drop-head') {
-    const sentence = `Is full with ${count(ready, 'ready message')}, and refuses new ones.`;
-    return { dropped: 0, effects: [effect('warning', 'refuses', sentence)] };
-  }
   const isEstimate = excessBytes > 0;
-  const dropped = Math.max(excessCount, isEstimate ? Math.ceil((excessBytes * ready) / bytes) : 0);
-  if (dropped === 0) return null;
-  const share = `${isEstimate ? 'about ' : ''}${dropped} of ${count(ready, 'ready message')}`;
-  const exchange = settings.deadLetterExchange;
-  const sentence = exchange === null ? `Drops ${share}.` : `Dead-letters ${share} to exchange '${exchange}'.`;
-  return { dropped, effects: [effect('problem', isEstimate ? 'drops-estimated' : 'drops', sentence)] };
+  return { count: Math.max(excessCount, isEstimate ? Math.ceil((excessBytes * ready) / bytes) : 0), isEstimate };
 }

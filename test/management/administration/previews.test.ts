@@ -6,8 +6,8 @@ import type { Preview } from '../../../node/admin/previews/preview.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';
 import { run } from '../../cli/support/run-line.ts';
 import { eventually } from '../../support/wait-for.ts';
-import { fill, numbers, startWithChannel } from '../messages/support.ts';
-import type { ApiClient } from '../support/api.ts';
+import { addUser, fill, numbers, startWithChannel } from '../messages/support.ts';
+import { type ApiClient, startApiNode } from '../support/api.ts';
 
 function previewPath(path: string, body: object): string {
   const query = new URLSearchParams();
@@ -40,7 +40,7 @@ test('a policy drops as many messages as its preview says', async (t) => {
       0,
       ['refuses', 'argument'],
     ],
-    ['policies', {}, { 'message-ttl': 0 }, 10, ['ttl']],
+    ['policies', {}, { 'message-ttl': 0 }, 10, ['drops', 'ttl']],
     ['policies', {}, { 'message-ttl': 3_600_000 }, 0, ['ttl']],
     ['policies', {}, { expires: 3_600_000 }, 0, ['expires']],
   ] as const;
@@ -55,6 +55,126 @@ test('a policy drops as many messages as its preview says', async (t) => {
     assert.equal((await api.request('PUT', `/api/${kind}/%2F/${name}`, body)).status, 201);
     await eventually(10 - dropped, async () => (await channel.checkQueue(name)).messageCount);
   }
+});
+
+test('each sentence about messages comes true when the policy is applied', async (t) => {
+  const { api, channel } = await startWithChannel(t);
+  const lengthOf = async (name: string) =>
+    (await api.request('GET', `/api/queues/%2F/${name}?columns=messages_ready`)).json.messages_ready ?? 'deleted';
+  await channel.assertQueue('dead');
+  const toDead = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead' };
+  const drops = (n: number) => `${n} messages will be dropped from 1 queue.`;
+  const expire = (n: number) => `${n} waiting messages in 1 queue will expire unless consumed in time.`;
+  // Each queue has 10 ready messages and an unacknowledged one. The last columns are the ready messages afterwards, and
+  // the dead letters of all cases so far.
+  const cases = [
+    [{ 'message-ttl': 20 }, [expire(10)], ['Messages expire after 20 ms, including 10 waiting messages.'], 0, 0],
+    [
+      { 'message-ttl': 20, 'max-length': 4 },
+      [drops(6), expire(4)],
+      ['Drops 6 of 10 ready messages.', 'Messages expire after 20 ms, including 4 waiting messages.'],
+      0,
+      0,
+    ],
+    [
+      { 'message-ttl': 0, 'max-length': 4, overflow: 'reject-publish' },
+      [drops(10)],
+      ['Drops 10 of 10 ready messages.', 'Messages expire after 0 ms.'],
+      0,
+      0,
+    ],
+    [
+      { expires: 20 },
+      ['1 queue without consumers will expire with 11 messages, possibly immediately.'],
+      ['Deleted with 11 messages once unused for 20 ms.'],
+      'deleted',
+      0,
+    ],
+    [{ 'max-length': 3, 'dead-letter-exchange': 'missing' }, [drops(7)], ['Drops 7 of 10 ready messages.'], 3, 0],
+    [{ 'max-length': 3, ...toDead }, [drops(7)], ["Dead-letters 7 of 10 ready messages to exchange ''."], 3, 7],
+    [
+      { 'max-length': 3, overflow: 'reject-publish' },
+      ['1 queue will be full and refuse new messages.'],
+      ['Is full with 10 ready messages, and refuses new ones.'],
+      10,
+      7,
+    ],
+  ] as const;
+  const sentences = ({ effects }: Pick<Preview, 'effects'>) => effects.map(({ sentence }) => sentence);
+  for (const [index, [definition, totals, own, left, dead]] of cases.entries()) {
+    const name = `q${index}`;
+    await channel.assertQueue(name);
+    await fill(channel, name, numbers(11));
+    await channel.get(name);
+    const body = { pattern: `^${name}$`, definition };
+    const result = await preview(api, `policies/%2F/${name}`, body);
+    assert.deepEqual([sentences(result), result.objects.flatMap(sentences)], [totals, own]);
+    const removed = result.dropped_messages + result.expiring_messages;
+    assert.equal(removed, left === 'deleted' ? 11 : 10 - left);
+    assert.equal(result.effects[0]?.severity === 'problem', removed > 0); // the web UI then asks for confirmation
+    await api.ok('PUT', `/api/policies/%2F/${name}`, body);
+    await eventually([left, dead], () => Promise.all([name, 'dead'].map(lengthOf)));
+  }
+  await assert.rejects(fill(channel, `q${cases.length - 1}`, ['refused']), /nack/);
+});
+
+test('messages keep their deadline when a TTL is removed, as the preview says', async (t) => {
+  const { api, channel } = await startWithChannel(t);
+  await channel.assertQueue('q');
+  await api.ok('PUT', '/api/policies/%2F/p', { pattern: '^q$', definition: { 'message-ttl': 3_600_000 } });
+  await fill(channel, 'q', numbers(1));
+  assert.deepEqual((await preview(api, 'policies/%2F/p', { delete: true })).objects.map(codes), [['ttl-kept']]);
+  await api.ok('PUT', '/api/policies/%2F/p', { pattern: '^q$', definition: { 'message-ttl': 200 } });
+  await fill(channel, 'q', numbers(1));
+  await channel.get('q', { noAck: true });
+  await api.ok('DELETE', '/api/policies/%2F/p');
+  await eventually(0, async () => (await channel.checkQueue('q')).messageCount);
+});
+
+test('a limit leaves exactly the room that its preview names', async (t) => {
+  for (const [path, kind] of [
+    ['vhost-limits/%2F/max-queues', 'queue'],
+    ['vhost-limits/%2F/max-connections', 'connection'],
+    ['user-limits/guest/max-connections', 'connection'],
+    ['user-limits/guest/max-channels', 'channel'],
+  ] as const) {
+    const { api, amqpUrl } = await startApiNode(t);
+    const open = async () => (await connect(amqpUrl)).on('error', () => {});
+    const connection = await open();
+    const channel = (await connection.createChannel()).on('error', () => {});
+    await channel.assertQueue('');
+    const add = { queue: () => channel.assertQueue(''), connection: open, channel: () => connection.createChannel() }[
+      kind
+    ];
+    assert.match((await preview(api, path, { value: 2 })).effects[0]!.sentence, /There is room for 1 more/);
+    await api.ok('PUT', `/api/${path}`, { value: 2 });
+    await add();
+    assert.match((await preview(api, path, { value: 1 })).effects[0]!.sentence, /will be refused; existing ones stay/);
+    await api.ok('PUT', `/api/${path}`, { value: 1 });
+    await channel.prefetch(1);
+    await assert.rejects(add(), path);
+  }
+});
+
+test('after a loss of permissions, consumers continue and the rest is refused, as the preview says', async (t) => {
+  const { api, channel, amqpUrl } = await startWithChannel(t);
+  await channel.assertQueue('q');
+  await addUser(api, 'ann', '.*', '');
+  const url = amqpUrl.replace('//', '//ann:secret@');
+  const own = (await (await connect(url)).on('error', () => {}).createChannel()).on('error', () => {});
+  let received = 0;
+  await own.consume('q', () => received++);
+  const result = await preview(api, 'permissions/%2F/ann', { delete: true });
+  assert.deepEqual([codes(result), codes(result.objects[0]!)], [['loses-access', 'connected'], ['loses-read']]);
+  await api.ok('DELETE', '/api/permissions/%2F/ann');
+  await fill(channel, 'q', numbers(1));
+  await eventually(1, async () => received);
+  await assert.rejects(own.purgeQueue('q'), /403/);
+  await assert.rejects(connect(url));
+  const rights = { configure: '', write: '', read: '' };
+  assert.deepEqual(codes(await preview(api, 'permissions/%2F/ann', rights)), ['gains-access']);
+  await api.ok('PUT', '/api/permissions/%2F/ann', rights);
+  await (await connect(url)).close();
 });
 
 test('a preview shows which policy wins, and which takes over after a deletion', async (t) => {

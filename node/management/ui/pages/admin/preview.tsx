@@ -68,11 +68,14 @@ export function PreviewResult({ preview }: { readonly preview: Preview }) {
 }
 
 export function reviewOf(preview: Preview, verb: string): Review {
-  const dropped = preview.dropped_messages;
+  const { dropped_messages: dropped, expiring_messages: expiring } = preview;
+  // A node of an older release does not count expiring messages.
+  const loss =
+    expiring > 0 ? `up to ${plural(dropped + expiring, 'message')}` : dropped > 0 && plural(dropped, 'message');
   return {
     isSafe: preview.effects.every(({ severity }) => severity !== 'problem'),
     text: <PreviewResult preview={{ ...preview, objects: preview.objects.slice(0, CONFIRMED_OBJECTS_MAX) }} />,
-    button: dropped === 0 ? verb : `${verb} and drop ${plural(dropped, 'message')}`,
+    button: loss ? `${verb} and drop ${loss}` : verb,
   };
 }
 
