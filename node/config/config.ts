@@ -91,7 +91,8 @@ export function resolveConfig(
   const problems = [...problemsSoFar];
   const warnings = [...warningsSoFar];
   const byLayer = [...entries].sort((a, b) => a.layer - b.layer);
-  const ordered = usableEntries(substitute(byLayer, environment, problems), Object.values(settings), warnings);
+  const declared = Object.values(settings);
+  const ordered = usableEntries(substitute(byLayer, environment, declared, { problems, warnings }), declared, warnings);
   const values: Record<string, unknown> = {};
   const isSet = new Set<SettingName>();
   const used = new Set<Entry>();

@@ -61,7 +61,8 @@ In a classic file, settings have their classic names, such as \`rabbit.cluster_n
 warning. Files are encoded in UTF-8 or UTF-16.
 
 In a value in \`rabbitmq.conf\`, \`$(name)\` stands for the value of another key or of an environment variable:
-\`cluster_name = orders-$(STAGE)\`. A name that is not set is a mistake. Values from all other places are used as they are.
+\`cluster_name = orders-$(STAGE)\`. A name that is not set is a mistake, except in a password or another secret: there,
+it stays as it is written, with a warning. Values from all other places are used as they are.
 
 If the configuration has mistakes, the node reports all of them and exits with code 78.
 

@@ -95,8 +95,22 @@ test('$(name) is the final value of a key, or an environment variable', () => {
 
 test('a $(name) that has no value is a mistake', () => {
   assert.throws(() => load('default_vhost = $(constructor)'), /f:1: default_vhost: \$\(constructor\) is not set/);
-  assert.throws(() => load('default_pass = a$(secret)'), /default_pass: the name in \$\(\.\.\.\) is not set/);
   assert.throws(() => load('default_user = $(default_user)$(default_user)'), /no key that refers to itself/);
+});
+
+test('a $(name) without a value stays in a secret, with a warning that does not show it', () => {
+  const { values, warnings } = load('default_pass = pa$(xyz)ss$(STAGE)', { STAGE: '1' });
+  assert.equal(values.defaultPass.expose(), 'pa$(xyz)ss1');
+  assert.match(warnings.join(), /^f:1: default_pass: .* is used as it is written/);
+  for (const line of [
+    'ssl_options.password = $(xyz)',
+    'default_users.a.password = a$(xyz)',
+    'warren.otel.endpoint = http://collector/?key=$(xyz)',
+    'definitions.https.url = https://a:b$(xyz)@host/',
+  ]) {
+    assert.match(load(line).warnings.join(), /is used as it is written/, line);
+    assert.doesNotMatch(load(line).warnings.join(), /xyz/);
+  }
 });
 
 test('encoding and line endings do not change the meaning of a file', () => {
