@@ -39,6 +39,8 @@ export interface Endpoints {
 export interface Unknown {
   readonly type: 'unknown';
   readonly why: string;
+  /** The HTTP status, if the API refused the request. */
+  readonly status?: number;
 }
 
 /** The three files of a service account: their paths, or their contents. */
@@ -159,7 +161,8 @@ function answerIn({ status, body }: Reply, subject: string): Answer {
   if (status === 200) return { type: 'known', fields };
   const { message } = fields;
   const hint = status === 403 ? `; its role needs get on ${subject}` : '';
-  return unknown(`the Kubernetes API answered ${status}${typeof message === 'string' ? `: ${message}` : ''}${hint}`);
+  const why = `the Kubernetes API answered ${status}${typeof message === 'string' ? `: ${message}` : ''}${hint}`;
+  return { type: 'unknown', why, status };
 }
 
 function objectIn(text: string): Readonly<Record<string, unknown>> {

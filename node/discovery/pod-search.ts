@@ -47,10 +47,10 @@ export class PodSearch {
   private readonly service: string;
   private firstOrdinal = 0;
   /**
-   * The number of founders. It never decreases, because a pod that has disappeared may return with the data of a
-   * cluster.
+   * The ordinal after that of the last founder. It never decreases, because a pod that has disappeared may return with
+   * the data of a cluster.
    */
-  private founderCount = 0;
+  private endOrdinal = 0;
   private equalAnswers = 0;
 
   /** @param name name of this node */
@@ -81,13 +81,18 @@ export class PodSearch {
       return this.found(2, `the pods of ${this.pod.set} are not known: ${count.why}; ${remedy}`);
     }
     const { firstOrdinal, replicas } = count;
-    const founderCount = Math.max(this.founderCount, count.founderCount, this.pod.ordinal - firstOrdinal + 1);
-    this.equalAnswers = founderCount === this.founderCount ? this.equalAnswers + 1 : 1;
+    const endOrdinal = Math.max(this.endOrdinal, firstOrdinal + count.founderCount, this.pod.ordinal + 1);
+    this.equalAnswers = endOrdinal === this.endOrdinal ? this.equalAnswers + 1 : 1;
     this.firstOrdinal = firstOrdinal;
-    this.founderCount = founderCount;
+    this.endOrdinal = endOrdinal;
+    const { founderCount } = this;
     const isComplete = founderCount === replicas || this.equalAnswers >= STABLE_ANSWERS;
     const obstacle = `pods of ${this.pod.set} so far: ${founderCount}; waiting a few seconds for more`;
     return this.found(replicas ?? 0, isComplete ? null : obstacle);
+  }
+
+  private get founderCount(): number {
+    return this.endOrdinal - this.firstOrdinal;
   }
 
   private found(peersMin: number, obstacle: string | null): FoundPods {
@@ -102,6 +107,8 @@ export class PodSearch {
       const { firstOrdinal, replicas, podCount, isOrdered } = set;
       return { type: 'known', firstOrdinal, replicas, founderCount: Math.max(podCount, isOrdered ? 0 : replicas) };
     }
+    // Endpoints may list fewer pods than the set has, so a temporary failure must not make them decide.
+    if (set.status !== 403 && set.status !== 404) return set;
     const endpoints = await this.api.endpoints(service);
     if (endpoints.type === 'unknown')
       return { type: 'unknown', why: [...new Set([set.why, endpoints.why])].join('; ') };

@@ -109,6 +109,16 @@ test('an API with a certificate of another authority is not trusted', async (con
   assert.match(wanted.type === 'unknown' ? wanted.why : '', /^the Kubernetes API can't be asked: .*certificate/);
 });
 
+test('a busy API is asked again', async (context) => {
+  const api = await startKubernetesApi(context);
+  const answers = [{ status: 429, body: '' }, statefulSet(2)];
+  Object.defineProperty(api, 'answer', { get: () => answers.shift() });
+  const account: Readonly<Record<string, string>> = api.account;
+  const world = { environment: api.environment, readFile: (path: string) => account[path.replace('/account/', '')]! };
+  const wanted = await askWantedPods(world, 'mq', '/account', 60_000);
+  assert.deepEqual(wanted, { type: 'known', replicas: 2, firstOrdinal: 0, isEnding: false });
+});
+
 test('in all other cases the node is drained and stays a member', async (context) => {
   const api = await startKubernetesApi(context);
   api.answer = statefulSet(1);

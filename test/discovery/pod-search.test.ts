@@ -71,3 +71,25 @@ test('without a usable answer there are no founders, and the reason is given', a
     assert.match(String(await settle(searchOf(api, 0))), reason);
   }
 });
+
+test('a temporary failure of the API does not make the endpoints decide', async (context) => {
+  const api = await startKubernetesApi(context);
+  api.endpoints = endpoints(['mq-0']);
+  for (const status of [429, 500, 503, 200]) {
+    const search = searchOf(api, 0);
+    api.answer = { status, body: '' };
+    assert.match(String(await settle(search)), /^the pods of mq are not known/, `status ${status}`);
+    api.answer = statefulSet(3);
+    assert.deepEqual(await settle(search), { names: [0, 1, 2].map(nameOf), answers: 1 });
+  }
+});
+
+test('a role that is granted late corrects the first ordinal that the endpoints suggested', async (context) => {
+  const api = await startKubernetesApi(context);
+  const search = searchOf(api, 5);
+  api.answer = FORBIDDEN;
+  api.endpoints = endpoints(['mq-4', 'mq-5']);
+  await search.ask();
+  api.answer = statefulSet(3, { spec: { replicas: 3, ordinals: { start: 4 } } });
+  assert.deepEqual(await settle(search), { names: [4, 5, 6].map(nameOf), answers: 1 });
+});
