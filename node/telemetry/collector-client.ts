@@ -19,8 +19,5 @@ export function collectorClient(endpoint: Secret, values: NodeConfig, nodeName: 
     'service.version': warrenVersion,
   };
   const client = new HttpClient(values.otelTls, LIMITS);
-  return async (spans) => {
-    const { status } = await client.send({ method: 'POST', url, headers, body: encodeSpans(resource, spans) });
-    return status;
-  };
+  return (spans) => client.send({ method: 'POST', url, headers, body: encodeSpans(resource, spans) });
 }

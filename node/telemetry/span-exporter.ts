@@ -2,7 +2,7 @@
  * Buffers spans and sends them in batches, one request at a time. A slow or failed collector never slows the broker
  * down: when the buffer is full, new spans are dropped and counted.
  *
- * Source of the rules for retries: OTLP/HTTP, "Retryable Response Codes".
+ * Source of the rules for retries: OTLP/HTTP, "Retryable Response Codes" and "Partial Success".
  */
 import { errorText } from '../../proto/base/error-text.ts';
 import type { Warnings } from '../alarms/warnings.ts';
@@ -15,6 +15,8 @@ const BATCH_DELAY_MS = 1000;
 const RETRY_DELAY_MS_MAX = 30_000;
 const STOP_MS_MAX = 2000;
 const RETRYABLE_STATUSES = [429, 502, 503, 504];
+/** Maximum length of the collector's own explanation in a warning. */
+const DETAIL_LENGTH_MAX = 200;
 const WARNING = 'span-export';
 
 export interface SpanCounts {
@@ -23,12 +25,23 @@ export interface SpanCounts {
   readonly dropped: number;
 }
 
+export interface CollectorAnswer {
+  readonly status: number;
+  readonly text: string;
+}
+
+interface Failure {
+  readonly reason: string;
+  /** The number of spans that are lost. 0 if the batch has to be repeated. */
+  readonly droppedCount: number;
+}
+
 export interface ExporterParts {
   readonly timers: Timers;
   readonly warnings: Pick<Warnings, 'raise' | 'clear'>;
   readonly spansMax: number;
-  /** Resolves with the HTTP status. Rejects if the collector does not answer. */
-  send(spans: readonly Span[]): Promise<number>;
+  /** Rejects if the collector does not answer. */
+  send(spans: readonly Span[]): Promise<CollectorAnswer>;
 }
 
 export class SpanExporter implements SpanCounts {
@@ -100,28 +113,57 @@ export class SpanExporter implements SpanCounts {
     if (failure === null) warnings.clear(WARNING);
     else
       warnings.raise(WARNING, `OpenTelemetry spans are not exported: ${failure.reason}. Check warren.otel.endpoint.`);
-    if (failure?.isTemporary === true) {
+    if (failure?.droppedCount === 0) {
       this.retryDelayMs = Math.min(RETRY_DELAY_MS_MAX, Math.max(BATCH_DELAY_MS, 2 * this.retryDelayMs));
       return;
     }
     this.retryDelayMs = 0;
     this.buffer.splice(0, batch.length);
-    if (failure === null) this.exported += batch.length;
-    else this.dropped += batch.length;
+    const droppedCount = failure?.droppedCount ?? 0;
+    this.exported += batch.length - droppedCount;
+    this.dropped += droppedCount;
   }
 
-  /** Sends the batch. Returns null if the collector accepted it. */
-  private async trySend(batch: readonly Span[]): Promise<{ reason: string; isTemporary: boolean } | null> {
+  /** Sends the batch. Returns null if the collector accepted all of it. */
+  private async trySend(batch: readonly Span[]): Promise<Failure | null> {
     try {
-      const status = await this.parts.send(batch);
-      if (status >= 200 && status < 300) return null;
-      return {
-        reason: `the collector answers with status ${status}`,
-        isTemporary: RETRYABLE_STATUSES.includes(status),
-      };
+      return failureIn(await this.parts.send(batch), batch.length);
     } catch (error) {
       // A fault of the network or of the collector.
-      return { reason: errorText(error), isTemporary: true };
+      return { reason: errorText(error), droppedCount: 0 };
     }
   }
+}
+
+function failureIn({ status, text }: CollectorAnswer, spanCount: number): Failure | null {
+  const body = jsonIn(text);
+  if (status < 200 || status >= 300) {
+    const reason = `the collector answers with status ${status}${detailOf(fieldOf(body, 'message'))}`;
+    return { reason, droppedCount: RETRYABLE_STATUSES.includes(status) ? 0 : spanCount };
+  }
+  if (/^\s*<(!doctype|html)/i.test(text)) return { reason: 'the answer is a web page', droppedCount: spanCount };
+  const partial = fieldOf(body, 'partialSuccess', 'partial_success');
+  const rejected = fieldOf(partial, 'rejectedSpans', 'rejected_spans'); // an int64 is a number or a string
+  const droppedCount = Math.min(spanCount, Math.floor(Number(rejected)));
+  if (!(droppedCount > 0)) return null;
+  const detail = detailOf(fieldOf(partial, 'errorMessage', 'error_message'));
+  return { reason: `the collector rejects ${droppedCount} of ${spanCount} spans${detail}`, droppedCount };
+}
+
+function jsonIn(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null; // expected: some collectors answer with an empty body or with plain text
+  }
+}
+
+/** Returns a field by one of its names. Some collectors use the spelling of the .proto file. */
+function fieldOf(object: unknown, ...names: readonly string[]): unknown {
+  return Object.entries(object ?? {}).find(([name]) => names.includes(name))?.[1];
+}
+
+function detailOf(message: unknown): string {
+  if (typeof message !== 'string' || message === '') return '';
+  return `: ${message.slice(0, DETAIL_LENGTH_MAX).replace(/\p{Cc}+/gu, ' ')}`;
 }

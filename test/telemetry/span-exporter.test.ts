@@ -5,12 +5,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Warnings } from '../../node/alarms/warnings.ts';
 import { silentLog } from '../../node/log.ts';
 import type { Span } from '../../node/telemetry/otlp.ts';
-import { BATCH_SPANS_MAX, SpanExporter } from '../../node/telemetry/span-exporter.ts';
+import { BATCH_SPANS_MAX, type CollectorAnswer, SpanExporter } from '../../node/telemetry/span-exporter.ts';
 
 const SPANS_MAX = 600;
 
 /** @param answers the collector's answers to the first requests. It accepts all later requests. */
-function setUp(answers: (number | 'unreachable' | 'silent')[]) {
+function setUp(answers: (number | CollectorAnswer | 'unreachable' | 'silent')[]) {
   const timers = new Map<() => void, number>();
   const batches: number[] = [];
   const warnings = new Warnings(silentLog);
@@ -27,7 +27,8 @@ function setUp(answers: (number | 'unreachable' | 'silent')[]) {
       batches.push(spans.length);
       const answer = answers.shift() ?? 200;
       if (answer === 'silent') return new Promise(() => {});
-      return answer === 'unreachable' ? Promise.reject(new Error('refused')) : Promise.resolve(answer);
+      if (answer === 'unreachable') return Promise.reject(new Error('refused'));
+      return Promise.resolve(typeof answer === 'number' ? { status: answer, text: '' } : answer);
     },
   });
   const add = (count: number): void => {
@@ -67,6 +68,28 @@ test('a refused batch is dropped with a warning', async () => {
   await runTimers();
   assert.deepEqual([exporter.exported, exporter.dropped, batches], [0, 2, [2]]);
   assert.match(warnings.list().join(), /status 400/);
+});
+
+test('only the spans that the collector accepts count as exported, and rejected ones are not repeated', async () => {
+  for (const [status, text, exported, warning] of [
+    [200, '{"partialSuccess":{"rejectedSpans":"2","errorMessage":"too\\nold"}}', 3, /rejects 2 of 5 spans: too old\./],
+    [200, '{"partial_success":{"rejected_spans":1}}', 4, /rejects 1 of 5 spans\./],
+    [200, '{"partialSuccess":{"rejectedSpans":99}}', 0, /rejects 5 of 5/],
+    [200, `{"partialSuccess":{"rejectedSpans":1,"errorMessage":"${'x'.repeat(999)}"}}`, 4, /: x{200}\./],
+    [200, '{"partialSuccess":{"rejectedSpans":-1}}', 5, /^$/],
+    [200, '{"partialSuccess":{"errorMessage":"a hint"}}', 5, /^$/],
+    [200, '{"partialSuccess":null}', 5, /^$/],
+    [200, 'null', 5, /^$/],
+    [202, 'OK', 5, /^$/],
+    [200, '<!DOCTYPE html><html>', 0, /a web page/],
+    [401, '{"message":"wrong key"}', 0, /status 401: wrong key/],
+  ] as const) {
+    const { exporter, batches, warnings, add, runTimers } = setUp([{ status, text }]);
+    add(5);
+    await runTimers();
+    assert.deepEqual([exporter.exported, exporter.dropped, batches], [exported, 5 - exported, [5]], text);
+    assert.match(warnings.list().join(), warning);
+  }
 });
 
 test('a silent collector costs one buffer and one request, and delays a stop by two seconds', async () => {
