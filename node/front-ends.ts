@@ -3,7 +3,8 @@
  * the node stops.
  *
  * If the default AMQP port cannot be opened, the node logs a warning and starts without it. If a configured one cannot
- * be opened, or if no listener of any protocol is open, the start fails.
+ * be opened, or if that leaves no listener of any protocol, the start fails. With `listeners.tcp = none`, a node starts
+ * without any listener, because it can still hold replicas.
  * The ports of other protocols are managed by `ProtocolPorts`.
  */
 import { ownDescriptorLimits } from '../cluster/drivers/peer/descriptors.ts';
@@ -106,7 +107,10 @@ export class FrontEnds {
         frontEnds.protocolPorts.push(ports);
         await ports.open();
       }
-      if (frontEnds.status().length === 0) throw new StartError(`no client can connect: ${faults[0] ?? NO_LISTENER}`);
+      if (frontEnds.status().length === 0) {
+        if (faults.length > 0) throw new StartError(`no client can connect: ${faults[0]}`);
+        log.warn(`no client can connect: ${NO_LISTENER}`);
+      }
       for (const fault of faults) log.warn(fault);
     } catch (error) {
       await frontEnds.close();

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
 import amqplib from 'amqplib';
 import { startNode } from '../../node/index.ts';
+import { silentLog } from '../../node/log.ts';
 import { connect } from '../support/raw-client/connect.ts';
 
 const node = await startNode({ config: { channel_max: 0, frame_max: 0 } });
@@ -58,10 +59,14 @@ test('a method frame above 16 MiB is refused even without limits', async () => {
   connection.destroy();
 });
 
-test('a node needs a listener for one of its protocols', async () => {
+test('a node whose listeners are switched off starts with a warning', async () => {
   const config = { 'listeners.tcp': 'none' };
-  await assert.rejects(startNode({ config }), /no client can connect: .* set listeners.tcp.default/);
-  await (await startNode({ config, mqtt: true })).stop();
+  for (const mqtt of [false, true]) {
+    const warnings: string[] = [];
+    const log = { ...silentLog, warn: (text: string) => void warnings.push(text) };
+    await (await startNode({ config, mqtt, log })).stop();
+    assert.equal(/no client can connect: .* set listeners.tcp.default/.test(warnings.join()), !mqtt);
+  }
 });
 
 test('a node with only a TLS listener names its missing certificate', async () => {
