@@ -1,4 +1,4 @@
-/** Posts spans to a collector by OTLP over HTTP or HTTPS. It follows no redirect. */
+/** Posts spans to a collector by OTLP over HTTP or HTTPS. */
 import { HttpClient } from '../access/backends/http-client.ts';
 import { warrenVersion } from '../base/version.ts';
 import type { NodeConfig } from '../config/config.ts';
