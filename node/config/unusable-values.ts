@@ -55,6 +55,7 @@ export function usableEntries(
 }
 
 function toleratedProblem(entry: Entry, settings: readonly Setting<unknown>[]): Problem | null {
+  if (entry.key.includes('.crl_sources.')) return null; // these keys are valid only together
   if (!entry.isOptional && !tolerated.some(([key, text]) => key.test(entry.key) && text.test(entry.text))) return null;
   const problems: Problem[] = [];
   settings.find((setting) => setting.matches(entry.key))?.resolve([entry], problems);

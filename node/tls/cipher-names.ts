@@ -2,7 +2,7 @@
  * Names of TLS cipher suites. OpenSSL and IANA write them differently; a configuration may use both:
  * `ECDHE-RSA-AES256-GCM-SHA384` is `TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384`.
  */
-import { createSecureContext, getCiphers } from 'node:tls';
+import { createSecureContext, getCiphers, type SecureContextOptions } from 'node:tls';
 
 /** Returns the suites that a server with a certificate can use, with the names of OpenSSL. */
 export function cipherNames(): readonly string[] {
@@ -21,18 +21,19 @@ export function opensslCiphers(given: readonly string[]): {
   for (const name of given) {
     // Suites of TLS 1.3 have one name, without WITH.
     const translated = /_WITH_/i.test(name) ? opensslName(name) : name;
-    if (isKnown(translated)) names.push(translated);
+    if (isAccepted({ ciphers: translated })) names.push(translated);
     else unknown.push(name);
   }
   return { names, unknown };
 }
 
-function isKnown(name: string): boolean {
+/** Returns whether OpenSSL knows the names in these options. */
+export function isAccepted(options: SecureContextOptions): boolean {
   try {
-    createSecureContext({ ciphers: name });
+    createSecureContext(options);
     return true;
   } catch {
-    return false; // expected: "no cipher match"
+    return false; // expected: an unknown name
   }
 }
 

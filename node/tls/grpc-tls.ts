@@ -1,18 +1,16 @@
 /**
  * The certificates of a gRPC service while the node runs: links between nodes, or the admin service.
  *
- * At the start, the files only have to be acceptable to grpc-js. Changed files are checked more strictly, because they
- * replace a certificate that works.
+ * At the start, the file of the authorities only has to be acceptable to grpc-js. A changed one is checked more
+ * strictly, because it replaces a file that works.
  */
 
-import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { createSecureContext } from 'node:tls';
 import type { ListenerTls } from '../../cluster/drivers/peer/tls.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { WatchedTls } from './node-tls.ts';
 import { type CertificateStatus, statusOf } from './server-tls.ts';
-import { type CertificateFile, certificatesIn, TlsFault } from './tls-files.ts';
+import { type CertificateFile, certificatesIn, openIdentity, TlsFault } from './tls-files.ts';
 import { WatchedFiles } from './watched-files.ts';
 
 export interface GrpcTlsOptions<Pems> {
@@ -38,19 +36,16 @@ export class GrpcTls<Pems extends ListenerTls> implements WatchedTls {
     this.certificates = this.describe();
   }
 
-  /** @throws Error if a file can't be read */
+  /** @throws Error if a file can't be used */
   static async load<Pems extends ListenerTls>(options: GrpcTlsOptions<Pems>): Promise<GrpcTls<Pems>> {
-    const { prefix, certFile, keyFile, caFile, read } = options;
+    const { prefix, certFile, keyFile, caFile } = options;
+    const read = () => readChecked(options);
     return new GrpcTls(options, await WatchedFiles.load(prefix, [certFile, keyFile, caFile], read));
   }
 
   /** The PEM texts in use. */
   get pems(): Pems {
     return this.files.content;
-  }
-
-  get warningName(): string {
-    return this.files.warningName;
   }
 
   status(): readonly CertificateStatus[] {
@@ -63,21 +58,17 @@ export class GrpcTls<Pems extends ListenerTls> implements WatchedTls {
   }
 
   async check(warnings: Warnings): Promise<void> {
-    if (!(await this.files.reload(() => this.readChecked(), warnings))) return;
+    if (!(await this.files.reload(() => this.readRenewed(), warnings))) return;
     this.certificates = this.describe();
     for (const user of this.users) user.renewTls(this.pems);
   }
 
   /** @throws TlsFault */
-  private async readChecked(): Promise<Pems> {
-    const { prefix, certFile, keyFile, caFile, read } = this.options;
+  private async readRenewed(): Promise<Pems> {
+    const { prefix, caFile } = this.options;
     try {
-      const pems = await read();
+      const pems = await readChecked(this.options);
       if (caFile !== null && pems.ca !== undefined) certificatesIn(pems.ca, caFile);
-      if (!new X509Certificate(pems.cert).checkPrivateKey(createPrivateKey(pems.key))) {
-        throw new Error(`the key in ${keyFile} does not belong to the certificate in ${certFile}`);
-      }
-      createSecureContext(pems); // check first: a failure inside grpc-js would block all new connections
       return pems;
     } catch (error) {
       throw new TlsFault(`the certificate of ${prefix}.* was not renewed: ${errorText(error)}`, error);
@@ -90,6 +81,12 @@ export class GrpcTls<Pems extends ListenerTls> implements WatchedTls {
     const authorities = caFile === null || ca === undefined ? [] : describeFile(prefix, 'cacertfile', caFile, ca);
     return [...describeFile(prefix, 'certfile', certFile, cert), ...authorities];
   }
+}
+
+/** Checks the files before grpc-js gets them. A failure inside it names no file, and blocks all new connections. */
+async function readChecked<Pems extends ListenerTls>(options: GrpcTlsOptions<Pems>): Promise<Pems> {
+  const { prefix, certFile, keyFile, read } = options;
+  return openIdentity(await read(), { certFile, keyFile, password: null, passwordKey: null }, prefix).options;
 }
 
 /** Returns the status of a file, or nothing if it can't be parsed. */

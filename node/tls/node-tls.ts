@@ -19,8 +19,6 @@ export const EXPIRY_WARNING_MS = 14 * 24 * 3600 * 1000;
 
 /** The certificates of one kind of listener. */
 export interface WatchedTls {
-  /** Name of the warning about files that can't be used. */
-  readonly warningName: string;
   status(): readonly CertificateStatus[];
   /** Reads changed files. */
   check(warnings: Warnings): Promise<void>;
@@ -74,7 +72,7 @@ export class NodeTls {
   /** Stops watching the files of a closed listener, and clears its warnings. */
   close(tls: ServerTls): void {
     this.opened.delete(tls);
-    this.options.warnings.clear(tls.warningName);
+    for (const name of tls.warningNames) this.options.warnings.clear(name);
     for (const { key } of tls.status()) this.options.warnings.clear(expiryWarningName(key));
   }
 

@@ -4,10 +4,13 @@
  *
  * Renewed files are given to the servers: new connections use the new certificate, existing ones continue.
  */
+import { X509Certificate } from 'node:crypto';
 import type { DetailedPeerCertificate, SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { Warnings } from '../alarms/warnings.ts';
 import type { TlsSettings } from '../config/settings/tls.ts';
+import { clientFault, oneLine } from './certificate-faults.ts';
 import type { WatchedTls } from './node-tls.ts';
+import { Revocation } from './revocation.ts';
 import { type CertificateFile, type LoadedTls, loadTls } from './tls-files.ts';
 import type { TrustStore } from './trust-store.ts';
 import { WatchedFiles } from './watched-files.ts';
@@ -34,28 +37,37 @@ export interface ServerTlsOptions {
   readonly wallMs: () => number;
 }
 
+/** Limits the text for the log, because a client chooses the names in its certificate. */
+const REFUSAL_LENGTH_MAX = 1000;
+
 export class ServerTls implements WatchedTls {
   private readonly options: ServerTlsOptions;
   private readonly servers = new Set<Server>();
   private readonly files: WatchedFiles<LoadedTls>;
+  /** Null without `crl_check`. */
+  private readonly revocation: Revocation | null;
 
-  private constructor(options: ServerTlsOptions, files: WatchedFiles<LoadedTls>) {
+  private constructor(options: ServerTlsOptions, files: WatchedFiles<LoadedTls>, revocation: Revocation | null) {
     this.options = options;
     this.files = files;
+    this.revocation = revocation;
   }
 
   /** @throws TlsFault if the files can't be used */
   static async load(options: ServerTlsOptions): Promise<ServerTls> {
-    const { settings, prefix } = options;
-    return new ServerTls(options, await WatchedFiles.load(prefix, pathsOf(settings), () => loadTls(settings, prefix)));
+    const { settings, prefix, wallMs } = options;
+    const files = await WatchedFiles.load(prefix, pathsOf(settings), () => loadTls(settings, prefix));
+    const hasCrlCheck = settings.isPeerVerified && settings.crlCheck !== 'false';
+    return new ServerTls(options, files, hasCrlCheck ? await Revocation.load(prefix, settings, wallMs) : null);
   }
 
   private get loaded(): LoadedTls {
     return this.files.content;
   }
 
-  get warningName(): string {
-    return this.files.warningName;
+  /** Names of the warnings about files and lists that can't be used. */
+  get warningNames(): readonly string[] {
+    return [this.files.warningName, ...(this.revocation === null ? [] : [this.revocation.warningName])];
   }
 
   status(): readonly CertificateStatus[] {
@@ -81,25 +93,38 @@ export class ServerTls implements WatchedTls {
   }
 
   /** Returns why the client is refused after its handshake, or null if it is accepted. */
-  refusalOf(socket: TLSSocket): string | null {
-    const { settings, prefix, trustStore, wallMs } = this.options;
+  async refusalOf(socket: TLSSocket): Promise<string | null> {
+    const { settings } = this.options;
     if (!settings.isPeerVerified) return null;
     // This call must precede getPeerX509Certificate: after that call, Node.js 20 returns no chain.
     const certificate = socket.getPeerCertificate(true);
     if (certificate?.raw === undefined) return settings.isPeerCertRequired ? 'the client sent no certificate' : null;
-    if (trustStore?.has(certificate.fingerprint256) === true) {
-      const { valid_from: from, valid_to: to } = certificate;
-      const isValid = Date.parse(from) <= wallMs() && wallMs() <= Date.parse(to);
-      return isValid ? null : `the client's certificate is valid only from ${from} to ${to}`;
+    const chain = chainOf(certificate);
+    let fault = this.faultOf(socket, chain);
+    if (fault === null && socket.authorized && this.revocation !== null) {
+      fault = await this.revocation.refusalOf(parsed(chain), this.loaded.authorities);
     }
-    if (!socket.authorized) return `the client's certificate is invalid: ${socket.authorizationError}`;
-    const count = intermediateCount(certificate);
+    if (fault === null) return null;
+    const subject = oneLine(new X509Certificate(certificate.raw).subject);
+    return `the client's certificate (${subject}) ${fault}`.slice(0, REFUSAL_LENGTH_MAX);
+  }
+
+  /** Returns the rest of a sentence about a certificate that is not trusted, or null. */
+  private faultOf(socket: TLSSocket, chain: readonly DetailedPeerCertificate[]): string | null {
+    const { settings, prefix, trustStore, wallMs } = this.options;
+    const { fingerprint256, valid_from: from, valid_to: to } = chain[0]!;
+    if (trustStore?.has(fingerprint256) === true) {
+      return Date.parse(from) <= wallMs() && wallMs() <= Date.parse(to) ? null : `is valid only from ${from} to ${to}`;
+    }
+    if (!socket.authorized) return clientFault(String(socket.authorizationError), parsed(chain), prefix);
+    const count = chain.length - 2;
     if (count <= settings.depth) return null;
-    return `the client's certificate has ${count} intermediate certificates, ${prefix}.depth is ${settings.depth}`;
+    return `has ${count} intermediate certificates, ${prefix}.depth is ${settings.depth}`;
   }
 
   async check(warnings: Warnings): Promise<void> {
     const { settings, prefix } = this.options;
+    await this.revocation?.check(warnings);
     if (!(await this.files.reload(() => loadTls(settings, prefix), warnings))) return;
     for (const server of this.servers) server.setSecureContext(this.loaded.options);
   }
@@ -118,15 +143,15 @@ function pathsOf(settings: TlsSettings): readonly (string | null)[] {
   return [...identities, settings.caFile, settings.dhFile];
 }
 
-/** Counts the certificates between the client's certificate and its self-signed root. */
-function intermediateCount(ofClient: DetailedPeerCertificate): number {
-  let count = -1;
-  let certificate: DetailedPeerCertificate | undefined = ofClient;
-  while (certificate?.issuerCertificate !== undefined && certificate.issuerCertificate !== certificate) {
-    certificate = certificate.issuerCertificate;
-    count++;
-  }
-  return Math.max(0, count);
+/** Returns the client's certificate and its issuers, up to the self-signed root. */
+function chainOf(ofClient: DetailedPeerCertificate): readonly DetailedPeerCertificate[] {
+  const chain = new Set([ofClient]);
+  for (const { issuerCertificate } of chain) if (issuerCertificate?.raw !== undefined) chain.add(issuerCertificate);
+  return [...chain];
+}
+
+function parsed(chain: readonly DetailedPeerCertificate[]): readonly X509Certificate[] {
+  return chain.map(({ raw }) => new X509Certificate(raw));
 }
 
 /**
@@ -137,9 +162,4 @@ export function statusOf({ key, file, use, certificates }: CertificateFile): Cer
   const byExpiry = [...certificates].sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
   const { subject, issuer, validTo } = byExpiry.at(use === 'certfile' ? 0 : -1)!;
   return { key, file, subject: oneLine(subject), issuer: oneLine(issuer), expiresAtMs: Date.parse(validTo) };
-}
-
-/** Joins a name into one line. Node.js writes one attribute per line, and returns undefined for an empty name. */
-function oneLine(name = ''): string {
-  return name.split('\n').reverse().join(',');
 }

@@ -67,10 +67,15 @@ export function certificateNames(der: Buffer): CertificateNames {
   const subjectParts = namePartsOf(subject);
   return {
     subject: nameText(subjectParts),
-    issuer: nameText(namePartsOf(issuer)),
+    issuer: distinguishedName(issuer),
     commonNames: subjectParts.flat().flatMap(({ id, value }) => (id === COMMON_NAME ? [value] : [])),
     alternativeNames: extensions === undefined ? [] : alternativeNamesOf(extensions),
   };
+}
+
+/** Returns the text of a subject or an issuer. @throws MalformedDer */
+export function distinguishedName(name: DerValue | undefined): string {
+  return nameText(namePartsOf(name));
 }
 
 interface Attribute {

@@ -10,8 +10,12 @@ export class MalformedDer extends Error {
 
 /** Tags of the types that certificates use. */
 export const Tag = {
+  integer: 0x02,
+  bits: 0x03,
   objectId: 0x06,
   utf8: 0x0c,
+  utcTime: 0x17,
+  generalTime: 0x18,
   sequence: 0x30,
   set: 0x31,
   bmp: 0x1e,

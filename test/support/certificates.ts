@@ -2,6 +2,7 @@
  * Creates an authority and certificates for tests of TLS, with openssl.
  */
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from './temporary-folder.ts';
@@ -21,6 +22,12 @@ export interface CertificateRequest {
   readonly days?: number;
   /** Extended key usage: `serverAuth`. */
   readonly usage?: string;
+  /** The URL of its revocation list. */
+  readonly listUrl?: string;
+  /** Size of the RSA key. */
+  readonly bits?: number;
+  /** Hash of the signature. */
+  readonly hash?: string;
   /** True: an RSA key instead of an EC key. */
   readonly isRsa?: boolean;
   /** Encrypts the key. */
@@ -44,9 +51,12 @@ export class TestAuthority implements TestCertificate {
     this.key = key;
   }
 
-  static create(name = 'test authority'): TestAuthority {
+  static create(name = 'test authority', isRsa = false): TestAuthority {
     const folder = temporaryFolder('certificates');
-    return new TestAuthority(folder, issue(folder, 'authority', { subject: `/CN=${name}`, isAuthority: true }, null));
+    return new TestAuthority(
+      folder,
+      issue(folder, 'authority', { subject: `/CN=${name}`, isAuthority: true, isRsa }, null),
+    );
   }
 
   /** @param name base name of the files that are written */
@@ -68,6 +78,21 @@ export class TestAuthority implements TestCertificate {
     return { ...valid, cert: readFileSync(valid.certFile) };
   }
 
+  /**
+   * Returns a revocation list in PEM format that is valid for a day.
+   * @param options further arguments of `openssl ca`
+   * @param extensions of the list, in the form of openssl's configuration
+   */
+  revoke(revoked: readonly TestCertificate[], options: readonly string[] = [], extensions = ''): Buffer {
+    const path = join(this.folder, 'revocation');
+    const serials = revoked.map(({ cert }) => new X509Certificate(cert).serialNumber);
+    const rows = serials.map((serial) => `R\t490101000000Z\t200101000000Z,keyCompromise\t${serial}\tunknown\t/CN=x\n`);
+    writeFileSync(`${path}.index`, rows.join(''));
+    writeFileSync(`${path}.conf`, `[ca]\ndatabase = ${path}.index\ncrl_extensions = list\n[list]\n${extensions}\n`);
+    const signer = ['-config', `${path}.conf`, '-name', 'ca', '-cert', this.certFile, '-keyfile', this.keyFile];
+    return openssl(['ca', '-gencrl', '-md', 'sha256', '-crldays', '1', ...signer, ...options]);
+  }
+
   /** Returns an intermediate authority whose certificate is signed by this authority. */
   intermediate(name: string): TestAuthority {
     return new TestAuthority(this.folder, this.issue(name, { subject: `/CN=${name}`, isAuthority: true }));
@@ -87,13 +112,15 @@ function issue(
   const extensions = [
     `basicConstraints = critical,CA:${isAuthority ? 'TRUE' : 'FALSE'}`,
     ...(request.usage === undefined ? [] : [`extendedKeyUsage = ${request.usage}`]),
+    ...(request.listUrl === undefined ? [] : [`crlDistributionPoints = URI:${request.listUrl}`]),
     ...(alternativeNames === undefined ? [] : [`subjectAltName = ${alternativeNames}`]),
   ];
   writeFileSync(configFile, `[req]\ndistinguished_name = name\n[name]\n[extensions]\n${extensions.join('\n')}\n`);
   const requestFile = join(folder, `${name}.csr`);
   const protection = password === undefined ? ['-nodes'] : ['-passout', `pass:${password}`];
   const common = ['-config', configFile, '-utf8', '-multivalue-rdn', '-subj', subject, '-keyout', keyFile];
-  const keyType = request.isRsa === true ? ['rsa:2048'] : ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
+  const keyType =
+    request.isRsa === true ? [`rsa:${request.bits ?? 2048}`] : ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
   const newKey = ['-newkey', ...keyType, ...protection];
   if (issuer === null) {
     openssl([
@@ -111,12 +138,12 @@ function issue(
   } else {
     openssl(['req', ...newKey, ...common, '-out', requestFile]);
     const signed = ['-CA', issuer.certFile, '-CAkey', issuer.keyFile, '-CAcreateserial', '-days', String(days)];
-    const added = ['-extfile', configFile, '-extensions', 'extensions'];
+    const added = [`-${request.hash ?? 'sha256'}`, '-extfile', configFile, '-extensions', 'extensions'];
     openssl(['x509', '-req', '-in', requestFile, ...signed, ...added, '-out', certFile]);
   }
   return { certFile, keyFile, cert: readFileSync(certFile), key: readFileSync(keyFile) };
 }
 
-function openssl(words: readonly string[]): void {
-  execFileSync('openssl', words, { stdio: ['ignore', 'ignore', 'pipe'] });
+export function openssl(words: readonly string[]): Buffer {
+  return execFileSync('openssl', words, { stdio: ['ignore', 'pipe', 'pipe'] });
 }

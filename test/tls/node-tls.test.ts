@@ -41,11 +41,27 @@ function nodeTls(wallMs = () => Date.now()) {
   return { warnings, timers, tls: new NodeTls({ warnings, timers, wallMs, log: silentLog }) };
 }
 
+const verifying = { certfile: first.certFile, keyfile: first.keyFile, verify: 'verify_peer' };
 const mistakes: readonly (readonly [what: string, values: Readonly<Record<string, string>>, text: RegExp])[] = [
   ['no files', {}, /^TLS needs ssl_options.certfile and ssl_options.keyfile$/],
-  ['revocation lists', { crl_check: 'peer' }, /crl_check: expected false/],
+  [
+    'crl_check without lists',
+    { ...verifying, crl_check: 'peer' },
+    /has no revocation lists: set ssl_options.crl_sources/,
+  ],
+  [
+    'a missing directory of lists',
+    { ...verifying, crl_check: 'best_effort', 'crl_sources.0': 'dir', 'crl_sources.0.path': '/none' },
+    /^ssl_options.crl_sources: ENOENT/,
+  ],
+  ['a check in Erlang', { ...verifying, verify_fun: 'own' }, /verify_fun is not supported .* could admit more clients/],
+  ['unknown groups only', { ...verifying, 'eccs.1': 'none' }, /OpenSSL knows none of none$/],
   ['a missing file', { certfile: '/none.pem', keyfile: first.keyFile }, /^TLS file \/none.pem can't be used: ENOENT/],
-  ['a key instead of a certificate', { certfile: first.keyFile, keyfile: first.keyFile }, /contains no certificate$/],
+  [
+    'a key instead of a certificate',
+    { certfile: first.keyFile, keyfile: first.keyFile },
+    /contains no certificate, only PRIVATE KEY/,
+  ],
   ['the key of another certificate', { certfile: first.certFile, keyfile: second.keyFile }, /does not belong to the/],
   ['no password', { certfile: locked.certFile, keyfile: locked.keyFile }, /ssl_options.password is missing or wrong$/],
   [

@@ -1,8 +1,8 @@
 /** Turns the TLS settings for another server into options of Node.js. A restriction is obeyed or refused, never skipped. */
 import { X509Certificate } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { type ConnectionOptions, checkServerIdentity, type PeerCertificate } from 'node:tls';
+import { readPem } from '../../../cluster/drivers/peer/pem.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
 
 type SecureOptions = Pick<
@@ -67,5 +67,5 @@ function depthFault({ prefix, depth }: TlsClientOptions, chain: Chain): Error | 
 }
 
 function readIfSet(file: string | null): Promise<Buffer | undefined> {
-  return file === null ? Promise.resolve(undefined) : readFile(file);
+  return file === null ? Promise.resolve(undefined) : readPem(file);
 }

@@ -17,10 +17,14 @@ import {
   secret,
   type ValueType,
 } from '../values.ts';
+import { CRL_SOURCE_KEY, type CrlSource, crlSourcesOf } from './tls-revocation.ts';
 
 /** From the oldest to the newest. */
 export const TLS_VERSIONS = ['tlsv1', 'tlsv1.1', 'tlsv1.2', 'tlsv1.3'] as const;
 export type TlsVersion = (typeof TLS_VERSIONS)[number];
+
+const CRL_CHECKS = ['false', 'true', 'peer', 'best_effort'] as const;
+export type CrlCheck = (typeof CRL_CHECKS)[number];
 
 /** A certificate of the server with its key. */
 export interface TlsIdentity {
@@ -53,8 +57,14 @@ export interface TlsSettings extends TlsIdentity {
   readonly dhFile: string | null;
   readonly isSessionReused: boolean;
   readonly isRenegotiationAllowed: boolean;
-  /** Not supported. A listener with this setting does not start, because it would accept revoked certificates. */
-  readonly isRevocationChecked: boolean;
+  /** Groups for the key exchange, with the names of Erlang. Empty for the default groups. */
+  readonly groups: readonly string[];
+  /** Signature algorithms of the handshake, with the names of IANA or OpenSSL. Empty for the default ones. */
+  readonly signatureAlgorithms: readonly string[];
+  readonly crlCheck: CrlCheck;
+  readonly crlSources: readonly CrlSource[];
+  /** Options of a classic file that check client certificates in a way that Warren can't. */
+  readonly unsupportedChecks: readonly string[];
 }
 
 const defaults: TlsSettings = {
@@ -72,7 +82,11 @@ const defaults: TlsSettings = {
   dhFile: null,
   isSessionReused: true,
   isRenegotiationAllowed: true,
-  isRevocationChecked: false,
+  groups: [],
+  signatureAlgorithms: [],
+  crlCheck: 'false',
+  crlSources: [],
+  unsupportedChecks: [],
 };
 
 interface TlsKey {
@@ -105,10 +119,12 @@ const keys: ReadonlyMap<string, TlsKey> = new Map([
   ['dhfile', keyOf('dhFile', filledText)],
   ['reuse_sessions', keyOf('isSessionReused', boolean)],
   ['client_renegotiation', keyOf('isRenegotiationAllowed', boolean)],
-  ['crl_check', keyOf('isRevocationChecked', choice({ false: false, true: true, peer: true, best_effort: true }))],
+  ['crl_check', keyOf('crlCheck', oneOf(...CRL_CHECKS))],
 ]);
 
-const LIST_KEY = /^(versions|ciphers)\../;
+const LISTS = ['versions', 'ciphers', 'eccs', 'supported_groups', 'signature_algs'];
+const LIST_KEY = new RegExp(`^(${LISTS.join('|')})\\..`);
+export const UNSUPPORTED_CHECKS = ['verify_fun', 'signature_algs_cert', 'cert_policy_opts', 'crl_cache'];
 const SNI_KEY = /^sni_hosts\.(.+)\.(certfile|keyfile|password)$/;
 
 const versionType = oneOf(...TLS_VERSIONS);
@@ -122,7 +138,7 @@ function choice<T extends boolean>(choices: Readonly<Record<string, T>>): ValueT
 
 /**
  * Declares the TLS settings under `prefix`. Single keys of a higher layer replace those of a lower one; the
- * lists `versions.*` and `ciphers.*` are replaced as a whole.
+ * lists such as `versions.*` are replaced as a whole.
  *
  * @param olderPrefix another prefix for the same keys
  */
@@ -131,7 +147,7 @@ export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix
     const found = [prefix, olderPrefix].find((start) => key.startsWith(`${start}.`));
     return found === undefined ? '' : key.slice(found.length + 1);
   };
-  const documented = [...keys.keys(), 'versions.*', 'ciphers.*', 'sni_hosts.*'];
+  const documented = [...keys.keys(), ...[...LISTS, 'crl_sources', 'sni_hosts'].map((name) => `${name}.*`)];
   return {
     key: `${prefix}.*`,
     default: defaults,
@@ -145,7 +161,8 @@ export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix
     expected: 'see [TLS](../operating/tls.md#settings)',
     matches: (key) => {
       const name = nameOf(key);
-      return keys.has(name) || LIST_KEY.test(name) || SNI_KEY.test(name);
+      if (keys.has(name) || UNSUPPORTED_CHECKS.includes(name)) return true;
+      return [LIST_KEY, SNI_KEY, CRL_SOURCE_KEY].some((pattern) => pattern.test(name));
     },
     resolve: (entries, problems) => {
       let settings = defaults;
@@ -153,7 +170,7 @@ export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix
       for (const entry of entries) {
         const [, label, name = nameOf(entry.key)] = SNI_KEY.exec(nameOf(entry.key)) ?? [];
         const key = keys.get(name);
-        if (key === undefined) continue; // the key belongs to a list, which `listOf` reads
+        if (key === undefined) continue; // the other keys are read below
         const next = key.apply(label === undefined ? settings : { ...defaults, ...sniHosts.get(label) }, entry.text);
         if (next === null) problems.push(problemOf(entry, key.expected, key.isSecret));
         else if (label === undefined) settings = next;
@@ -161,12 +178,17 @@ export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix
       }
       const entriesOf = (list: string) => entries.filter(({ key }) => nameOf(key).startsWith(`${list}.`));
       const versions = listOf(entriesOf('versions'), versionType, problems);
+      const namesIn = (list: string) => listOf(entriesOf(list), filledText, problems);
       return {
         ...settings,
         sniHosts,
         versions:
           versions.length > 0 ? TLS_VERSIONS.filter((version) => versions.includes(version)) : settings.versions,
-        ciphers: listOf(entriesOf('ciphers'), filledText, problems),
+        ciphers: namesIn('ciphers'),
+        groups: [...namesIn('supported_groups'), ...namesIn('eccs')],
+        signatureAlgorithms: namesIn('signature_algs'),
+        crlSources: crlSourcesOf(entriesOf('crl_sources'), problems),
+        unsupportedChecks: UNSUPPORTED_CHECKS.filter((name) => entries.some(({ key }) => nameOf(key) === name)),
       };
     },
   };

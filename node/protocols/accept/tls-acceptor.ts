@@ -9,6 +9,17 @@ import { createServer } from 'node:tls';
 import type { AcceptContext, Accepted, Acceptor, ListenerTls } from './acceptor.ts';
 import { PendingSocket } from './pending-socket.ts';
 
+/** Explanations of OpenSSL's reasons. */
+const hints: readonly (readonly [reason: RegExp, hint: string])[] = [
+  [/wrong version number|http request/, 'the client does not use TLS; enable it there, or use the port without TLS'],
+  [/unsupported protocol|version too low/, "the client's version of TLS is not in the setting versions"],
+  [/no shared|no suitable/, 'the client supports none of the allowed ciphers, groups or signatures for this key'],
+  [
+    /alert (unknown ca|bad certificate|certificate)/,
+    "the client refuses the node's certificate; check its authority, host name and expiry",
+  ],
+];
+
 export function tlsAcceptor(tls: ListenerTls, context: AcceptContext, next: Acceptor): Acceptor {
   const { certificates, handshakeTimeoutMs } = tls;
   const handshakes = new Map<string, PendingSocket>();
@@ -17,13 +28,14 @@ export function tlsAcceptor(tls: ListenerTls, context: AcceptContext, next: Acce
   const logFailure = ({ ends }: Accepted, reason: string): void =>
     context.log.warning(`${ends.peerHost}:${ends.peerPort}: TLS handshake failed: ${reason}`);
 
-  server.on('secureConnection', (socket) => {
+  server.on('secureConnection', async (socket) => {
     const key = keyOf(socket);
     const pending = handshakes.get(key);
     handshakes.delete(key);
-    const refusal = certificates.refusalOf(socket);
+    socket.on('error', () => socket.destroy()); // the check may wait for a revocation list
+    const refusal = await certificates.refusalOf(socket);
     if (pending !== undefined && refusal !== null) logFailure(pending.accepted, refusal);
-    if (refusal === null && pending?.finish() === true) next({ ...pending.accepted, socket });
+    if (refusal === null && !socket.destroyed && pending?.finish() === true) next({ ...pending.accepted, socket });
     else socket.destroy();
   });
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
@@ -44,7 +56,9 @@ export function tlsAcceptor(tls: ListenerTls, context: AcceptContext, next: Acce
 
 /** Returns a short reason for an error. The full message of OpenSSL also contains codes and a source position. */
 function reasonOf(error: Error): string {
-  return 'reason' in error ? String(error.reason) : error.message;
+  const reason = 'reason' in error ? String(error.reason) : error.message;
+  const [, hint] = hints.find(([pattern]) => pattern.test(reason)) ?? [];
+  return hint === undefined ? reason : `${reason}: ${hint}`;
 }
 
 function keyOf({ remoteAddress, remotePort, localAddress }: Socket): string {

@@ -2,7 +2,7 @@
 import type { Target } from '../core/target.ts';
 import { adminRequests } from './admin.ts';
 import { argumentTables } from './arguments.ts';
-import { certificates } from './certificates.ts';
+import { certificates, revocationLists } from './certificates.ts';
 import { classic, commandLines, conf, settings } from './config.ts';
 import { definitions } from './definitions.ts';
 import { entries } from './entries.ts';
@@ -55,6 +55,7 @@ export const targets: readonly Target[] = [
   snapshots,
   definitions,
   certificates,
+  revocationLists,
   proxyHeaders,
   consumeTokens,
   authorizations,

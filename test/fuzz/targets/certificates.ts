@@ -1,7 +1,8 @@
-/** Fuzzes the names in client certificates, which become user names. */
+/** Fuzzes the names in client certificates, which become user names, and revocation lists. */
 import { X509Certificate } from 'node:crypto';
 import { certificateNames } from '../../../proto/x509/certificate-names.ts';
 import { MalformedDer } from '../../../proto/x509/der.ts';
+import { revocableCertificate, revocationList } from '../../../proto/x509/revocation-list.ts';
 import { certificates as samples } from '../../cluster/drivers/support/tls-certificates.ts';
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 
@@ -19,7 +20,7 @@ export const certificates: Target = {
   growth: { factor: 8, constant: 0 },
   check: (input) => {
     const names = refusedOr(
-      () => certificateNames(input),
+      () => ({ ...revocableCertificate(input), ...certificateNames(input) }),
       (error) => error instanceof MalformedDer,
     );
     if (names === null) return REFUSED;
@@ -30,5 +31,25 @@ export const certificates: Target = {
       ...names.alternativeNames.map(({ value }) => value),
     ];
     return texts.join('').length;
+  },
+};
+
+const LIST = `MIHfMIGFAgEBMAoGCCqGSM49BAMCMA0xCzAJBgNVBAMMAmNhFw0yNjEyMjYyMjU2
+NDVaFw0yNjEyMjcyMjU2NDVaMCIwIAIBChcNMjAwMTAxMDAwMDAwWjAMMAoGA1Ud
+FQQDCgEBoCMwITAfBgNVHRwBAf8EFTAToA6gDIYKaHR0cDovL2EvYoEB/zAKBggq
+hkjOPQQDAgNJADBGAiEAgsTk9dR81kVYarrmf8WEZgPrBsEotY+oHKGfJpl5Dt4C
+IQC1wLSus3F3BfAL4pxrSN1dE3NPFKK49ZG/6EXC9jjNVQ==`;
+
+export const revocationLists: Target = {
+  ...certificates,
+  name: 'revocation-lists',
+  claim: 'a revocation list yields its serial numbers or is refused',
+  corpus: [Buffer.from(LIST, 'base64')],
+  check: (input) => {
+    const list = refusedOr(
+      () => revocationList(input),
+      (error) => error instanceof MalformedDer,
+    );
+    return list === null ? REFUSED : [list.issuer, ...list.serials, ...list.scope.points].join('').length;
   },
 };
