@@ -42,6 +42,18 @@ const plainKeys: Readonly<Record<string, string>> = {
   queue_leader_locator: 'queue_leader_locator',
 };
 
+/** Socket options that restrict where a listener can be reached. */
+const BINDING_OPTION = /\.tcp_listen_options\.(ip|ifaddr|bind_to_device|netns)$/;
+
+/** What replaces a setting or an application that has no effect. */
+const replacements: ReadonlyMap<string, string> = new Map([
+  ['rabbit.quorum_cluster_size', 'use the argument x-quorum-initial-group-size or the policy key target-group-size'],
+  ['rabbit.trace_vhosts', 'use warrenctl trace_on'],
+  ['rabbit.credential_validator', 'new passwords are not checked against any rule'],
+  ['rabbit.config_entry_decoder', 'Warren does not decrypt values; use $(VARIABLE) in rabbitmq.conf'],
+  ['kernel', 'the port for other nodes is open on all interfaces unless cluster.interface is set'],
+]);
+
 export function parseClassicConfig(content: string, fileName: string): Source {
   const result = new Translation((line) => `${fileName}:${line}`);
   try {
@@ -101,7 +113,7 @@ class Translation implements Source {
       return;
     }
     if (name !== 'rabbit') {
-      const hint = nearest(name, ['rabbit']) === null ? '' : '; did you mean rabbit?';
+      const hint = nearest(name, ['rabbit']) === null ? replacementOf(name) : '; did you mean rabbit?';
       this.warnings.push(`${this.originOf(line)}: application ${name} has no effect here${hint}`);
       return;
     }
@@ -209,7 +221,10 @@ class Translation implements Source {
   }
 
   ignore(path: string, term: ErlangTerm): void {
-    this.warnings.push(`${this.originOf(term.line)}: ${path} has no effect here`);
+    if (BINDING_OPTION.test(path) && !isAnyAddress(pairOf(term)?.value ?? term)) {
+      const remedy = 'remove it, and write each listener as {"address", port}';
+      this.refuse(term, `${path} is not supported, and ignoring it could open the port to other networks; ${remedy}`);
+    } else this.warnings.push(`${this.originOf(term.line)}: ${path} has no effect here${replacementOf(path)}`);
   }
 
   add(key: string, text: string, term: ErlangTerm): void {
@@ -223,4 +238,12 @@ class Translation implements Source {
   private refuse(term: ErlangTerm, text: string): void {
     this.problems.push({ origin: this.originOf(term.line), text });
   }
+}
+
+function replacementOf(name: string): string {
+  return replacements.has(name) ? `; ${replacements.get(name)}` : '';
+}
+
+function isAnyAddress(term: ErlangTerm): boolean {
+  return term.type === 'tuple' ? term.items.every((item) => scalarText(item) === '0') : scalarText(term) === 'any';
 }

@@ -1,24 +1,10 @@
 /**
  * Translates the classic names of socket, TLS, proxy, HTTP, MQTT and STOMP settings into keys of rabbitmq.conf.
  */
-import { each, group, list, named, type Rule, type Rules, value, values } from './classic-rules.ts';
+import { group, list, named, type Rule, type Rules, value, values } from './classic-rules.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
+import { tlsRules } from './classic-tls.ts';
 import type { ErlangTerm } from './erlang-terms.ts';
-
-function tls(prefix: string): Rules {
-  const identity = ['certfile', 'keyfile', 'password'];
-  return {
-    ...values(`${prefix}.`, ...identity, 'cacertfile', 'verify', 'fail_if_no_peer_cert', 'depth', 'crl_check'),
-    ...values(`${prefix}.`, 'dhfile', 'honor_cipher_order', 'reuse_sessions', 'client_renegotiation'),
-    versions: list(`${prefix}.versions`),
-    ciphers: list(`${prefix}.ciphers`),
-    sni_hosts: each(() => (term, path, output) => {
-      const [host, options] = term.type === 'tuple' ? term.items : [];
-      if (host?.type !== 'string' || options === undefined) output.ignore(path, term);
-      else group(values(`${prefix}.sni_hosts.${host.value}.`, ...identity))(options, path, output);
-    }),
-  };
-}
 
 function http(prefix: string, optionsPrefix = prefix): Rules {
   const options = ['compress', 'idle_timeout', 'inactivity_timeout', 'request_timeout', 'max_keepalive'];
@@ -34,7 +20,7 @@ function httpListeners(service: string): Rules {
   const secure = `${service}.ssl`;
   return {
     tcp_config: group(http(`${service}.tcp`)),
-    ssl_config: group({ ...http(secure), ...tls(secure), ssl_opts: group(tls(secure)) }),
+    ssl_config: group({ ...http(secure), ...tlsRules(secure), ssl_opts: group(tlsRules(secure)) }),
   };
 }
 
@@ -83,7 +69,7 @@ function webSocketPorts(prefix: string): Rules {
       if (term.type === 'list' && term.items.length === 0) output.add(`${prefix}.tcp.listener`, 'none', term);
       else group(port(`${prefix}.tcp`))(term, path, output);
     },
-    ssl_config: group({ ...port(`${prefix}.ssl`), ...tls(`${prefix}.ssl`) }),
+    ssl_config: group({ ...port(`${prefix}.ssl`), ...tlsRules(`${prefix}.ssl`) }),
     cowboy_opts: group(values(`${prefix}.cowboy_opts.`, 'idle_timeout', 'timeout')),
     cowboy_ws_opts: group(values(`${prefix}.ws_opts.`, 'idle_timeout', 'max_frame_size')),
   };
@@ -104,7 +90,7 @@ export function listenerRulesOf(application: string): Rules {
         ...values('', 'ssl_cert_login_from', 'ssl_cert_login_san_type', 'ssl_cert_login_san_index'),
         tcp_listen_options: socketOptions('tcp_listen_options'),
         ssl_listeners: list('listeners.ssl', listenerText),
-        ssl_options: group(tls('ssl_options')),
+        ssl_options: group(tlsRules('ssl_options')),
         auth_mechanisms: list('auth_mechanisms'),
       };
     case 'rabbitmq_management':
@@ -113,7 +99,7 @@ export function listenerRulesOf(application: string): Rules {
         listener: group({
           ...http('management.listener', 'management.listener.server'),
           ssl: value('management.listener.ssl'),
-          ssl_opts: group(tls('management.listener.ssl_opts')),
+          ssl_opts: group(tlsRules('management.listener.ssl_opts')),
         }),
         ...values('management.', 'path_prefix', 'disable_basic_auth', 'enable_queue_totals'),
         disable_management_stats: value('management.disable_stats'),

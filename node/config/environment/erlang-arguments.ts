@@ -29,6 +29,9 @@ export function readErlangArguments(environment: Environment): readonly Source[]
 function readFlag(flag: string, words: readonly string[], variable: string): readonly Source[] {
   const warning = (text: string): Source => ({ entries: [], problems: [], warnings: [`${variable}: ${text}`] });
   if (flag === '-setcookie') return [warning('-setcookie has no effect: set RABBITMQ_ERLANG_COOKIE')];
+  if (flag === '-proto_dist' && /tls/.test(words.join())) {
+    return [warning('-proto_dist has no effect: links between nodes are encrypted only if cluster.tls.* is set')];
+  }
   if (!flag.startsWith('-rabbit')) return [warning(`${flag} has no effect: Warren does not use the Erlang runtime`)];
   const sources: Source[] = [];
   for (let index = 0; index < words.length; index += 2) {
