@@ -123,7 +123,6 @@ const keys: ReadonlyMap<string, TlsKey> = new Map([
 ]);
 
 const LISTS = ['versions', 'ciphers', 'eccs', 'supported_groups', 'signature_algs'];
-const LIST_KEY = new RegExp(`^(${LISTS.join('|')})\\..`);
 export const UNSUPPORTED_CHECKS = ['verify_fun', 'signature_algs_cert', 'cert_policy_opts', 'crl_cache'];
 const SNI_KEY = /^sni_hosts\.(.+)\.(certfile|keyfile|password)$/;
 
@@ -162,7 +161,7 @@ export function tlsOptions(prefix: string, purpose: string, olderPrefix = prefix
     matches: (key) => {
       const name = nameOf(key);
       if (keys.has(name) || UNSUPPORTED_CHECKS.includes(name)) return true;
-      return [LIST_KEY, SNI_KEY, CRL_SOURCE_KEY].some((pattern) => pattern.test(name));
+      return LISTS.some((list) => name.startsWith(`${list}.`)) || SNI_KEY.test(name) || CRL_SOURCE_KEY.test(name);
     },
     resolve: (entries, problems) => {
       let settings = defaults;
