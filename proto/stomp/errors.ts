@@ -1,8 +1,8 @@
 /** The content of an ERROR frame. Source: STOMP 1.2, "ERROR". */
 export class StompError extends Error {
   /**
-   * The value of the frame's header `message`. Clients compare it, so it is RabbitMQ's text where one exists. The
-   * error's own `message` becomes the body of the frame.
+   * The value of the frame's header `message`. The error's own `message` becomes the body of the frame. Clients compare
+   * both, so they are RabbitMQ's texts where those exist, including their line ends.
    */
   readonly summary: string;
   /** False if the connection stays open, as it does in RabbitMQ after a frame that was ignored. */

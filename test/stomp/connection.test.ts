@@ -32,8 +32,8 @@ test('a refused CONNECT names the reason and closes the connection', async () =>
   await api.ok('PUT', '/api/permissions/full/guest', { configure: '', write: '', read: '' });
   await api.ok('PUT', '/api/vhost-limits/full/max-connections', { value: 0 });
   for (const [headers, error] of [
-    [{ login: 'stranger' }, /^Bad CONNECT: access refused for user "stranger"/],
-    [{ login: 'stranger', passcode: 'guest' }, /^Bad CONNECT: access to vhost '\/' refused for user 'stranger'/],
+    [{ login: 'stranger' }, /^Bad CONNECT: Access refused for user 'stranger'/],
+    [{ login: 'stranger', passcode: 'guest' }, /^Bad CONNECT: Virtual host '\/' access denied/],
     [{ host: 'full' }, /^Bad CONNECT: .*connection limit \(0\) is reached/],
     [{ 'heart-beat': '1000' }, /^Invalid header: header heart-beat is "1000", expected two numbers/],
     [{ 'content-length': 70_000 }, /^Frame too big: expected a frame of at most 65536 bytes before the login/],

@@ -79,7 +79,7 @@ test('consumer_max_per_channel limits the subscriptions of a connection, includi
   for (const id of [1, 2]) await client.request('SUBSCRIBE', { destination: '/topic/limit', id });
   await client.request('SEND', { destination: '/topic/x', 'reply-to': '/temp-queue/1' });
   client.send('SEND', { destination: '/topic/x', 'reply-to': '/temp-queue/2' });
-  assert.equal(await client.error(), 'not_allowed: reached maximum (3) of subscriptions');
+  assert.equal(await client.error(), 'not_allowed: NOT_ALLOWED - reached maximum (3) of subscriptions');
   await eventually([], async () => (await api.ok('GET', '/api/queues?page=1&name=^(amq|stomp)&use_regex=true')).items);
 });
 
@@ -103,7 +103,7 @@ test('a message that is not acknowledged within consumer_timeout ends the connec
   client.send('SEND', { destination: '/queue/slow' });
   assert.equal(
     await client.error(),
-    'precondition_failed: a message was not acknowledged within 1000 ms (consumer_timeout)',
+    'precondition_failed: PRECONDITION_FAILED - a message was not acknowledged within 1000 ms (consumer_timeout)',
   );
   await client.closed();
 });

@@ -56,7 +56,7 @@ test('both TLS ports accept client certificates as logins, and carry large messa
   for (const stream of await streamsOf(stranger)) {
     const client = await RawStompClient.open(stream);
     client.send('CONNECT');
-    assert.match(await client.error(), /access refused for user .stranger/);
+    assert.match(await client.error(), /Access refused for user .stranger/);
   }
   for (const stream of await streamsOf(stranger))
     await RawStompClient.connect(stream, { login: 'guest', passcode: 'guest' });

@@ -76,7 +76,7 @@ test('a binary body of the largest size arrives unchanged, and a larger one is r
   client.send('SEND', { destination: '/queue/large' }, 'x'.repeat(body.length + 1));
   assert.equal(
     await client.error(),
-    'precondition_failed: body of 1000001 bytes, expected at most 1000000 (max_message_size)',
+    'precondition_failed: PRECONDITION_FAILED - body of 1000001 bytes, expected at most 1000000 (max_message_size)',
   );
 });
 
@@ -112,7 +112,7 @@ test('permissions and topic permissions apply, also when they change', async () 
   ] as const) {
     const client = await connect(login);
     client.send(command, { destination, id: 0 });
-    assert.match(await client.error(), /^access_refused: access to .* refused for user 'limited'/);
+    assert.match(await client.error(), /^access_refused: ACCESS_REFUSED - access to .* refused for user 'limited'/);
   }
   assert.deepEqual((await api.ok('GET', '/api/queues?page=1&name=stomp-subscription')).items, []);
 
@@ -178,7 +178,10 @@ test('the number of transactions and of their frames is limited', async () => {
   many.socket.write(repeated(TRANSACTIONS_MAX, (transaction) => frameBytes('BEGIN', { transaction })));
   await many.request('SEND', { destination: '/topic/x' });
   many.send('BEGIN', { transaction: 'more' });
-  assert.equal(await many.error(), 'precondition_failed: too many open transactions, expected at most 1000');
+  assert.equal(
+    await many.error(),
+    'precondition_failed: PRECONDITION_FAILED - too many open transactions, expected at most 1000',
+  );
 
   const long = await connect();
   const frame = frameBytes('SEND', { destination: '/topic/x', transaction: 't' });

@@ -55,7 +55,7 @@ test('a refused login is explained, and the next attempt can succeed', async () 
   const { page, stomp, mqtt } = await openExamples(node.ports.webStomp);
   await page.getByLabel('Password').fill('wrong');
   for (const panel of [stomp, mqtt]) await press(panel, 'Connect');
-  await stomp.getByText(/access refused for user/).waitFor();
+  await stomp.getByText(/Access refused for user/).waitFor();
   await mqtt.getByText('wrong user name or password').waitFor();
   await page.getByLabel('Password').fill('guest');
   for (const panel of [stomp, mqtt]) {

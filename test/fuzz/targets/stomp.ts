@@ -108,7 +108,7 @@ export const stompDestinations: Target = {
   growth: { factor: 1, constant: 1 },
   check: (input) => {
     const destination = refusedOr(
-      () => parseDestination(input.toString(), 't'),
+      () => parseDestination('SEND', input.toString(), 't'),
       (error) => error instanceof StompError,
     );
     if (destination === null) return REFUSED;

@@ -96,7 +96,7 @@ export class StompClient implements ClientConnection {
       case 'STOMP':
         throw new StompError('Illegal command', `the client is connected, expected ${COMMANDS}`, true);
       default:
-        throw new StompError('Bad command', `command ${quoted(command)}, expected ${COMMANDS}`);
+        throw new StompError('Bad command', `Could not interpret command ${quoted(command)}\n`);
     }
   }
 

@@ -74,7 +74,7 @@ export class StompConnection extends StreamConnection implements FrameSink {
     } else if (this.context.settings.isConnectImplicit) {
       obstacle = this.connect(new Map(), false);
     } else {
-      throw new StompError('Illegal command', 'expected CONNECT or STOMP as the first frame');
+      throw new StompError('Illegal command', 'You must log in using CONNECT first');
     }
     return this.executeAfter(obstacle, head, bytes, start, end);
   }
@@ -109,7 +109,7 @@ export class StompConnection extends StreamConnection implements FrameSink {
       ['heart-beat', `${terms.sendMs},${terms.receiveMs}`],
       ['version', terms.version],
     ];
-    if (!settings.isServerHidden) connected.push(['server', `RabbitMQ/${RABBITMQ_VERSION}`]);
+    if (!settings.isServerHidden) connected.unshift(['server', `RabbitMQ/${RABBITMQ_VERSION}`]);
     if (isAnswered) this.sendFrame('CONNECTED', connected);
     this.socket.onLoggedIn?.();
     if (terms.sendMs > 0) this.sendHeartbeats(terms.sendMs);
@@ -121,7 +121,10 @@ export class StompConnection extends StreamConnection implements FrameSink {
     try {
       this.client = new StompClient(this, node.broker.openSession(login.identity), terms, login.mechanism);
     } catch (error) {
-      throw error instanceof Refusal ? new StompError('Bad CONNECT', error.message) : error;
+      if (!(error instanceof Refusal)) throw error;
+      if (error.kind === 'limit-reached') throw new StompError('Bad CONNECT', error.message);
+      this.warn(error.message);
+      throw new StompError('Bad CONNECT', `Virtual host '${login.identity.vhost}' access denied`);
     }
     node.broker.connections.add(this.client);
     this.version = terms.version;
@@ -175,14 +178,14 @@ export class StompConnection extends StreamConnection implements FrameSink {
     if (!(error instanceof StompError)) throw cause;
     if (this.isEnded) return;
     const isFatal = error.isFatal || this.state !== 'running';
-    const text = error instanceof LoginRefused ? error.detail : `${error.summary}: ${error.message}`;
+    const text = error instanceof LoginRefused ? error.detail : `${error.summary}: ${error.message.trimEnd()}`;
     if (isFatal || ++this.errorCount <= LOGGED_ERRORS_MAX) this.warn(isFatal ? `closed: ${text}` : text);
     const common: Header[] = [
       ['message', error.summary],
       ['content-type', 'text/plain'],
       ['version', STOMP_VERSIONS.join()],
     ];
-    this.sendFrame('ERROR', [...common, ...headers], `${printable(error.message)}\n`);
+    this.sendFrame('ERROR', [...common, ...headers], error.message.replace(/[^\n]+/g, printable));
     if (isFatal) this.end();
   }
 
@@ -228,9 +231,10 @@ export class StompConnection extends StreamConnection implements FrameSink {
 
 /**
  * Converts a refusal to a StompError. As in RabbitMQ, the summary is the name of the reply code in AMQP, such as
- * `not_found`.
+ * `not_found`, and the body is the reply text.
  */
 function errorOf({ kind, message }: Refusal): StompError {
   const summary = kind === 'limit-reached' ? 'precondition-failed' : kind === 'unavailable' ? 'resource-error' : kind;
-  return new StompError(summary.replace('-', '_'), message, true);
+  const name = summary.replace('-', '_');
+  return new StompError(name, `${name.toUpperCase()} - ${message}`, true);
 }

@@ -9,7 +9,7 @@
  * Source: STOMP 1.2, "Protocol Negotiation" and "Heart-beating"; the behaviour of RabbitMQ's STOMP plugin.
  */
 import { randomBytes } from 'node:crypto';
-import { invalidHeader, quoted, StompError } from '../../../../proto/stomp/errors.ts';
+import { invalidHeader, StompError } from '../../../../proto/stomp/errors.ts';
 import { STOMP_VERSIONS, type StompVersion } from '../../../../proto/stomp/frame-head.ts';
 import type { AuthResult } from '../../../access/access.ts';
 import { parseAuthorization } from '../../../access/authorization.ts';
@@ -43,7 +43,7 @@ export class LoginRefused extends StompError {
   readonly detail: string;
 
   constructor(user: string, reason: string) {
-    super('Bad CONNECT', `access refused for user ${quoted(user)}; for details see the log of the broker`);
+    super('Bad CONNECT', `Access refused for user '${user}'`);
     this.detail = refusedLoginText(user, reason);
   }
 }
@@ -59,10 +59,7 @@ export function termsOf(headers: Headers): Terms {
   const accepted = headers.get('accept-version') ?? '1.0';
   const version = STOMP_VERSIONS.findLast((known) => accepted.split(',').some((name) => name.trim() === known));
   if (version === undefined) {
-    throw new StompError(
-      'Version mismatch',
-      `accept-version is ${quoted(accepted)}, expected one of ${STOMP_VERSIONS}`,
-    );
+    throw new StompError('Version mismatch', `Supported versions are ${STOMP_VERSIONS}\n`);
   }
   const heartbeat = headers.get('heart-beat') ?? '0,0';
   const [, offered, wanted] = /^ *(\d+) *, *(\d+) *$/.exec(heartbeat) ?? [];

@@ -1,8 +1,8 @@
 /**
  * Writes MESSAGE frames to the outbox of one client. Large bodies are not copied.
  *
- *   MESSAGE subscription destination message-id: | tag | ack: | tag | redelivered | properties | content-length | body
- *   '---------- cached by subscription ----------'                                '-- cached --'
+ *   MESSAGE subscription destination message-id: | id | redelivered | ack: | id | properties | content-length | body
+ *   '---------- cached by subscription ----------'                              '-- cached --'
  *
  * Consecutive messages usually have the same address and properties, so the last encoding of each is kept.
  */
@@ -36,14 +36,12 @@ export class MessageWriter {
     this.connection = connection;
   }
 
-  /** Hot path. @param deliveryCount shown if it is not 0 */
-  write(
-    subscription: Subscription,
-    tag: number,
-    message: Message,
-    isRedelivered: boolean,
-    deliveryCount: number,
-  ): void {
+  /**
+   * Hot path.
+   * @param id the number at the end of the message id
+   * @param deliveryCount shown if it is not 0
+   */
+  write(subscription: Subscription, id: number, message: Message, isRedelivered: boolean, deliveryCount: number): void {
     const { connection } = this;
     const { outbox, socket, context } = connection;
     const { bodyBytes, bodyTail } = message;
@@ -53,9 +51,9 @@ export class MessageWriter {
     const lines = this.linesOf(message);
     outbox.reserve(start.length + (ack?.length ?? 0) + lines.length + VARIABLE_BYTES_MAX);
     const { buffer } = outbox;
-    let at = writeDecimal(buffer, put(buffer, outbox.at, start), tag);
-    if (ack !== null) at = writeDecimal(buffer, put(buffer, at, ack), tag);
+    let at = writeDecimal(buffer, put(buffer, outbox.at, start), id);
     at = put(buffer, at, isRedelivered ? REDELIVERY : FIRST_DELIVERY);
+    if (ack !== null) at = putNumber(buffer, at, ack, id);
     if (deliveryCount > 0) at = putNumber(buffer, at, DELIVERY_COUNT, deliveryCount);
     at = put(buffer, at, lines);
     if (bodyBytes > 0) at = putNumber(buffer, at, CONTENT_LENGTH, bodyBytes);
@@ -75,11 +73,12 @@ export class MessageWriter {
     const { version, context } = this.connection;
     const subscription = terms.id === null ? '' : headerLine('subscription', terms.id, version);
     const destination = headerLine('destination', destinationOf(address, context.settings.topicExchange), version);
+    const unfinished = (name: string) => headerLine(name, idPrefix, version).slice(0, -1);
     const hasAck = version === '1.2' && terms.ackMode !== 'auto';
     return {
       address,
-      bytes: Buffer.from(`MESSAGE\n${subscription}${destination}message-id:${idPrefix}`),
-      ack: hasAck ? (start?.ack ?? Buffer.from(`\nack:${idPrefix}`)) : null,
+      bytes: Buffer.from(`MESSAGE\n${subscription}${destination}${unfinished('message-id')}`),
+      ack: hasAck ? (start?.ack ?? Buffer.from(unfinished('ack'))) : null,
     };
   }
 

@@ -1,6 +1,6 @@
 /** Executes SUBSCRIBE and UNSUBSCRIBE: declares, binds and deletes the queues of subscriptions. */
 import { EMPTY_TABLE } from '../../../../proto/amqp091/field-table.ts';
-import { invalidHeader, quoted, StompError } from '../../../../proto/stomp/errors.ts';
+import { invalidHeader, StompError } from '../../../../proto/stomp/errors.ts';
 import { whenDecided } from '../../../access/access.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
@@ -10,7 +10,7 @@ import type { StompClient } from '../connection/client.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
 import { type Headers, integerHeader, shortHeader } from '../mapping/header-values.ts';
 import { durabilityOf, queueOfSubscribe } from '../mapping/queue-declaration.ts';
-import type { AckMode, SubscriptionTerms } from './subscription.ts';
+import { type AckMode, consumerTagOf, describe, type SubscriptionTerms } from './subscription.ts';
 
 const ACK_MODES: readonly AckMode[] = ['auto', 'client', 'client-individual'];
 const PREFETCH_MAX = 65_535;
@@ -29,14 +29,15 @@ const TEMP_QUEUE: DeclareQueue = {
 /** @throws StompError, Refusal */
 export async function subscribe(client: StompClient, headers: Headers): Promise<void> {
   const { session, subscriptions, context } = client;
-  const destination = parseDestination(headers.get('destination'), context.settings.topicExchange);
+  const destination = parseDestination('SUBSCRIBE', headers.get('destination'), context.settings.topicExchange);
   const terms = termsOf(headers, destination);
   const isExisting = destination.kind === 'amq/queue';
   const request = isExisting
     ? { ...TEMP_QUEUE, name: destination.key, isPassive: true }
     : queueOfSubscribe(destination, headers);
   if (subscriptions.find(terms.key) !== null) {
-    throw new StompError('Duplicated subscription identifier', `subscription ${quoted(terms.key)} exists`, true);
+    const detail = `A subscription identified by '${consumerTagOf(terms)}' already exists.`;
+    throw new StompError('Duplicated subscription identifier', detail, true);
   }
   subscriptions.checkRoom();
   // Auto-delete applies only after a first consumer. If subscribing fails, a queue with a random name would stay
@@ -69,9 +70,14 @@ export async function subscribeToReplies(client: StompClient, replyTo: string): 
 /** With `durable:true`, also deletes the queue of a subscription to a topic. @throws StompError, Refusal */
 export async function unsubscribe(client: StompClient, headers: Headers): Promise<void> {
   const key = headers.get('id') ?? headers.get('destination');
-  if (key === undefined) throw new StompError('Missing destination or id', 'expected the header id or destination');
+  if (key === undefined)
+    throw new StompError('Missing destination or id', "UNSUBSCRIBE must include a 'destination' or 'id' header");
   const subscription = client.subscriptions.find(key);
-  if (subscription === null) throw new StompError('No subscription found', `there is no subscription ${quoted(key)}`);
+  if (subscription === null) {
+    const name = describe({ id: headers.get('id') ?? null, key });
+    const detail = `UNSUBSCRIBE must refer to an existing subscription.\nSubscription to ${name} not found.\n`;
+    throw new StompError('No subscription found', detail);
+  }
   const isDeleted = subscription.terms.isTopic && durabilityOf(headers) === true;
   await new Promise<void>((resolve) => subscription.cancel(resolve));
   client.subscriptions.remove(subscription);

@@ -1,7 +1,7 @@
 /** One subscription of a client: a consumer of one queue, and its deliveries that the client has not acknowledged. */
 import type { Address } from '../../../../proto/entry/address.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
-import { StompError } from '../../../../proto/stomp/errors.ts';
+import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { DeliveryTags } from '../../delivery-tags.ts';
@@ -22,23 +22,33 @@ export interface SubscriptionTerms {
   readonly isTopic: boolean;
 }
 
+export function consumerTagOf({ id, key }: SubscriptionTerms): string {
+  return `${id === null ? 'Q' : 'T'}_${key}`;
+}
+
+/** Returns the name of a subscription in the text of an error. */
+export function describe({ id, key }: Pick<SubscriptionTerms, 'id' | 'key'>): string {
+  return quoted(`${id === null ? 'destination' : 'id'}='${key}'`);
+}
+
 export class Subscription extends QueueSubscription {
   readonly terms: SubscriptionTerms;
-  /** A message id is this text and a delivery tag. It is unique, and needs no escapes. */
+  /** A message id is this text, followed by the sum of `idBase` and the delivery tag. */
   readonly idPrefix: string;
+  /** The deliveries of the connection before this subscription. A former one with the same prefix has lower numbers. */
+  readonly idBase: number;
   readonly tags = new DeliveryTags<Subscription>();
   /** Belongs to MessageWriter: the beginning of the last MESSAGE. */
   start: { readonly address: Address; readonly bytes: Buffer; readonly ack: Buffer | null } | null = null;
   private readonly client: StompClient;
 
-  /** @param serial differs from those of the client's other subscriptions */
-  constructor(client: StompClient, queue: Queue, terms: SubscriptionTerms, serial: number) {
+  constructor(client: StompClient, queue: Queue, terms: SubscriptionTerms, idBase: number) {
     const { context, identity, session } = client;
     const { connectionName, user } = identity;
     super(session, context.node.timers, queue, {
       holder: context.node.broker.nextHolderId(),
       isCancelledOnFailover: false,
-      consumerTag: `${terms.id === null ? 'Q' : 'T'}_${terms.key}`,
+      consumerTag: consumerTagOf(terms),
       isAutoAck: terms.ackMode === 'auto',
       isExclusive: false,
       priority: 0,
@@ -48,7 +58,8 @@ export class Subscription extends QueueSubscription {
     });
     this.client = client;
     this.terms = terms;
-    this.idPrefix = `T_${serial}@@${client.terms.sessionId}@@`;
+    this.idPrefix = `${consumerTagOf(terms)}@@${client.terms.sessionId}@@`;
+    this.idBase = idBase;
   }
 
   /** Hot path. Deliveries in transit still arrive after UNSUBSCRIBE, because `ack:auto` has already settled them. */
@@ -75,7 +86,9 @@ export class Subscription extends QueueSubscription {
     if (!(error instanceof Refusal)) throw error;
     const { id } = this.terms;
     this.client.subscriptions.remove(this);
-    const cancelled = new StompError('Server cancelled subscription', error.message, error.kind !== 'not-found');
+    const isFatal = error.kind !== 'not-found';
+    const text = `The server has canceled a subscription.\nNo more messages will be delivered for ${describe(this.terms)}.\n`;
+    const cancelled = new StompError('Server cancelled subscription', isFatal ? text + error.message : text, isFatal);
     this.client.connection.sendError(cancelled, id === null ? [] : [['subscription', id]]);
   }
 

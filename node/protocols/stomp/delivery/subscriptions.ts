@@ -4,9 +4,9 @@
  * A subscription that has ended is kept until its deliveries are acknowledged, so that a client can unsubscribe and then
  * finish its work. When the connection ends, the queues get all unacknowledged messages back.
  */
-import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import { LazyMap, LazySet } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
-import { invalidHeader, quoted, StompError } from '../../../../proto/stomp/errors.ts';
+import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import type { AlarmListener } from '../../../broker/front-end.ts';
 import { type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
@@ -36,8 +36,10 @@ export class Subscriptions implements Ending, AlarmListener {
   /** The subscriptions that get deliveries, by `SubscriptionTerms.key`. */
   private readonly active = new LazyMap<string, Subscription>();
   /** All subscriptions, including those that have ended and wait for acknowledgements. */
-  private readonly byIdPrefix = new LazyMap<string, Subscription>();
-  private lastSerial = 0;
+  private readonly all = new LazySet<Subscription>();
+  /** The same subscriptions, oldest first. A client can use an id again after UNSUBSCRIBE. */
+  private readonly byIdPrefix = new LazyMap<string, readonly Subscription[]>();
+  private deliveredCount = 0;
   /** True while subscriptions with acknowledgements are paused, because the client has too many deliveries. */
   private isAtLimit = false;
   private isStopped = false;
@@ -58,7 +60,7 @@ export class Subscriptions implements Ending, AlarmListener {
   /** @throws Refusal if the client may not have another subscription */
   checkRoom(): void {
     const max = Math.min(this.client.context.node.settings.channelConsumersMax, SUBSCRIPTIONS_MAX);
-    if (this.byIdPrefix.size >= max) throw new Refusal('not-allowed', `reached maximum (${max}) of subscriptions`);
+    if (this.all.size >= max) throw new Refusal('not-allowed', `reached maximum (${max}) of subscriptions`);
     this.client.session.checkRoom('consumer');
   }
 
@@ -68,9 +70,11 @@ export class Subscriptions implements Ending, AlarmListener {
    */
   async add(queue: Queue, terms: SubscriptionTerms): Promise<boolean> {
     if (this.isStopped) return false;
-    const subscription = new Subscription(this.client, queue, terms, ++this.lastSerial);
+    const subscription = new Subscription(this.client, queue, terms, this.deliveredCount);
     this.active.set(terms.key, subscription);
-    this.byIdPrefix.set(subscription.idPrefix, subscription);
+    this.all.add(subscription);
+    const { idPrefix } = subscription;
+    this.byIdPrefix.set(idPrefix, [...(this.byIdPrefix.get(idPrefix) ?? []), subscription]);
     try {
       await subscription.subscribe();
     } catch (error) {
@@ -102,7 +106,8 @@ export class Subscriptions implements Ending, AlarmListener {
       channel.counters.deliver++;
       if (++this.unsettledCount >= UNSETTLED_CRITICAL_MAX) this.checkLimit();
     }
-    this.writer.write(subscription, tag, message, isRedelivered, count);
+    this.deliveredCount++;
+    this.writer.write(subscription, subscription.idBase + tag, message, isRedelivered, count);
   }
 
   /**
@@ -113,14 +118,18 @@ export class Subscriptions implements Ending, AlarmListener {
     const { transactions, context, terms } = this.client;
     const [name, other] = terms.version === '1.2' ? ['id', 'message-id'] : ['message-id', 'id'];
     const id = headers.get(name) ?? headers.get(other);
-    if (id === undefined) throw new StompError('Missing header', `expected the header ${name}`);
-    const tagAt = id.lastIndexOf('@@') + 2;
-    const tag = Number(id.slice(tagAt));
-    if (tagAt < 2 || !Number.isSafeInteger(tag)) throw invalidHeader(name, id, 'the id of a MESSAGE');
-    const subscription = this.byIdPrefix.get(id.slice(0, tagAt));
-    if (subscription === undefined) {
-      throw new StompError('Subscription not found', `no subscription of this connection has delivered ${quoted(id)}`);
+    const command = isAck ? 'ACK' : 'NACK';
+    if (id === undefined) throw new StompError('Missing header', `"${command}" must include the "${name}" header\n`);
+    const numberAt = id.lastIndexOf('@@') + 2;
+    const number = Number(id.slice(numberAt));
+    if (numberAt < 2 || !Number.isSafeInteger(number)) {
+      throw new StompError('Invalid header', `"${command}" must include a valid "${name}" header\n`);
     }
+    const subscription = senderOf(this.byIdPrefix.get(id.slice(0, numberAt)), number);
+    if (subscription === null) {
+      throw new StompError('Subscription not found', `Message with id ${quoted(id)} has no subscription`);
+    }
+    const tag = number - subscription.idBase;
     if (!subscription.tags.has(tag)) {
       throw preconditionFailed(`message ${quoted(id)} is unknown, already acknowledged, or was sent with ack:auto`);
     }
@@ -190,7 +199,7 @@ export class Subscriptions implements Ending, AlarmListener {
   }
 
   get remaining(): number {
-    return this.byIdPrefix.size;
+    return this.all.size;
   }
 
   stopSome(): number {
@@ -199,7 +208,7 @@ export class Subscriptions implements Ending, AlarmListener {
 
   releaseSome(countMax: number): number {
     let count = 0;
-    for (const subscription of this.byIdPrefix.values()) {
+    for (const subscription of this.all.values()) {
       if (count === countMax) break;
       this.release(subscription);
       count++;
@@ -208,6 +217,18 @@ export class Subscriptions implements Ending, AlarmListener {
   }
 
   private release(subscription: Subscription): void {
-    if (this.byIdPrefix.delete(subscription.idPrefix)) subscription.release();
+    if (!this.all.delete(subscription)) return;
+    const { idPrefix } = subscription;
+    const others = this.byIdPrefix.get(idPrefix)!.filter((each) => each !== subscription);
+    if (others.length > 0) this.byIdPrefix.set(idPrefix, others);
+    else this.byIdPrefix.delete(idPrefix);
+    subscription.release();
   }
+}
+
+/** Returns the subscription that has sent the message id with this number. */
+function senderOf(candidates: readonly Subscription[] | undefined, number: number): Subscription | null {
+  if (candidates === undefined) return null;
+  for (let i = candidates.length - 1; i >= 0; i--) if (candidates[i]!.idBase < number) return candidates[i]!;
+  return null;
 }

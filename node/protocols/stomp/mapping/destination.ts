@@ -9,7 +9,7 @@ import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 export const TEMP_QUEUE_PREFIX = '/temp-queue/';
 const NAME_BYTES_MAX = 255;
 const PREFIXES = /^\/(queue|amq\/queue|topic|exchange|temp-queue|reply-queue)(?:\/|$)/;
-const EXPECTED = '/queue/NAME, /amq/queue/NAME, /topic/KEY, /exchange/NAME, /exchange/NAME/KEY or /reply-queue/NAME';
+const TYPES = '/temp-queue, /exchange, /topic, /queue, /amq/queue, /reply-queue/';
 
 export interface Destination {
   /** `queue` is declared when it is used. `amq/queue` must exist. `topic` and `exchange` get a queue per subscription. */
@@ -21,21 +21,30 @@ export interface Destination {
 }
 
 /** @throws StompError */
-export function parseDestination(text: string | undefined, topicExchange: string): Destination {
-  if (text === undefined) throw new StompError('Missing destination', 'expected the header destination');
+export function parseDestination(
+  command: 'SEND' | 'SUBSCRIBE',
+  text: string | undefined,
+  topicExchange: string,
+): Destination {
+  if (text === undefined) {
+    throw new StompError('Missing destination', `"${command}" must include a 'destination' header\n`);
+  }
+  if (text === '') throw invalid('Destination cannot be blank');
   const [prefix = '', kind = 'queue'] = PREFIXES.exec(text) ?? [];
   if (prefix === '' && text.startsWith('/')) {
-    throw new StompError('Unknown destination', `destination ${quoted(text)}, expected ${EXPECTED}`);
+    const detail = `'${text}' is not a valid destination.\nValid destination types are: ${TYPES}.\n`;
+    throw new StompError('Unknown destination', detail);
   }
   const rest = text.slice(prefix.length);
   const names = kind === 'reply-queue' ? [rest] : rest.split('/').map((name) => name.replaceAll('%2F', '/'));
   const [name = '', key = ''] = names;
-  if (kind === 'temp-queue') throw invalid(text, 'it only as the value of reply-to');
   if (name === '' || names.length > (kind === 'exchange' ? 2 : 1)) {
-    throw invalid(text, `${EXPECTED}, with %2F for a slash in a name`);
+    const path = prefix === '' ? text : text.slice(kind.length + 1);
+    throw invalid(`'${path}' is not a valid ${kind.replace('/', '').replace('-', '_')} destination\n`);
   }
+  if (kind === 'temp-queue') throw invalid(`'${text}' is not a valid destination for '${command}'\n`);
   if (names.some((part) => Buffer.byteLength(part) > NAME_BYTES_MAX)) {
-    throw invalid(text, `names of at most ${NAME_BYTES_MAX} bytes`);
+    throw invalid(`destination ${quoted(text)}, expected names of at most ${NAME_BYTES_MAX} bytes`);
   }
   if (kind === 'exchange') return { kind, exchange: name, key };
   if (kind === 'topic') return { kind, exchange: topicExchange, key: name };
@@ -61,6 +70,6 @@ function percentEncoded(name: string): string {
   );
 }
 
-function invalid(text: string, expected: string): StompError {
-  return new StompError('Invalid destination', `destination ${quoted(text)}, expected ${expected}`);
+function invalid(detail: string): StompError {
+  return new StompError('Invalid destination', detail);
 }

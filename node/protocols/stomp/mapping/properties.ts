@@ -13,20 +13,22 @@ import { replyDestinationOf } from './destination.ts';
 import { type Headers, integerHeader, isShort, SHORT_TEXT_BYTES_MAX, shortHeader } from './header-values.ts';
 
 const PERSISTENT = 2;
-/** The headers that are properties, other than `persistent` and `reply-to`. */
+/** The headers that are properties, in the order in which RabbitMQ writes them. */
 const PROPERTIES = [
-  ['content-type', 'contentType'],
-  ['content-encoding', 'contentEncoding'],
-  ['priority', 'priority'],
-  ['correlation-id', 'correlationId'],
-  ['expiration', 'expiration'],
-  ['amqp-message-id', 'messageId'],
-  ['timestamp', 'timestamp'],
-  ['type', 'type'],
-  ['user-id', 'userId'],
   ['app-id', 'appId'],
+  ['user-id', 'userId'],
+  ['type', 'type'],
+  ['timestamp', 'timestamp'],
+  ['amqp-message-id', 'messageId'],
+  ['expiration', 'expiration'],
+  ['reply-to', 'replyTo'],
+  ['correlation-id', 'correlationId'],
+  ['priority', 'priority'],
+  ['persistent', 'deliveryMode'],
+  ['content-encoding', 'contentEncoding'],
+  ['content-type', 'contentType'],
 ] as const;
-const NOT_AMQP_HEADERS = new Set([...PROPERTIES.map(([name]) => name), 'persistent', 'reply-to', 'destination']);
+const NOT_AMQP_HEADERS = new Set([...PROPERTIES.map(([name]) => name), 'destination']);
 /** The broker writes these into MESSAGE. A publisher must not forge them. */
 const DELIVERY_HEADERS = ['subscription', 'destination', 'message-id', 'ack', 'redelivered', 'content-length'];
 
@@ -36,9 +38,7 @@ const DELIVERY_HEADERS = ['subscription', 'destination', 'message-id', 'ack', 'r
  * @throws StompError
  */
 export function propertiesOf(headers: Headers, replyQueue: string | null): Buffer {
-  const messageId = headers.get('message-id');
-  if (messageId !== undefined)
-    throw invalidHeader('message-id', messageId, 'amqp-message-id: the broker sets message-id');
+  if (headers.has('message-id')) throw new StompError('Invalid header', "'message-id' is not allowed on 'SEND'.\n");
   const table: [string, FieldValue][] = [];
   for (const [name, value] of headers) {
     if (NOT_AMQP_HEADERS.has(name)) continue;
@@ -68,13 +68,16 @@ export function propertiesOf(headers: Headers, replyQueue: string | null): Buffe
 export function headerLinesOf(bytes: Buffer, start: number, end: number, version: StompVersion): string {
   const properties = decodeProperties(bytes, start, end);
   const { deliveryMode, replyTo } = properties;
-  let lines = deliveryMode === null ? '' : `persistent:${deliveryMode === PERSISTENT}\n`;
-  if (replyTo !== null) lines += headerLine('reply-to', replyDestinationOf(replyTo), version);
-  for (const [name, field] of PROPERTIES) {
-    const value = properties[field];
-    if (value !== null) lines += headerLine(name, String(value), version);
-  }
-  return lines + linesOfTable(properties.headers ?? [], version);
+  const values = {
+    ...properties,
+    deliveryMode: deliveryMode === null ? null : deliveryMode === PERSISTENT,
+    replyTo: replyTo === null ? null : replyDestinationOf(replyTo),
+  };
+  const present = PROPERTIES.filter(([, field]) => values[field] !== null);
+  // Clients use the first value of a name, so a header must not hide a property.
+  const table = (properties.headers ?? []).filter(([name]) => !present.some(([property]) => property === name));
+  const lines = present.map(([name, field]) => headerLine(name, String(values[field]), version));
+  return linesOfTable(table, version) + lines.join('');
 }
 
 /** Returns the header lines of a table. Arrays and nested tables cannot be written as headers, and are left out. */

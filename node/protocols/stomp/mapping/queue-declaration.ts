@@ -72,7 +72,7 @@ function argumentsOf(headers: Headers): FieldTable {
 function subscriptionQueueName({ key }: Destination, headers: Headers, isDurable: boolean | null): string {
   const id = headers.get('id');
   if (isDurable === true && id === undefined) {
-    throw new StompError('Missing Header', 'a durable subscription needs the header id');
+    throw new StompError('Missing Header', "Header 'id' is required for durable subscriptions");
   }
   const suffix = isDurable === true && id !== undefined ? durableSuffix(key, id) : randomBytes(16);
   return shortHeader(headers, 'x-queue-name') || `stomp-subscription-${suffix.toString('base64url')}`;

@@ -196,7 +196,7 @@ export class Publishing implements PublisherSink, AlarmListener {
     if (known !== undefined) return known;
     // Copy the text, because a substring would keep the whole head in memory.
     const key = text === undefined ? text : Buffer.from(text).toString();
-    const destination = parseDestination(key, this.client.context.settings.topicExchange);
+    const destination = parseDestination('SEND', key, this.client.context.settings.topicExchange);
     const target = { destination, route: null, isJustDeclared: false, checkedRoute: null };
     if (this.targets.size >= TARGETS_MAX) this.targets.clear();
     this.targets.set(key!, target);

@@ -52,11 +52,11 @@ export class Transactions {
     if (id === undefined) return null;
     const transaction = this.open.get(id);
     if (transaction !== undefined) return transaction;
-    throw new StompError('Bad transaction', `transaction ${quoted(id)} is not open, expected BEGIN first`);
+    throw new StompError('Bad transaction', `Invalid transaction identifier: ${quoted(id)}\n`);
   }
 
   begin(headers: Headers): null {
-    const id = idOf(headers);
+    const id = idOf('BEGIN', headers);
     if (this.open.has(id)) throw new StompError('Bad transaction', `transaction ${quoted(id)} is already open`);
     if (this.count >= TRANSACTIONS_MAX) {
       throw preconditionFailed(`too many open transactions, expected at most ${TRANSACTIONS_MAX}`);
@@ -79,7 +79,7 @@ export class Transactions {
   }
 
   abort(headers: Headers): null {
-    this.take(headers);
+    this.take('ABORT', headers);
     return null;
   }
 
@@ -89,7 +89,7 @@ export class Transactions {
     const { clock } = context.node.broker;
     let untilMs = clock.monotonicMs() + INPUT_MS_PER_TURN;
     let route: Route | null = null;
-    for (const operation of this.take(headers).operations) {
+    for (const operation of this.take('COMMIT', headers).operations) {
       if (clock.monotonicMs() > untilMs) {
         await delay(context.node.timers, 0);
         untilMs = clock.monotonicMs() + INPUT_MS_PER_TURN;
@@ -136,8 +136,8 @@ export class Transactions {
     );
   }
 
-  private take(headers: Headers): Transaction {
-    const id = idOf(headers);
+  private take(command: string, headers: Headers): Transaction {
+    const id = idOf(command, headers);
     const transaction = this.of(headers)!;
     this.open.delete(id);
     this.publishCount -= transaction.publishCount;
@@ -147,8 +147,8 @@ export class Transactions {
   }
 }
 
-function idOf(headers: Headers): string {
+function idOf(command: string, headers: Headers): string {
   const id = shortHeader(headers, 'transaction');
-  if (id === null) throw new StompError('Missing transaction', 'expected the header transaction');
+  if (id === null) throw new StompError('Missing transaction', `"${command}" must include a 'transaction' header\n`);
   return id;
 }
