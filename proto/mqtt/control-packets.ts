@@ -58,24 +58,33 @@ export function readProtocol(reader: FieldReader): Protocol {
   return { version, isBridge: level !== version };
 }
 
-/** Reads the rest of CONNECT. */
-export function readConnect(reader: FieldReader, { version, isBridge }: Protocol): Connect {
+type ConnectHeader = Pick<Connect, 'keepAliveSeconds' | 'properties'> & { readonly flags: number };
+
+/** Reads CONNECT up to its payload. The properties limit the size of the answer even if the rest is invalid. */
+export function readConnectHeader(reader: FieldReader, version: ProtocolVersion): ConnectHeader {
   const flags = reader.u8('connect flags');
-  if (version > 3) checkConnectFlags(flags, version);
+  if (version > 3 && reader.isStrict) checkUnusedFlags(flags);
+  return { flags, keepAliveSeconds: reader.u16('keep alive'), properties: propertiesOf(reader, version, 'connect') };
+}
+
+/** Reads the rest of CONNECT. */
+export function readConnect(reader: FieldReader, { version, isBridge }: Protocol, header: ConnectHeader): Connect {
+  const { flags, keepAliveSeconds, properties } = header;
+  if (version === 4 && (flags & ConnectFlag.password) !== 0 && (flags & ConnectFlag.username) === 0) {
+    throw malformed('a password needs a user name');
+  }
   const isCleanStart = (flags & ConnectFlag.cleanStart) !== 0;
-  const keepAliveSeconds = reader.u16('keep alive');
-  const properties = propertiesOf(reader, version, 'connect');
   if (properties.authenticationData !== undefined && properties.authenticationMethod === undefined) {
     throw protocolError('authentication data needs an authentication method');
   }
-  const clientId = reader.text('client identifier');
+  const clientId = reader.label('client identifier');
   const will = (flags & ConnectFlag.will) === 0 ? null : readWill(reader, version, flags);
   // In MQTT 3.1, the packet may end before the credentials that its flags announce.
   const isPresent = (flag: number) => (flags & flag) !== 0 && (version > 3 || reader.hasMore);
   const username = isPresent(ConnectFlag.username) ? reader.text('user name') : null;
   const password = isPresent(ConnectFlag.password) ? reader.binary('password') : null;
-  if (clientId === '' && (version === 3 || (version === 4 && !isCleanStart))) {
-    const subject = version === 3 ? 'MQTT 3.1' : 'a persistent session';
+  if (clientId === '' && ((version === 3 && reader.isStrict) || (version < 5 && !isCleanStart))) {
+    const subject = isCleanStart ? 'MQTT 3.1' : 'a persistent session';
     throw new MqttError(ReasonCode.clientIdNotValid, `${subject} needs a client identifier`);
   }
   return {
@@ -92,38 +101,39 @@ export function readConnect(reader: FieldReader, { version, isBridge }: Protocol
   };
 }
 
-function checkConnectFlags(flags: number, version: ProtocolVersion): void {
+function checkUnusedFlags(flags: number): void {
   if ((flags & ConnectFlag.reserved) !== 0) throw malformed('the reserved connect flag must be 0');
   if ((flags & ConnectFlag.will) === 0 && (flags & (ConnectFlag.willQos | ConnectFlag.willRetain)) !== 0) {
     throw malformed('will QoS and will retain must be 0 without a will');
   }
-  if (version === 4 && (flags & ConnectFlag.password) !== 0 && (flags & ConnectFlag.username) === 0) {
-    throw malformed('a password needs a user name');
-  }
 }
 
-function readWill(reader: FieldReader, version: ProtocolVersion, flags: number): Will {
+/** Returns null for an empty topic, which devices send if no will is configured. */
+function readWill(reader: FieldReader, version: ProtocolVersion, flags: number): Will | null {
   const qos = twoBits(flags >> 3, 'will QoS', malformed);
   const properties = propertiesOf(reader, version, 'will');
-  const topic = reader.text('will topic');
-  const problem = topicProblem(topic);
+  const topic = reader.label('will topic');
+  const problem = reader.isStrict ? topicProblem(topic) : null;
   if (problem !== null) throw new MqttError(ReasonCode.topicNameInvalid, `invalid will: ${problem}`);
   const payload = reader.binary('will payload');
+  if (topic === '') return null;
   return { topic, payload, qos, isRetain: (flags & ConnectFlag.willRetain) !== 0, properties };
 }
 
 export function readSubscribe(reader: FieldReader, version: ProtocolVersion): Subscribe {
   const packetId = reader.packetId();
   const { subscriptionId = 0 } = propertiesOf(reader, version, 'subscribe');
-  const subscriptions = readFilters(reader, (filter) => readOptions(reader, version, filter));
+  const subscriptions = readFilters(reader, 1, (filter) => readOptions(reader, version, filter));
+  if (subscriptions.length === 0) throw noFilter();
   return { type: 'subscribe', packetId, subscriptionId, subscriptions };
 }
 
 function readOptions(reader: FieldReader, version: ProtocolVersion, filter: string): SubscriptionRequest {
   // MQTT 3.1 leaves the upper bits unused, while later versions require them to be 0.
-  const options = reader.u8('subscription options') & (version === 3 ? 0x03 : 0xff);
-  if (options > (version === 5 ? 0x3f : 0x03)) {
-    throw malformed(`the reserved bits of the subscription options ${hexByte(options)} must be 0`);
+  const byte = reader.u8('subscription options');
+  const options = byte & (version === 5 ? 0x3f : 0x03);
+  if (options !== byte && version > 3 && reader.isStrict) {
+    throw malformed(`the reserved bits of the subscription options ${hexByte(byte)} must be 0`);
   }
   const isNoLocal = (options & 0x04) !== 0;
   if (isNoLocal && splitSharedFilter(filter).shareName !== null) {
@@ -141,20 +151,35 @@ function readOptions(reader: FieldReader, version: ProtocolVersion, filter: stri
 export function readUnsubscribe(reader: FieldReader, version: ProtocolVersion): Unsubscribe {
   const packetId = reader.packetId();
   propertiesOf(reader, version, 'unsubscribe');
-  return { type: 'unsubscribe', packetId, filters: readFilters(reader, (filter) => filter) };
+  const filters = readFilters(reader, 0, (filter) => filter);
+  if (filters.length === 0 && (reader.isStrict || version === 5)) throw noFilter();
+  return { type: 'unsubscribe', packetId, filters };
 }
 
-function readFilters<Item>(reader: FieldReader, complete: (filter: string) => Item): Item[] {
-  if (!reader.hasMore) throw protocolError('expected at least one topic filter');
+function noFilter(): MqttError {
+  return protocolError('expected at least one topic filter');
+}
+
+/** @param optionBytes the number of bytes after each filter, which `complete` reads */
+function readFilters<Item>(reader: FieldReader, optionBytes: number, complete: (filter: string) => Item): Item[] {
   const items: Item[] = [];
   while (reader.hasMore) {
+    if (!reader.isStrict && skipsIncomplete(reader, optionBytes)) break;
     if (items.length === FILTERS_MAX) throw new MqttError(ReasonCode.quotaExceeded, `more than ${FILTERS_MAX} filters`);
-    const filter = reader.text('topic filter');
-    const problem = filterProblem(filter);
+    const filter = reader.label('topic filter');
+    const problem = reader.isStrict ? filterProblem(filter) : null;
     if (problem !== null) throw malformed(problem);
     items.push(complete(filter));
   }
   return items;
+}
+
+/** Skips the rest of the packet if it is too short for a filter, and returns whether it did. */
+function skipsIncomplete(reader: FieldReader, optionBytes: number): boolean {
+  const restBytes = reader.end - reader.at;
+  if (restBytes >= 2 && restBytes >= 2 + reader.bytes.readUInt16BE(reader.at) + optionBytes) return false;
+  reader.at = reader.end;
+  return true;
 }
 
 /** Reads DISCONNECT or AUTH, which may end before the reason code or before the properties. */

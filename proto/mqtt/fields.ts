@@ -15,11 +15,14 @@ export class FieldReader {
   bytes: Buffer;
   at: number;
   end: number;
+  /** False to accept the violations of the specification that RabbitMQ accepts. */
+  readonly isStrict: boolean;
 
-  constructor(bytes: Buffer, start = 0, end = bytes.length) {
+  constructor(bytes: Buffer, start = 0, end = bytes.length, isStrict = true) {
     this.bytes = bytes;
     this.at = start;
     this.end = end;
+    this.isStrict = isStrict;
   }
 
   get hasMore(): boolean {
@@ -60,13 +63,19 @@ export class FieldReader {
 
   packetId(): number {
     const id = this.u16('packet identifier');
-    if (id === 0) throw protocolError('the packet identifier is 0, expected 1 to 65535');
+    if (id === 0 && this.isStrict) throw protocolError('the packet identifier is 0, expected 1 to 65535');
     return id;
   }
 
   text(name: string): string {
     const start = this.take(this.u16(name), name);
     return readText(this.bytes, start, this.at, name);
+  }
+
+  /** Reads a client identifier, a topic or a filter. */
+  label(name: string): string {
+    const start = this.take(this.u16(name), name);
+    return (this.isStrict ? readText : readDeviceText)(this.bytes, start, this.at, name);
   }
 
   /**
@@ -87,7 +96,20 @@ export class FieldReader {
 /** @throws MqttError unless the range is UTF-8 without null characters. */
 export function readText(bytes: Buffer, start: number, end: number, name: string): string {
   if (!isUtf8Range(bytes, start, end)) throw malformed(`the ${name} is not valid UTF-8`);
-  const text = bytes.toString('utf8', start, end);
+  return withoutNull(bytes.toString('utf8', start, end), name);
+}
+
+/**
+ * Reads a text as devices write it: null characters at its end are dropped, and bytes that are not UTF-8 are Latin-1.
+ * @throws MqttError if it contains another null character.
+ */
+export function readDeviceText(bytes: Buffer, start: number, paddedEnd: number, name: string): string {
+  let end = paddedEnd;
+  while (end > start && bytes[end - 1] === 0) end--;
+  return withoutNull(bytes.toString(isUtf8Range(bytes, start, end) ? 'utf8' : 'latin1', start, end), name);
+}
+
+function withoutNull(text: string, name: string): string {
   if (text.includes('\0')) throw malformed(`the ${name} contains a null character`);
   return text;
 }

@@ -1,12 +1,13 @@
 /**
  * Decodes the complete packets of one client and calls the sink. PUBLISH and its acknowledgements allocate
  * nothing unless they have properties other than a topic alias. The only state is what CONNECT determines: it
- * comes first and only once, and it sets the version.
+ * comes first and only once, and it sets the version and the size of answers.
  *
  * Source: MQTT 5.0 §2.1, §3.3 to §3.7.
  */
 import {
   readConnect,
+  readConnectHeader,
   readProtocol,
   readReason,
   readReasonPacket,
@@ -20,6 +21,7 @@ import {
   type AckType,
   type ControlPacket,
   NO_BYTES,
+  PACKET_BYTES_MAX,
   PacketType,
   type ProtocolVersion,
   PublishView,
@@ -47,13 +49,15 @@ const RELEASE_REASONS = [0x00, 0x92];
 
 export class PacketDecoder {
   version: ProtocolVersion = 4;
+  answerBytesMax: number | null = null;
   private hasConnect = false;
   private readonly sink: PacketSink;
-  private readonly reader = new FieldReader(NO_BYTES);
+  private readonly reader: FieldReader;
   private readonly view = new PublishView();
 
-  constructor(sink: PacketSink) {
+  constructor(sink: PacketSink, isStrict: boolean) {
     this.sink = sink;
+    this.reader = new FieldReader(NO_BYTES, 0, 0, isStrict);
   }
 
   /** Checks type and flags, so that an invalid packet is refused before the rest of it arrives. @throws MqttError */
@@ -69,8 +73,7 @@ export class PacketDecoder {
     if (SERVER_TYPES.includes(type)) throw protocolError(`a client must not send ${packetName(type)}`);
     const flags =
       type === PacketType.pubrel || type === PacketType.subscribe || type === PacketType.unsubscribe ? 2 : 0;
-    // MQTT 3.1 does not reserve the flags; its clients set DUP when they repeat a packet.
-    if ((first & 0x0f) !== flags && this.version > 3) {
+    if ((first & 0x0f) !== flags && (this.hasReservedFlags || !this.hasConnect)) {
       throw malformed(`the flags of ${packetName(type)} are ${first & 0x0f}, expected ${flags}`);
     }
   }
@@ -106,18 +109,24 @@ export class PacketDecoder {
     this.view.properties = NO_MQTT_PROPERTIES;
   }
 
+  /** MQTT 3.1 does not reserve the flags; its clients set DUP when they repeat a packet. */
+  private get hasReservedFlags(): boolean {
+    return this.version > 3 && this.reader.isStrict;
+  }
+
   private readPublish(first: number): PublishView {
     const { reader, view } = this;
     view.bytes = reader.bytes;
     view.qos = twoBits(first >> 1, 'QoS of PUBLISH', malformed);
     view.isRetain = (first & 1) !== 0;
     view.isDup = (first & 8) !== 0;
-    if (view.isDup && view.qos === 0 && this.version > 3) throw malformed('PUBLISH with QoS 0 must not set DUP');
+    if (view.isDup && view.qos === 0 && this.hasReservedFlags) throw malformed('PUBLISH with QoS 0 must not set DUP');
     view.topicStart = reader.take(reader.u16('topic'), 'topic');
     view.topicEnd = reader.at;
     view.packetId = view.qos === 0 ? 0 : reader.packetId();
+    if (view.qos === 2 && view.packetId === 0) throw protocolError('PUBLISH with QoS 2 has the packet identifier 0');
     if (this.version === 5) this.readPublishProperties();
-    if (view.topicStart === view.topicEnd && view.topicAlias === 0) {
+    if (view.topicStart === view.topicEnd && view.topicAlias === 0 && (reader.isStrict || this.version === 5)) {
       throw protocolError('PUBLISH has neither a topic nor a topic alias');
     }
     view.payloadStart = reader.at;
@@ -168,7 +177,9 @@ export class PacketDecoder {
         const protocol = readProtocol(reader);
         this.version = protocol.version;
         this.hasConnect = true;
-        return readConnect(reader, protocol);
+        const header = readConnectHeader(reader, protocol.version);
+        this.answerBytesMax = header.properties.maximumPacketSize ?? PACKET_BYTES_MAX;
+        return readConnect(reader, protocol, header);
       }
       case PacketType.subscribe:
         return readSubscribe(reader, version);

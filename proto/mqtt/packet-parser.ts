@@ -35,14 +35,20 @@ export class PacketParser {
   private isParsing = false;
   private isBroken = false;
 
-  constructor(sink: PacketSink, packetBytesMax: number) {
-    this.decoder = new PacketDecoder(sink);
+  /** @param isStrict see `FieldReader` */
+  constructor(sink: PacketSink, packetBytesMax: number, isStrict = true) {
+    this.decoder = new PacketDecoder(sink, isStrict);
     this.packetBytesMax = packetBytesMax;
   }
 
   /** The version in CONNECT, even if the rest of that packet was invalid. Before CONNECT, it is 4. */
   get version(): ProtocolVersion {
     return this.decoder.version;
+  }
+
+  /** The client's Maximum Packet Size, even if the rest of CONNECT was invalid. Null if it could not be read. */
+  get answerBytesMax(): number | null {
+    return this.decoder.answerBytesMax;
   }
 
   /** Number of bytes that were pushed and not yet passed to the sink. */

@@ -57,7 +57,7 @@ export interface Connect {
 }
 
 export interface SubscriptionRequest {
-  /** A valid filter, including the prefix `$share/<name>/` of a shared subscription. */
+  /** Includes the prefix `$share/<name>/` of a shared subscription. Only a strict parser checks its syntax. */
   readonly filter: string;
   readonly qos: Qos;
   readonly isNoLocal: boolean;

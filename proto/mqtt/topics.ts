@@ -4,15 +4,19 @@
  * Source: MQTT 5.0 §4.7 and §4.8.2.
  */
 import { MqttError, ReasonCode } from './errors.ts';
-import { readText } from './fields.ts';
+import { readDeviceText, readText } from './fields.ts';
 
 const SHARE_PREFIX = '$share/';
 const WILDCARD = /[+#]/;
 /** Maximum number of characters of a client's text that an error message quotes. */
 const QUOTED_LENGTH_MAX = 80;
 
-/** Decodes the topic of a PUBLISH. @throws MqttError if it is invalid. */
-export function readTopic(bytes: Buffer, start: number, end: number): string {
+/**
+ * Decodes the topic of a PUBLISH. Without `isStrict`, the result can be empty or contain wildcards.
+ * @throws MqttError
+ */
+export function readTopic(bytes: Buffer, start: number, end: number, isStrict = true): string {
+  if (!isStrict) return readDeviceText(bytes, start, end, 'topic');
   const topic = readText(bytes, start, end, 'topic');
   const problem = topicProblem(topic);
   if (problem !== null) throw new MqttError(ReasonCode.topicNameInvalid, problem);

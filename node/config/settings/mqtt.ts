@@ -97,6 +97,12 @@ const mqtt = settingGroup('mqtt', {
     unit: 'bytes',
     doc: 'Largest CONNECT packet.',
   }),
+  isStrict: scalar({
+    key: 'mqtt.strict_packets',
+    type: boolean,
+    default: false,
+    doc: 'Closes the connection after every packet that violates the specification, also if RabbitMQ accepts it. RabbitMQ has no such setting.',
+  }),
   topicAliasMax: scalar({
     key: 'mqtt.topic_alias_maximum',
     type: integer(0, 65535),

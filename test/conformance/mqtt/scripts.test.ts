@@ -7,7 +7,8 @@ import { RawMqttClient } from '../../mqtt/support/client.ts';
 import { startMqttNode } from '../../mqtt/support/node.ts';
 import { SCRIPTS, type Stage } from './scripts.ts';
 
-const ports = { aedes: await startAedes(), Warren: (await startMqttNode({ after })).port };
+const { port: strictPort } = await startMqttNode({ after }, { config: { 'mqtt.strict_packets': true } });
+const ports = { aedes: await startAedes(), Warren: strictPort };
 
 for (const [broker, port] of Object.entries(ports)) {
   for (const version of [3, 4] as const) {

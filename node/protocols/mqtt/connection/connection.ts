@@ -15,7 +15,13 @@ import {
   PINGRESP_PACKET,
   writeAck,
 } from '../../../../proto/mqtt/packet-writer.ts';
-import type { AckType, Connect, ControlPacket, PublishView } from '../../../../proto/mqtt/packets.ts';
+import {
+  type AckType,
+  type Connect,
+  type ControlPacket,
+  type PublishView,
+  packetName,
+} from '../../../../proto/mqtt/packets.ts';
 import { whenDecided } from '../../../access/access.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type ClientSocket, connectionName } from '../../client-socket.ts';
@@ -30,6 +36,8 @@ import { connackProperties, type Terms, termsOf } from './terms.ts';
 
 /** A client is considered dead after this many keep-alive intervals without input (MQTT 5, section 3.1.2.10). */
 const SILENT_INTERVALS_MAX = 1.5;
+/** Size of a CONNACK without properties. It is the limit for a client whose own limit could not be read. */
+const BARE_CONNACK_BYTES = 5;
 
 export class MqttConnection extends StreamConnection implements PacketSink {
   readonly context: MqttContext;
@@ -44,7 +52,7 @@ export class MqttConnection extends StreamConnection implements PacketSink {
     this.isWebSocket = isWebSocket;
     this.input = new StreamInput(
       context.node,
-      new PacketParser(this, context.settings.packetBytesMaxBeforeLogin),
+      new PacketParser(this, context.settings.packetBytesMaxBeforeLogin, context.settings.isStrict),
       this,
     );
   }
@@ -80,16 +88,18 @@ export class MqttConnection extends StreamConnection implements PacketSink {
     this.terms = terms;
     this.state = 'connecting';
     this.input.pause('login', 'the login');
+    const properties = connackProperties(connect, terms, settings);
+    const connack = (isPresent: boolean) => connackPacket(terms.version, ReasonCode.success, isPresent, properties);
+    // Checked before the session is taken over. A client that accepts CONNACK also accepts every acknowledgement.
+    const oversized = this.sizeError(connack(false));
+    if (oversized !== null) throw oversized;
     const login = await logIn(this.context, this.socket, connect, terms.clientId);
     const client = await whenDecided(() => (this.isEnded ? null : this.enterVhost(login, terms)));
     await client?.open(connect);
     if (client === null || this.isEnded) return;
 
     this.beginRunning(terms.keepAliveSeconds * 1000 * SILENT_INTERVALS_MAX);
-    const properties = connackProperties(connect, terms, settings);
-    this.send(
-      connackPacket(terms.version, ReasonCode.success, client.session.isPresent, properties, terms.packetBytesMax),
-    );
+    this.send(connack(client.session.isPresent));
     const { connectionName: name, user, vhost } = login.identity;
     node.log.info(
       `${name}: user '${user}' connected to vhost '${vhost}' as MQTT client ${JSON.stringify(terms.clientId)}`,
@@ -114,6 +124,23 @@ export class MqttConnection extends StreamConnection implements PacketSink {
   }
 
   // Output.
+
+  /** Ends the connection instead if the packet is too large for the client, which would wait for it forever. */
+  override send(packet: Buffer): void {
+    const oversized = this.sizeError(packet);
+    if (oversized === null) super.send(packet);
+    else this.fail(oversized);
+  }
+
+  private get packetBytesMax(): number {
+    return this.input.parser.answerBytesMax ?? BARE_CONNACK_BYTES;
+  }
+
+  private sizeError(packet: Buffer): MqttError | null {
+    if (packet.length <= this.packetBytesMax) return null;
+    const size = `${packetName(packet[0]! >> 4)} needs ${packet.length} bytes`;
+    return new MqttError(ReasonCode.packetTooLarge, `${size}, but the Maximum Packet Size is ${this.packetBytesMax}`);
+  }
 
   /** Hot path. */
   sendAck(type: AckType, packetId: number, reasonCode: number): void {
@@ -151,11 +178,12 @@ export class MqttConnection extends StreamConnection implements PacketSink {
       this.warn(`closed with 0x${reasonCode.toString(16)}: ${error.message}`);
     const { version } = this.input.parser;
     const properties = { reasonString: printable(error.message) };
-    const bytesMax = this.terms?.packetBytesMax;
-    if (isRunning) {
-      if (version === 5) this.send(disconnectPacket(reasonCode, properties, bytesMax));
-    } else if (version === 5 || connectReturnCode(reasonCode) !== null) {
-      this.send(connackPacket(version, reasonCode, false, properties, bytesMax));
+    const bytesMax = this.packetBytesMax;
+    if (version === 5 || (!isRunning && connectReturnCode(reasonCode) !== null)) {
+      const packet = isRunning
+        ? disconnectPacket(reasonCode, properties, bytesMax)
+        : connackPacket(version, reasonCode, false, properties, bytesMax);
+      if (packet.length <= bytesMax) this.send(packet);
     }
     this.end();
   }

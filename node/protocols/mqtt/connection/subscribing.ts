@@ -6,7 +6,7 @@
 import { type MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { subackPacket, unsubackPacket } from '../../../../proto/mqtt/packet-writer.ts';
 import type { Subscribe, Unsubscribe } from '../../../../proto/mqtt/packets.ts';
-import { splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
+import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
 import { delay } from '../../timers.ts';
 import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 import { expectedError, isFailure } from '../reason-codes.ts';
@@ -27,6 +27,9 @@ export async function subscribe(
     const split = splitSharedFilter(filter);
     if (client.context.topics.bindingKeyOf(split.filter) === null) return ReasonCode.topicFilterInvalid;
     const isShared = split.shareName !== null;
+    // An invalid filter is only a binding key, as in RabbitMQ. It has no retained messages and cannot be shared.
+    const isValid = filterProblem(filter) === null;
+    if (isShared && !isValid) return ReasonCode.topicFilterInvalid;
     const request = {
       filter,
       qos,
@@ -35,7 +38,7 @@ export async function subscribe(
       identifier: subscriptionId,
     };
     const isNew = await client.session.subscribe(request);
-    if (!isShared && (retainHandling === 0 || (retainHandling === 1 && isNew))) replays.push(request);
+    if (isValid && !isShared && (retainHandling === 0 || (retainHandling === 1 && isNew))) replays.push(request);
     return qos;
   });
   client.connection.send(subackPacket(version, packetId, reasons));

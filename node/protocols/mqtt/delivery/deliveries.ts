@@ -10,7 +10,7 @@
 import { LazyMap, LazySet } from '../../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
-import { ReasonCode } from '../../../../proto/mqtt/errors.ts';
+import { protocolError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { PacketType } from '../../../../proto/mqtt/packets.ts';
 import { SettleOutcome } from '../../../broker/queue/queue.ts';
 import type { Ending } from '../../endings.ts';
@@ -218,16 +218,19 @@ export class Deliveries implements Ending {
   }
 
   // Acknowledgements. An unknown packet id is not an error, because it may belong to an earlier connection.
+  // One of the wrong QoS throws MqttError: the delivery would occupy the window for the rest of the connection.
 
   /** Hot path. */
   onPuback(packetId: number, reasonCode: number): void {
     const flight = this.inFlight.get(packetId);
     if (flight?.awaits === 'puback') this.settle(packetId, flight, reasonCode);
+    else if (flight !== undefined && flight.awaits !== 'publish') throw wrongQos('PUBACK', packetId, 2);
   }
 
   onPubrec(packetId: number, reasonCode: number): void {
     const { connection, exactlyOnce, channel } = this.client;
     const flight = this.inFlight.get(packetId);
+    if (flight?.awaits === 'puback') throw wrongQos('PUBREC', packetId, 1);
     if (isFailure(reasonCode)) {
       if (flight?.awaits === 'pubrec') this.settle(packetId, flight, reasonCode);
     } else if (flight?.awaits === 'pubrec') {
@@ -244,7 +247,9 @@ export class Deliveries implements Ending {
   }
 
   onPubcomp(packetId: number): void {
-    if (this.inFlight.get(packetId)?.awaits === 'pubcomp') this.client.exactlyOnce.onPubcomp(packetId);
+    const awaits = this.inFlight.get(packetId)?.awaits;
+    if (awaits === 'puback') throw wrongQos('PUBCOMP', packetId, 1);
+    if (awaits === 'pubcomp') this.client.exactlyOnce.onPubcomp(packetId);
   }
 
   sendPubrel(packetId: number): void {
@@ -272,6 +277,11 @@ export class Deliveries implements Ending {
     this.endHolding(flight.consumer);
     if (this.waiting.length > 0) this.sendWaiting();
   }
+}
+
+function wrongQos(name: string, packetId: number, qos: 1 | 2): Error {
+  const expected = qos === 1 ? 'PUBACK' : 'PUBREC and PUBCOMP';
+  return protocolError(`${name} for packet ${packetId}, which has QoS ${qos}; expected ${expected}`);
 }
 
 function queuedDelivery({ consumer, term, epoch, position }: Delivery): QueuedDelivery | null {

@@ -24,7 +24,7 @@ export class TopicMapping {
   routingKeyOf(topic: string): string | null {
     if (topic.length > KEY_BYTES_MAX) return null;
     const key = (this.isSparkplug ? topic.replace(SPARKPLUG_TOPIC, '$1___') : topic).replaceAll('/', '.');
-    return Buffer.byteLength(key) > KEY_BYTES_MAX ? null : key;
+    return Buffer.byteLength(key) > KEY_BYTES_MAX ? null : key.replaceAll('+', '*');
   }
 
   /** Returns null if the key would exceed KEY_BYTES_MAX. @param filter without `$share/<name>/` */

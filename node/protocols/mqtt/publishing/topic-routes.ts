@@ -61,7 +61,7 @@ export class TopicRoutes {
   private byBytes({ bytes, topicStart, topicEnd }: PublishView): TopicRoute {
     const cached = this.cache.find(bytes, topicStart, topicEnd);
     if (cached !== null) return cached;
-    const added = this.ofTopic(readTopic(bytes, topicStart, topicEnd));
+    const added = this.ofTopic(readTopic(bytes, topicStart, topicEnd, this.context.settings.isStrict));
     this.cache.add(added);
     return added;
   }

@@ -70,7 +70,8 @@ export function* storedSubscriptions(
   for (const kind of SESSION_QUEUE_KINDS) {
     for (const binding of bindingsTo(sessionQueueName(clientId, kind))) {
       const subscription = subscriptionOf(binding, kind);
-      if (filterProblem(subscription.filter) === null) yield subscription;
+      const isSubscribed = findField(binding.arguments, FILTER_ARGUMENT) !== null;
+      if (isSubscribed || filterProblem(subscription.filter) === null) yield subscription;
     }
   }
   for (const queue of metadata.view.get('mqttSessions', rowKey(vhost, clientId))?.sharedQueues ?? []) {
