@@ -12,6 +12,13 @@ test('a preview counts the messages and clients of other nodes, and says what it
     await channel.assertQueue(name);
     await publish(channel, name, bodies(5));
   }
+  const mirrors = async () => (await control(first, 'list_queues', 'name', 'slave_pids')).includes(third.nodeName);
+  await control(first, 'set_policy', 'ha', '^up$', '{"ha-mode":"all"}');
+  await eventually(true, mirrors);
+  assert.match(await control(first, 'clear_policy', 'ha', '--dry-run'), /1 queue will not be mirrored any more/);
+  await control(first, 'clear_policy', 'ha');
+  await eventually(false, mirrors);
+
   const limits = await control(first, 'set_vhost_limits', '{"max-connections":2}', '--dry-run');
   assert.equal(limits.match(/on node \S+: 1 connection\. There is room for 1 more/g)?.length, 2);
   const preview = () => control(first, 'set_policy', 'p', '^(up|down)$', '{"max-length":1}', '--dry-run');
@@ -20,4 +27,6 @@ test('a preview counts the messages and clients of other nodes, and says what it
   process.kill(third.pid, 'SIGKILL');
   await eventually('true', async () => String((await preview()).includes(`${third.nodeName} did not answer`)));
   assert.match(await preview(), /4 messages will be dropped from 1 queue.*\n.*1 unavailable queue cannot be counted/);
+  const ttl = await control(first, 'set_policy', 'p', '^down$', '{"message-ttl":1000}', '--dry-run');
+  assert.match(ttl, /problem: The messages of 1 unavailable queue cannot be counted/);
 });

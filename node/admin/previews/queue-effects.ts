@@ -41,7 +41,8 @@ export function queueOutcome(
   const { effects, ...counts } = lossOf(stricter, after, contents, hasExchange);
   if (isChanged('message-ttl') && stricter.ttlMs === null && Number(contents['messages_ready']) > 0)
     effects.push(effect('note', 'ttl-kept', 'Messages that arrived under the old TTL keep their deadline.'));
-  if (isChanged('ha-mode') && values['ha-mode'] === undefined)
+  const hasMirrors = (queue.replication?.replicas.length ?? 1) > 1;
+  if (hasMirrors && isChanged('ha-mode') && values['ha-mode'] === undefined)
     effects.push(effect('warning', 'unmirrored', 'Loses its mirrors.'));
   const declared = Object.keys(policy.after).filter((key) => key in values && values[key] !== policy.after[key]);
   if (declared.length > 0) effects.push(effect('note', 'argument', `Keeps its declared ${declared.join(', ')}.`));

@@ -177,6 +177,21 @@ test('after a loss of permissions, consumers continue and the rest is refused, a
   await (await connect(url)).close();
 });
 
+test('a pattern that takes too many steps has no effect, as the preview says', async (t) => {
+  const { api, channel } = await startWithChannel(t);
+  const [name, pattern] = [`${'a'.repeat(60)}!`, '^(a+)+\\1$|!'];
+  await channel.assertQueue(name);
+  for (const [path, body] of [
+    ['policies/%2F/p', { pattern, definition: { 'max-length': 1 } }],
+    ['permissions/%2F/guest', { configure: '.*', write: '.*', read: pattern }],
+  ] as const) {
+    assert.ok(codes(await preview(api, path, body)).includes('too-complex'), path);
+    await api.ok('PUT', `/api/${path}`, body);
+  }
+  assert.ok(!(await api.ok('GET', `/api/queues/%2F/${name}`)).policy);
+  assert.equal((await api.request('DELETE', `/api/queues/%2F/${name}/contents`)).status, 401);
+});
+
 test('a preview shows which policy wins, and which takes over after a deletion', async (t) => {
   const { api, channel } = await startWithChannel(t);
   for (const name of ['x.a', 'x.b', 'other']) await channel.assertQueue(name);
@@ -194,7 +209,7 @@ test('a preview shows which policy wins, and which takes over after a deletion',
   await api.ok('PUT', '/api/policies/%2F/low', body);
   const deleted = await preview(api, 'policies/%2F/high', { delete: true });
   assert.deepEqual(changesOf(deleted), ['x.b, policy high>low, ha-mode all>null, max-length null>2']);
-  assert.deepEqual([deleted.dropped_messages, codes(deleted)], [3, ['drops', 'unmirrored']]);
+  assert.deepEqual([deleted.dropped_messages, codes(deleted)], [3, ['drops']]); // a single node has no mirrors to lose
 });
 
 test('the dry run of an import counts the messages that its policies drop together', async (t) => {
