@@ -1,5 +1,8 @@
 /**
- * Converts the limits of users and virtual hosts from and to RabbitMQ's names. -1 means no limit and is not shown. Pure.
+ * Converts the limits of users and virtual hosts from and to RabbitMQ's names. Pure.
+ *
+ * A negative limit restricts nothing. In the metadata, -1 means that no limit is set. Tools such as Ansible set -1 and
+ * expect to read it back, so a negative limit is stored one lower than it was given.
  */
 import type { UserDefinition, VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import { AdminRefusal } from './operations.ts';
@@ -9,26 +12,34 @@ export type NamedLimits = Readonly<Record<string, number>>;
 type UserLimits = Pick<UserDefinition, 'maxConnections' | 'maxChannels'>;
 type VhostLimits = Pick<VhostDefinition, 'maxConnections' | 'maxQueues'>;
 
+const NOT_SET = -1;
+
+/** Returns the stored form of a limit. @param given null or undefined if no limit is set */
+export function storedLimit(given: number | null | undefined): number {
+  if (given === null || given === undefined) return NOT_SET;
+  return given < 0 ? Math.max(given - 1, Number.MIN_SAFE_INTEGER) : given;
+}
+
 export function namedUserLimits({ maxChannels, maxConnections }: UserLimits): NamedLimits {
-  return withoutNone({ 'max-channels': maxChannels, 'max-connections': maxConnections });
+  return setLimits({ 'max-channels': maxChannels, 'max-connections': maxConnections });
 }
 
 export function namedVhostLimits({ maxConnections, maxQueues }: VhostLimits): NamedLimits {
-  return withoutNone({ 'max-connections': maxConnections, 'max-queues': maxQueues });
+  return setLimits({ 'max-connections': maxConnections, 'max-queues': maxQueues });
 }
 
-/** Returns only the limits that are named. */
-export function givenUserLimits(named: NamedLimits): Partial<UserLimits> {
+/** Returns the change of the limits that are named. Null removes a limit. */
+export function givenUserLimits(named: Readonly<Record<string, number | null>>): Partial<UserLimits> {
   const { 'max-connections': maxConnections, 'max-channels': maxChannels } = named;
   return {
-    ...(maxConnections === undefined ? {} : { maxConnections }),
-    ...(maxChannels === undefined ? {} : { maxChannels }),
+    ...(maxConnections === undefined ? {} : { maxConnections: storedLimit(maxConnections) }),
+    ...(maxChannels === undefined ? {} : { maxChannels: storedLimit(maxChannels) }),
   };
 }
 
-/** Returns both limits, with -1 for a limit that is not named. */
+/** Returns both limits. A limit that is not named is not set. */
 export function vhostLimits(named: NamedLimits): VhostLimits {
-  return { maxConnections: named['max-connections'] ?? -1, maxQueues: named['max-queues'] ?? -1 };
+  return { maxConnections: storedLimit(named['max-connections']), maxQueues: storedLimit(named['max-queues']) };
 }
 
 /** @throws AdminRefusal invalid */
@@ -47,6 +58,11 @@ export function parseVhostLimit(name: string, value: unknown): Partial<VhostLimi
   return name === 'max-queues' ? { maxQueues } : { maxConnections };
 }
 
+/** Returns the change that removes one limit of a virtual host. @throws AdminRefusal invalid */
+export function withoutVhostLimit(name: string): Partial<VhostLimits> {
+  return Object.fromEntries(Object.keys(parseVhostLimit(name, 0)).map((field) => [field, NOT_SET]));
+}
+
 function parse(
   json: string,
   names: readonly string[],
@@ -56,9 +72,7 @@ function parse(
   const given = parseOperatorJson(json, 'invalid');
   const mistakes = mistakesIn(given, names, what);
   if (mistakes.length > 0) throw new AdminRefusal('invalid', textOf(mistakes.join('\n')));
-  // Safe: `mistakesIn` has checked that it is an object of integers. Any negative number means no limit.
-  const limits = Object.entries(given as NamedLimits);
-  return Object.fromEntries(limits.map(([name, value]) => [name, Math.max(value, -1)]));
+  return given as NamedLimits; // `mistakesIn` has checked that it is an object of integers
 }
 
 /** Returns RabbitMQ's messages, with JSON instead of Erlang terms. */
@@ -75,6 +89,8 @@ function mistakesIn(given: unknown, names: readonly string[], what: string): rea
   ];
 }
 
-function withoutNone(limits: NamedLimits): NamedLimits {
-  return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== -1));
+/** Returns the limits that are set, as they were given. */
+function setLimits(stored: NamedLimits): NamedLimits {
+  const set = Object.entries(stored).filter(([, value]) => value !== NOT_SET);
+  return Object.fromEntries(set.map(([name, value]) => [name, value < 0 ? value + 1 : value]));
 }

@@ -116,8 +116,8 @@ export class MetadataUserOperations implements UserOperations {
 
   async clearLimits(name: string, limit: string): Promise<void> {
     listedUser(this.metadata.view, name);
-    const none = { 'max-connections': -1, 'max-channels': -1 };
-    await this.change(name, givenUserLimits(limit === 'all' ? none : { [limit]: -1 }));
+    const none = { 'max-connections': null, 'max-channels': null };
+    await this.change(name, givenUserLimits(limit === 'all' ? none : { [limit]: null }));
   }
 
   private async change(name: string, changes: Partial<Omit<UserDefinition, 'name'>>): Promise<void> {

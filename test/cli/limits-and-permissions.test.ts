@@ -1,8 +1,8 @@
 /**
  * Commands for limits and permissions, including topic permissions, on a real node. The transcript is from
  * rabbitmqctl 3.10.8 (`|` standard output, `!` standard error, `=` exit code), with these differences: JSON
- * instead of Erlang terms in sentences, the texts about invalid regular expressions and JSON, the order of
- * rows, and limits of -1, which mean no limit and are not listed.
+ * instead of Erlang terms in sentences, the texts about invalid regular expressions and JSON, and the order of
+ * rows.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -188,7 +188,7 @@ $ set_vhost_limits -p v1 {"max-queues":-1}
   = 0
 $ list_vhost_limits -p v1
   | Listing limits for vhost "v1" ...
-  |
+  | {"max-queues":-1}
   = 0
 $ set_vhost_limits -p v1 {}
   | Setting vhost limits to "{}" for vhost "v1" ...

@@ -1,7 +1,9 @@
 /** Reads typed fields from the items of a definitions file. A wrong type is reported, and a placeholder is returned. */
+
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { isObject } from '../../../proto/base/json.ts';
+import { storedLimit } from '../limits.ts';
 import type { Json } from './document.ts';
 
 const SHOWN_CHARS_MAX = 300;
@@ -40,9 +42,7 @@ export class FieldReader {
   }
 
   limit(limits: Json, name: string): number {
-    const value = this.number(limits, name, -1);
-    if (value < -1) this.mistake(`limit ${name}: expected -1 (none) or more, found ${value}`);
-    return value;
+    return storedLimit((limits[name] ?? null) === null ? null : this.number(limits, name, 0));
   }
 
   /** Reads tags. Old exports have a comma-separated text, and new exports have a list. */

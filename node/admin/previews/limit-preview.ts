@@ -37,7 +37,8 @@ async function compareLimits(
   if (changes.length === 0) return NO_CHANGE;
   const effects: Effect[] = [];
   for (const { setting } of changes) {
-    const limit = limits[setting] ?? Infinity;
+    const given = limits[setting] ?? -1;
+    const limit = given < 0 ? Infinity : given;
     if (setting === 'max-queues') {
       effects.push(verdict('queue', comparison.before.queueCount(owner.name), '', limit));
     } else {

@@ -32,7 +32,7 @@ test('setting or removing one limit keeps the other', async (t) => {
     ['DELETE /vhost-limits/%2F/max-queues', null, 204],
     ['GET /parameters/vhost-limits?columns=value', null, 200, [{ value: { 'max-connections': 5 } }]],
     ['PUT /vhost-limits/%2F/max-connections', { value: -2 }, 204],
-    ['GET /vhost-limits/%2F', null, 200, []],
+    ['GET /vhost-limits/%2F', null, 200, [{ vhost: '/', value: { 'max-connections': -2 } }]],
     ['PUT /vhost-limits/%2F/nosuch', { value: 1 }, 400, /Unrecognised terms/],
     ['PUT /vhost-limits/%2F/max-queues', { value: 'a' }, 400, /max-queues should be a number/],
     ['PUT /vhost-limits/nosuch/max-queues', { value: 1 }, 404, { error: 'not_found', reason: 'vhost_not_found' }],

@@ -1,12 +1,17 @@
 /** Routes for the limits of virtual hosts and users. Lists contain only the entries that have a limit. */
-import { type NamedLimits, namedUserLimits, namedVhostLimits, parseVhostLimit } from '../../../admin/limits.ts';
+import {
+  type NamedLimits,
+  namedUserLimits,
+  namedVhostLimits,
+  parseVhostLimit,
+  withoutVhostLimit,
+} from '../../../admin/limits.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, notAuthorised, type Route } from '../../route.ts';
 import { checkVhostExists, existing, unpagedList } from './answers.ts';
 import { required } from './fields.ts';
 
-const NO_LIMIT = -1;
-const BODY = { value: { type: 'integer', isRequired: true, text: 'A negative value removes the limit.' } } as const;
+const BODY = { value: { type: 'integer', isRequired: true, text: 'A negative value means no limit.' } } as const;
 
 export const limitRoutes: readonly Route[] = [
   {
@@ -42,7 +47,7 @@ export const limitRoutes: readonly Route[] = [
     tag: 'administrator',
     summary: 'Removes a limit of a virtual host.',
     handle: async ({ params: { vhost = '', name = '' } }, { vhosts }) => {
-      await vhosts.update(vhost, parseVhostLimit(name, NO_LIMIT));
+      await vhosts.update(vhost, withoutVhostLimit(name));
       return NO_CONTENT;
     },
   },

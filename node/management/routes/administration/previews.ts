@@ -4,7 +4,7 @@
  */
 
 import type { JsonObject, JsonValue } from '../../../../proto/base/json.ts';
-import { parseVhostLimit } from '../../../admin/limits.ts';
+import { parseVhostLimit, withoutVhostLimit } from '../../../admin/limits.ts';
 import { policyFromJson } from '../../../admin/policy-operations.ts';
 import type { PreviewableOperations } from '../../../admin/previews/dry-run.ts';
 import { parseJson } from '../../json-input.ts';
@@ -35,7 +35,7 @@ const SUBJECTS: readonly Subject[] = [
     query: LIMIT_QUERY,
     put: ({ vhosts }, { vhost = '', name = '' }, fields) =>
       vhosts.update(vhost, parseVhostLimit(name, numeric(requiredText(fields, 'value')))),
-    delete: ({ vhosts }, { vhost = '', name = '' }) => vhosts.update(vhost, parseVhostLimit(name, -1)),
+    delete: ({ vhosts }, { vhost = '', name = '' }) => vhosts.update(vhost, withoutVhostLimit(name)),
   },
   {
     path: 'user-limits/:user/:name',
