@@ -108,6 +108,10 @@ Offline change; changes will take effect at broker restart.
   );
   assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\n');
   assert.match((await cli('enable rabbitmq_sharding')).err, /^Warning: plugin rabbitmq_sharding is not available/);
+  assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\nrabbitmq_sharding\n');
+  assert.equal((await cli('list -q shard')).out, '[E ] rabbitmq_sharding not available\n');
+  await cli('disable rabbitmq_sharding');
+  assert.equal((await cli('list -q shard')).out, '');
 });
 
 test('with a read-only file, a change lasts until the list in the file changes', async () => {

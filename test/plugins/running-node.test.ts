@@ -41,7 +41,19 @@ test('rabbitmq-plugins opens and closes ports, fails for a port in use, and its 
   await node.stop();
   assert.match(node.output, /plugin rabbitmq_sharding is not available/);
   node = await start();
-  assert.equal(tool('rabbitmq-plugins', 'list -q -E').stdout, '[E*] rabbitmq_management 3.13.7\n');
+  assert.equal(
+    tool('rabbitmq-plugins', 'list -q -E').stdout,
+    '[E*] rabbitmq_management 3.13.7\n[E ] rabbitmq_sharding   not available\n',
+  );
+  for (const name of [
+    'rabbitmqctl',
+    'rabbitmq-plugins',
+    'rabbitmq-diagnostics',
+    'rabbitmq-queues',
+    'rabbitmq-upgrade',
+  ]) {
+    assert.equal(spawnSync(join(repositoryRoot, 'bin', name), ['--version'], { encoding: 'utf8' }).stdout, '3.13.7\n');
+  }
   assert.match(tool('rabbitmq-plugins', 'disable rabbitmq_management').stdout, /\nstopped 3 plugins\.\n$/);
   assert.equal(httpPort(), undefined);
 });

@@ -11,6 +11,7 @@ const MARKS = { enabled: 'E', implicit: 'e', not_enabled: ' ' } as const;
 
 interface Row extends PluginEntry {
   readonly name: string;
+  readonly version: string;
   readonly enabled: keyof typeof MARKS;
   readonly running: boolean;
 }
@@ -73,36 +74,32 @@ function subjectOf(names: readonly string[]): string {
   return names.length === 1 ? `Plugin ${names[0]} is` : `Plugins ${names.join(', ')} are`;
 }
 
+/** A configured plugin that Warren lacks is listed too. Otherwise, Ansible and Puppet would enable it at every run. */
 function rowsOf({ configured, enabled, isRunning }: PluginState): readonly Row[] {
   const effective = effectivePlugins(configured);
-  return [...availablePlugins].map(([name, entry]) => ({
-    ...entry,
+  return [...new Set([...availablePlugins.keys(), ...configured])].sort().map((name) => ({
+    ...(availablePlugins.get(name) ?? { description: 'Warren does not have this function', needs: [] }),
     name,
+    version: availablePlugins.has(name) ? rabbitmqVersion : 'not available',
     enabled: configured.includes(name) ? 'enabled' : effective.includes(name) ? 'implicit' : 'not_enabled',
     running: isRunning && enabled.includes(name),
   }));
 }
 
-function rowText({ name, enabled, running, needs, description }: Row, format: Format, width: number): string {
+function rowText({ name, version, enabled, running, needs, description }: Row, format: Format, width: number): string {
   if (format === 'minimal') return name;
   const marks = `[${MARKS[enabled]}${running ? '*' : ' '}]`;
-  if (format === 'normal') return `${marks} ${name.padEnd(width)} ${rabbitmqVersion}`;
+  if (format === 'normal') return `${marks} ${name.padEnd(width)} ${version}`;
   return [
     `${marks} ${name}`,
-    `     Version:     \t${rabbitmqVersion}`,
+    `     Version:     \t${version}`,
     `     Dependencies:\t[${needs.join(',')}]`,
     `     Description: \t${description}`,
   ].join('\n');
 }
 
-function rowJson({ name, enabled, running, needs, description }: Row, format: Format): object {
+function rowJson({ name, version, enabled, running, needs, description }: Row, format: Format): object {
   if (format === 'minimal') return { name };
-  const normal = {
-    enabled,
-    name,
-    running,
-    version: rabbitmqVersion,
-    running_version: running ? rabbitmqVersion : null,
-  };
+  const normal = { enabled, name, running, version, running_version: running ? version : null };
   return format === 'normal' ? normal : { ...normal, dependencies: needs, description };
 }
