@@ -184,8 +184,13 @@ function jsonCell(cell: Cell): Cell {
   return cell;
 }
 
+/** Text that a spreadsheet would execute: it begins with =, +, - or @, also in full width, and is not a number. */
+const FORMULA = /^(?![+-]?\d+(\.\d+)?$)\s*[=+\-@\uff1d\uff0b\uff0d\uff20]./s;
+
+/** An apostrophe makes a spreadsheet show a formula as text. */
 function csvCell(cell: Cell): string {
-  return `"${tableCell(cell).replaceAll('"', '""')}"`;
+  const text = tableCell(cell);
+  return `"${FORMULA.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
 }
 
 /**

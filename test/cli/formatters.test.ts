@@ -46,6 +46,16 @@ test('erlang prints proplists', () => {
   );
 });
 
+test('csv marks text that a spreadsheet would execute, and leaves numbers alone', () => {
+  const cell = (value: string | number) =>
+    printed('csv', [[value, 0]])
+      .split('\n')[1]!
+      .slice(1, -5);
+  for (const text of ['=HYPERLINK(A1)', '+cmd|x', '-1+1', '@SUM(A1)', ' =1', '\uff1d1'])
+    assert.equal(cell(text), `'${text}`);
+  for (const value of [-1, '-1', '+1.5', 'a=b', '+', '']) assert.equal(cell(value), String(value));
+});
+
 test('csv doubles quotes', () => {
   assert.equal(printed('csv', [['a"b', 1]]), '"name","messages"\n"a""b","1"\n');
 });

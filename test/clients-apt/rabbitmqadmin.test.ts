@@ -121,3 +121,12 @@ test('our rabbitmqadmin takes a base URI, and a binary message survives a wrong 
   await run('get queue=q payload_file=payload');
   assert.deepEqual(read('payload'), body);
 });
+
+test('our rabbitmqadmin prints the text of a message as text', async (context) => {
+  const { run } = await start(context, null);
+  await run('declare queue name=q');
+  await run('publish routing_key=q', Buffer.from('=SUM(A1)\t\n\x1b[2J'));
+  assert.match((await run('-f tsv get queue=q')).out, /\t'=SUM\(A1\)\\011\\012\\033\[2J\t/);
+  assert.match((await run('-q -f tsv get queue=q')).out, /\t=SUM\(A1\)\\011\\012\\033\[2J\t/);
+  assert.match((await run('get queue=q')).out, /=SUM\(A1\)\t\n\\033\[2J/);
+});
