@@ -107,7 +107,7 @@ export function leaderLocatorOf(
 ): LeaderLocator {
   const keys = ['queue-leader-locator', 'queue-master-locator'] as const;
   const [own, other] = queue.type === 'quorum' ? keys : ([keys[1], keys[0]] as const);
-  const argument = findField(queue.arguments, `x-${own}`);
+  const argument = findField(queue.arguments, `x-${own}`) ?? findField(queue.arguments, `x-${other}`);
   const asked = policy?.[own] ?? policy?.[other] ?? (argument !== null && argument.t === 'S' ? argument.v : usual);
   const isBalanced = ['balanced', 'random', 'least-leaders', 'min-masters'].some((name) => name === asked);
   return isBalanced ? 'balanced' : 'client-local';

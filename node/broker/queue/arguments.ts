@@ -114,7 +114,7 @@ export const queueArguments: readonly QueueArgument[] = [
     'x-queue-leader-locator',
     'queue-leader-locator',
     'string',
-    QUORUM,
+    BOTH, // as in RabbitMQ 4; Spring sets it on its anonymous queues
     oneOf(['client-local', 'balanced', 'random', 'least-leaders'], 'invalid_queue_locator_arg'),
   ),
   argument('x-delivery-limit', 'delivery-limit', 'number', QUORUM, anything), // not checked, as in RabbitMQ

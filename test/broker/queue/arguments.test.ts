@@ -88,7 +88,6 @@ test('behaviour 88: an argument of another queue type is refused, and the error 
     ['classic', 'x-delivery-limit', int(5)],
     ['classic', 'x-quorum-initial-group-size', int(1)],
     ['classic', 'x-dead-letter-strategy', text('foo')],
-    ['classic', 'x-queue-leader-locator', text('client-local')],
     ['classic', 'x-max-in-memory-length', int(1)],
     ['classic', 'x-max-age', text('1D')],
     ['quorum', 'x-max-priority', int(-1)],
@@ -110,6 +109,7 @@ test('behaviours 82, 84, 85, 89 and 91: valid and unknown arguments are accepted
     tableOf({ 'x-max-priority': 255 }),
     tableOf({ 'x-overflow': 'reject-publish-dlx' }),
     tableOf({ 'x-queue-master-locator': 'random', 'x-queue-mode': 'lazy', 'x-queue-version': 2 }),
+    tableOf({ 'x-queue-leader-locator': 'client-local' }),
     tableOf({ 'nobody-knows': 'this', 'x-nor-this': 1 }),
   ];
   for (const table of classic) assert.equal(check('classic', table), 'ok');

@@ -145,6 +145,11 @@ describe('a new queue', () => {
     });
   }
 
+  test('locator: a classic queue also obeys x-queue-leader-locator', () => {
+    const table: FieldTable = [['x-queue-leader-locator', { t: 'S', v: 'balanced' }]];
+    assert.equal(leaderLocatorOf(queue({ arguments: table }), null, 'client-local'), 'balanced');
+  });
+
   test('locator: the configuration decides if nothing else does', () => {
     assert.equal(leaderLocatorOf(queue(), null, 'min-masters'), 'balanced');
     assert.equal(leaderLocatorOf(queue(), { 'queue-master-locator': 'client-local' }, 'balanced'), 'client-local');
