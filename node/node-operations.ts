@@ -146,7 +146,13 @@ export function adminOperations(parts: NodeParts): BrokerOperations {
       return compiled.type === 'error' ? compiled.message : null;
     },
   };
-  const cluster = new NodeClusterOperations(stores.nodeId, metadata.view, status, peers);
+  const cluster = new NodeClusterOperations(
+    stores.nodeId,
+    metadata.view,
+    status,
+    peers,
+    options.config.values.clusterSizeHint ?? 1,
+  );
   const objects = new NodeObjectOperations({
     nodeId: stores.nodeId,
     metadata,

@@ -11,6 +11,7 @@ const SECRET_COMMANDS: ReadonlySet<string> = new Set([
   'add_user',
   'authenticate_user',
   'change_password',
+  'eval',
   'set_parameter',
   'set_global_parameter',
   'hash_password',

@@ -2,7 +2,7 @@
  * Feature flags, and the features that RabbitMQ 3.13 has deprecated. Warren supports the deprecated features. Their
  * list shows an operator what would not work with later versions of RabbitMQ.
  */
-import { type FeatureStatus, featureStatuses } from '../../cluster/metadata/features.ts';
+import { type FeatureName, type FeatureStatus, featureStatuses, hasFeature } from '../../cluster/metadata/features.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import { AdminRefusal } from './operations.ts';
 
@@ -20,6 +20,45 @@ export interface FeatureOperations {
    */
   checkEnabled(name: string): void;
   deprecated(which: 'all' | 'used'): readonly DeprecatedFeature[];
+}
+
+const INTERNAL = 'A part of RabbitMQ that clients do not see; enabling it has no effect';
+
+/**
+ * The flags of RabbitMQ 3.13 for functions that Warren has, which tools check and enable. A flag is always enabled,
+ * unless it needs a feature of the cluster.
+ */
+const RABBITMQ_FLAGS: readonly (readonly [name: string, description: string, needs?: FeatureName])[] = [
+  ['classic_mirrored_queue_version', INTERNAL],
+  ['classic_queue_type_delivery_support', INTERNAL],
+  ['delete_ra_cluster_mqtt_node', INTERNAL],
+  ['detailed_queues_endpoint', 'The route /api/queues/detailed'],
+  ['direct_exchange_routing_v2', INTERNAL],
+  ['drop_unroutable_metric', 'Statistics count unroutable messages that were dropped'],
+  ['empty_basic_get_metric', 'Statistics count basic.get on empty queues'],
+  ['feature_flags_v2', INTERNAL],
+  ['implicit_default_bindings', 'Every queue is bound to the default exchange'],
+  ['listener_records_in_ets', INTERNAL],
+  ['maintenance_mode_status', 'Nodes can be drained'],
+  ['message_containers', INTERNAL],
+  ['message_containers_deaths_v2', 'The same as counted_deaths', 'counted_deaths'],
+  ['mqtt_v5', 'MQTT 5', 'mqtt_sessions'],
+  ['quorum_queue', 'Quorum queues'],
+  ['quorum_queue_non_voters', 'A new replica does not delay confirms while it catches up'],
+  ['rabbit_mqtt_qos0_queue', INTERNAL],
+  ['tracking_records_in_ets', INTERNAL],
+  ['user_limits', 'Limits for the connections and channels of a user'],
+  ['virtual_host_metadata', 'Descriptions and tags of virtual hosts'],
+];
+
+/** Lists the features of the cluster and RabbitMQ's flags, sorted by name. */
+export function featureFlags(view: MetadataView): readonly FeatureStatus[] {
+  const adopted = RABBITMQ_FLAGS.map(([name, description, needs]) => ({
+    name,
+    description,
+    isEnabled: needs === undefined || hasFeature(view, needs),
+  }));
+  return [...featureStatuses(view), ...adopted].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** `isUsed` is null if the metadata does not show whether clients use the feature. */
@@ -54,7 +93,7 @@ export class MetadataFeatureOperations implements FeatureOperations {
   }
 
   list(): readonly FeatureStatus[] {
-    return featureStatuses(this.view);
+    return featureFlags(this.view);
   }
 
   checkEnabled(name: string): void {

@@ -11,7 +11,6 @@ import type {
   UserDefinition,
   VhostDefinition,
 } from '../../cluster/metadata/definitions.ts';
-import { featureStatuses } from '../../cluster/metadata/features.ts';
 import type { EffectivePolicy } from '../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { ChannelStatus, ClientConnection, ConnectionRegistry, ConnectionStatus } from '../broker/front-end.ts';
@@ -38,6 +37,7 @@ import {
   vhostColumns,
   vhostLimitColumns,
 } from './columns.ts';
+import { featureFlags } from './feature-operations.ts';
 import {
   AdminRefusal,
   type Cell,
@@ -146,7 +146,7 @@ export class BrokerTableOperations implements LocalTables {
       case 'user-limits':
         return tableOf(userLimitColumns, columns, this.limitedUsers(owner));
       case 'feature-flags':
-        return tableOf(featureFlagColumns, columns, featureStatuses(this.view));
+        return tableOf(featureFlagColumns, columns, featureFlags(this.view));
       case 'policies':
       case 'operator-policies':
         return tableOf(

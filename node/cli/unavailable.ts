@@ -4,7 +4,7 @@
  */
 
 export const unavailableCommands: readonly (readonly [names: readonly string[], advice: string])[] = [
-  [['eval', 'eval_file', 'exec', 'remote_shell'], 'Warren runs no Erlang code; use the other commands or the HTTP API'],
+  [['eval_file', 'exec', 'remote_shell'], 'Warren runs no Erlang code; use the other commands or the HTTP API'],
   [['erlang_version'], "Warren runs on Node.js; 'status' shows its version"],
   [
     ['erlang_cookie_hash', 'erlang_cookie_sources'],

@@ -5,8 +5,8 @@
  * Source: rabbitmqctl cluster_status, await_online_nodes, forget_cluster_node.
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
-import { featureStatuses } from '../../../cluster/metadata/features.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { featureFlags } from '../feature-operations.ts';
 import type { MemberPlacement } from '../member-operations.ts';
 import {
   AdminRefusal,
@@ -42,8 +42,16 @@ export class NodeClusterOperations implements ClusterOperations {
   private readonly own: () => MemberReport;
   /** Null: this node is alone. */
   private readonly peers: ClusterPeers | null;
+  private readonly targetSize: number;
 
-  constructor(nodeId: string, view: MetadataView, own: () => MemberReport, peers: ClusterPeers | null) {
+  constructor(
+    nodeId: string,
+    view: MetadataView,
+    own: () => MemberReport,
+    peers: ClusterPeers | null,
+    targetSize: number,
+  ) {
+    this.targetSize = targetSize;
     this.nodeId = nodeId;
     this.view = view;
     this.own = own;
@@ -52,14 +60,18 @@ export class NodeClusterOperations implements ClusterOperations {
 
   async status(): Promise<ClusterStatus> {
     const members = await Promise.all(this.members().map((node) => this.memberStatus(node)));
-    const featureFlags = featureStatuses(this.view).map(({ name, isEnabled }) => ({ name, isEnabled }));
-    return { clusterName: this.view.get('cluster', 'cluster')?.name ?? '', members, featureFlags };
+    const flags = featureFlags(this.view).map(({ name, isEnabled }) => ({ name, isEnabled }));
+    return { clusterName: this.view.get('cluster', 'cluster')?.name ?? '', members, featureFlags: flags };
   }
 
   runningNodes(): readonly string[] {
     return this.members()
       .filter((node) => this.isRunning(node))
       .map(({ name }) => name);
+  }
+
+  size(): { readonly members: number; readonly target: number } {
+    return { members: this.view.size('nodes'), target: this.targetSize };
   }
 
   forget(name: string): Promise<void> {

@@ -1,6 +1,7 @@
 /** All commands of this folder. */
 import { clientCommands } from './clients.ts';
 import { deprecatedCommands } from './deprecated.ts';
+import { evalCommand } from './eval.ts';
 import { resourceCommands } from './resources.ts';
 import { scrubCommands } from './scrub.ts';
 import { signingKeyCommands } from './signing-keys.ts';
@@ -14,5 +15,6 @@ export const maintenanceCommands = [
   ...signingKeyCommands,
   ...upgradeCommands,
   ...vhostCommands,
+  evalCommand,
   ...deprecatedCommands,
 ];

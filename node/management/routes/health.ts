@@ -60,6 +60,20 @@ export const healthRoutes: readonly Route[] = [
       return json({ status: 'failed', reason: 'No active listener', missing: protocol, protocols }, 503);
     },
   ),
+  {
+    ...check(
+      '/api/health/checks/reached-target-cluster-size',
+      'Checks that the cluster has as many members as cluster_formation.target_cluster_size_hint.',
+      ({ cluster }) => {
+        const { members, target } = cluster.size();
+        if (members >= target) return json(OK);
+        const online = cluster.runningNodes().length;
+        const reason = `target cluster size not reached: ${online} of ${target} nodes are online`;
+        return json({ status: 'failed', reason, online, target }, 503);
+      },
+    ),
+    tag: null, // as in RabbitMQ 4, where it is the startup probe of the cluster operator
+  },
   criticalCheck(
     '/api/health/checks/node-is-quorum-critical',
     'Checks that quorum queues keep a majority if this node stops.',

@@ -7,10 +7,14 @@ import { connect } from 'amqplib';
 import { LinkFault } from '../../../node/cli/admin-link.ts';
 import { commandsDoc } from '../../../node/cli/commands-doc.ts';
 import { unavailableCommands } from '../../../node/cli/unavailable.ts';
+import { startApiNode } from '../../management/support/api.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { startControlledNode } from '../support/real-node.ts';
 import { run } from '../support/run-line.ts';
+
+const loginCheck = (user: string, password: string): string =>
+  `rabbit_access_control:check_user_pass_login(list_to_binary("${user}"),list_to_binary("${password}")).`;
 
 /** The lines run in this order, with -q. The queue `c` is classic, and `q` is a quorum queue with two messages. */
 const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: number])[] = [
@@ -69,7 +73,9 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['set_cluster_name shop'],
   ['enable_feature_flag all'],
   ['enable_feature_flag -e all'],
-  ['list_feature_flags'],
+  ['list_feature_flags', /^maintenance_mode_status\tenabled$/m],
+  ['enable_feature_flag quorum_queue'],
+  ['enable_feature_flag stream_queue', /not supported/, 64],
   ['list_deprecated_features'],
   ['check_if_any_deprecated_features_are_used'],
   ['add_vhost v -d text'],
@@ -85,6 +91,10 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['change_password lena winter'],
   ['authenticate_user lena winter', /^Success/],
   ['authenticate_user lena summer', /^Error:\nError: failed to authenticate user "lena"\n.+\n$/, 65],
+  [`eval ${loginCheck('lena', 'w\\151nter')}`, /^\{ok,\{user,<<"lena">>\}\}\n$/],
+  [`eval ${loginCheck('lena', 'sum\\"mer')}`, /^\{refused,<<"lena">>,".+",\[\]\}\n$/],
+  ['eval rabbit_nodes:reached_target_cluster_size().', /^true\n$/],
+  ['eval erlang:halt().', /^Error: this expression is not available\. Warren runs no Erlang code/, 69],
   ['hash_password x'],
   ['clear_password lena'],
   ['set_user_tags lena monitoring'],
@@ -232,7 +242,24 @@ test('an unavailable command prints one line and fails, whatever its options are
     assert.deepEqual([code, out, address], [69, '', null]);
     assert.match(err, new RegExp(`^Error: ${name} is not available\\. .+; .+\n$`));
   }
-  assert.equal((await run(['add_vhost', 'eval'])).code, 0);
+  assert.equal((await run(['add_vhost', 'exec'])).code, 0);
+});
+
+test('a cluster with fewer members than its target size says so to probes', async (context) => {
+  const config = { 'cluster_formation.target_cluster_size_hint': 3 };
+  const { node, control } = await startControlledNode(config);
+  context.after(() => node.stop());
+  assert.equal((await control('eval rabbit_nodes:reached_target_cluster_size().')).out, 'false\n');
+  for (const [settings, status] of [
+    [config, 503],
+    [{}, 200],
+  ] as const) {
+    const { api } = await startApiNode(context, { config: settings });
+    const answer = await fetch(`http://127.0.0.1:${api.port}/api/health/checks/reached-target-cluster-size`);
+    const reason = 'target cluster size not reached: 1 of 3 nodes are online';
+    const expected = status === 200 ? { status: 'ok' } : { status: 'failed', reason, online: 1, target: 3 };
+    assert.deepEqual([answer.status, await answer.json()], [status, expected]);
+  }
 });
 
 test('hash_password works while the node is down, and resolver_info needs --offline for that', async () => {
