@@ -199,9 +199,14 @@ function readArguments() {
     folder: { type: 'string' },
     long: { type: 'boolean' },
     list: { type: 'boolean' },
+    help: { type: 'boolean', short: 'h' },
   };
   try {
     const { values, positionals } = parseArgs({ options, allowPositionals: true });
+    if (values.help) {
+      console.log('usage: node deploy/test.mjs [--long] [--only PATH-PART ...] [--folder NAME] [--list]');
+      process.exit(0);
+    }
     if (values.only === undefined && positionals.length > 0)
       throw new Error(`expected --only before ${positionals[0]}`);
     return {
