@@ -74,7 +74,7 @@ test('path, sub-protocol and origin decide whether a request is accepted', async
     ['/ws', ['one'], { origin: 'https://other.example', headers: { 'x-forwarded-host': 'mq.example' } }, /403/],
     ['/ws', ['one'], { origin: 'null' }, /403/],
     ['/ws', ['one'], { origin: 'https://other.example', protocolVersion: 8 }, /403/],
-    ['/ws', ['one'], { headers: { cookie: 'a'.repeat(17_000) } }, /431/],
+    ['/ws', ['one'], { headers: { cookie: 'a'.repeat(66_000) } }, /431/],
     ['/ws', ['other'], {}, /400/],
     ['/ws', [], {}, /400/],
     ['/wss', ['one'], {}, /404/],

@@ -3,9 +3,11 @@
  * example page or an error, and closes the connection. Until the upgrade, the connection has a deadline and counts as a
  * pending handshake.
  */
+
 import { createServer, type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
+import { HEADER_BYTES_MAX } from '../../access/authorization.ts';
 import type { AcceptContext, Acceptor } from '../accept/acceptor.ts';
 import { PendingSocket } from '../accept/pending-socket.ts';
 import { TlsSession } from '../tls-client-socket.ts';
@@ -13,8 +15,6 @@ import { type HttpRefusal, refusalOf, type WebSocketEndpoint } from './endpoint.
 import { ExamplePage } from './example-page.ts';
 import type { WebSocketPort } from './example-ports.ts';
 import { WebSocketClient } from './websocket-client.ts';
-
-const HEADER_BYTES_MAX = 16 * 1024;
 
 /** Takes ownership of the socket. */
 export type ServeWebSocket = (socket: WebSocketClient) => void;
