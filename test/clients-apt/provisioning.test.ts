@@ -73,7 +73,7 @@ const manifest = (password: string): string => `
   rabbitmq_user { 'ana': password => '${password}', admin => true, tags => ['monitoring'] }
   rabbitmq_user_permissions { 'ana@shop': configure_permission => '^a\\.', read_permission => '.*', write_permission => '' }
   rabbitmq_policy { 'ha@shop': pattern => '^orders', priority => 1, definition => { 'ha-mode' => 'exactly', 'ha-params' => '2' } }
-  rabbitmq_parameter { 'limits@shop': component_name => 'vhost-limits', value => { 'max-queues' => 10 } }
+  rabbitmq_parameter { 'limits@shop': component_name => 'vhost-limits', value => { 'max-queues' => '10' } }
 `;
 
 test("Puppet's module changes nothing in its second run, and then only a password that differs", async (context) => {
