@@ -209,9 +209,8 @@ class Routes {
       const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url, asked.params]);
       const generation = this.options.generation() + this.changes;
       try {
-        return await this.shared.get(key, generation, async () =>
-          complete(await route.handle(asked, operations), isCompressed),
-        );
+        const make = async () => complete(await route.handle(asked, operations), isCompressed);
+        return await (route.isFresh === true ? this.shared.fresh(key, make) : this.shared.get(key, generation, make));
       } catch (error) {
         if (!(error instanceof TooLargeToShare)) throw error;
       }

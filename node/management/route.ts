@@ -162,5 +162,7 @@ export interface Route {
   readonly isUnaudited?: boolean;
   /** Identical requests of a user get the same answer for 1 to 5 s, unless something was changed. */
   readonly isShared?: boolean;
+  /** With `isShared`: the answer is never older than the request, because clients come and go without such a change. */
+  readonly isFresh?: boolean;
   handle(request: ApiRequest, operations: BrokerOperations): Answer | Promise<Answer>;
 }

@@ -31,6 +31,8 @@ interface Entry {
 
 export class SharedAnswers {
   private readonly entries = new Map<string, Entry>();
+  /** The fresh answers that are being made, each with the answer that follows it if a request waits for one. */
+  private readonly making = new Map<string, { readonly ended: Promise<void>; next: Promise<CompleteAnswer> | null }>();
   private readonly nowMs: () => number;
   private bytes = 0;
 
@@ -65,6 +67,19 @@ export class SharedAnswers {
       },
     );
     return entry.answer;
+  }
+
+  /** Returns an answer that is begun after this call. Only one answer for a key is made at a time. */
+  fresh(key: string, make: () => Promise<CompleteAnswer>): Promise<CompleteAnswer> {
+    const current = this.making.get(key);
+    if (current !== undefined) {
+      current.next ??= current.ended.then(() => this.fresh(key, make));
+      return current.next;
+    }
+    const answer = make();
+    const end = (): void => void this.making.delete(key);
+    this.making.set(key, { ended: answer.then(end, end), next: null });
+    return answer;
   }
 
   private makeRoom(): void {

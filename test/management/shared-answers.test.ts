@@ -52,3 +52,12 @@ test('the oldest answer is dropped above 200 answers or 16 MiB', async () => {
     assert.equal(await dashboard.isShared('0'), false);
   }
 });
+
+test('requests that arrive while a fresh answer is being made share the next one', async () => {
+  const shared = new SharedAnswers(() => 0);
+  let made = 0;
+  const ask = async () =>
+    (await shared.fresh('a', async () => ({ status: ++made, headers: {}, body: Buffer.alloc(0) }))).status;
+  assert.deepEqual(await Promise.all([ask(), ask(), ask()]), [1, 2, 2]);
+  assert.equal(await ask(), 3);
+});

@@ -52,6 +52,8 @@ export interface ChannelHost {
   drop(reason: string): void;
   /** Called when the broker closes a channel with an error. `onChannelClosed` follows when its number is free again. */
   onChannelClosing(channel: Channel, error: AmqpError): void;
+  /** Called when a channel has given up its consumers and deliveries. It is not listed from then on. */
+  onChannelReleased(channel: Channel): void;
   onChannelClosed(channel: Channel): void;
   /** Called when a channel has stopped waiting for an answer. */
   onChannelIdle(): void;

@@ -408,6 +408,7 @@ export class Channel implements QuestionOwner {
     this.consuming.close();
     const { session } = this.host;
     session.closeChannel();
+    this.host.onChannelReleased(this);
     session.events.listener?.onChannel(session.identity, this.number, false);
   }
 }

@@ -41,7 +41,9 @@ export class Channels implements Ending {
   }
 
   get count(): number {
-    return this.byNumber.size;
+    let count = 0;
+    for (const _ of this.listed()) count++;
+    return count;
   }
 
   /** Whether any channel waits for an answer or has buffered frames. */
@@ -151,8 +153,9 @@ export class Channels implements Ending {
     return count;
   }
 
-  all(): IterableIterator<Channel> {
-    return this.byNumber.values();
+  /** Returns the channels, except closed ones that only wait for the end of the closing handshake. */
+  *listed(): IterableIterator<Channel> {
+    for (const channel of this.byNumber.values()) if (channel.state !== 'closing') yield channel;
   }
 
   private find(number: number): Channel | null {

@@ -343,9 +343,12 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     );
   }
 
+  onChannelReleased(channel: Channel): void {
+    this.context.broker.connections.removeChannel(this, channel);
+  }
+
   onChannelClosed(channel: Channel): void {
     this.channelSet.remove(channel);
-    this.context.broker.connections.removeChannel(this, channel);
   }
 
   status(): ConnectionStatus {
@@ -353,6 +356,6 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   }
 
   channels(): IterableIterator<Channel> {
-    return this.channelSet.all();
+    return this.channelSet.listed();
   }
 }

@@ -1,6 +1,7 @@
 /** Which users see and close connections, and the reason that the closed client gets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { connect } from '../../support/raw-client/connect.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { startApiNode } from '../support/api.ts';
 import { amqpClient, PASSWORD, startWithUsers, valuesOf } from './support.ts';
@@ -71,4 +72,25 @@ test('health checks and the list of nodes show a memory alarm', async (context) 
     const { status, json } = await api.request('GET', `/api/${path}`);
     assert.deepEqual([status, json.alarms], [503, [{ node, resource: 'memory' }]]);
   }
+});
+
+test('connections, channels and consumers leave the lists as soon as they are closed', async (context) => {
+  const { api, node } = await startApiNode(context);
+  const counts = async () => {
+    const [connections, ...others] = await Promise.all(
+      ['connections', 'channels', 'consumers'].map((list) => api.ok('GET', `/api/${list}`)),
+    );
+    return [valuesOf(connections, 'channels'), ...others.map((list) => list.length)];
+  };
+  const connection = await connect({ host: '127.0.0.1', port: node.ports.amqp! });
+  const [closed, failed] = [await connection.openChannel(), await connection.openChannel()];
+  await closed.consume(await closed.declareQueue());
+  assert.deepEqual(await counts(), [[2], 2, 1]);
+  await closed.close();
+  assert.deepEqual(await counts(), [[1], 1, 0]);
+  failed.send('basic.get', { queue: 'missing' });
+  await connection.expect(failed.number, 'channel.close'); // which this client does not answer
+  assert.deepEqual(await counts(), [[0], 0, 0]);
+  await connection.close();
+  assert.deepEqual(await counts(), [[], 0, 0]);
 });

@@ -110,6 +110,7 @@ export const clientRoutes: readonly Route[] = [
     tag: 'management',
     summary: 'Lists the consumers of a connection.',
     isShared: true,
+    isFresh: true,
     handle: async (request, operations) => {
       const { reader, client, queues } = await connectionWithQueues(request, operations);
       const consumers = await consumerObjects(reader, queues, client.name);
@@ -168,6 +169,7 @@ function clientList(kind: ClientKind, path: string, summary: string): Route {
     summary,
     query: KINDS[kind].query,
     isShared: true,
+    isFresh: true,
     handle,
   };
 }

@@ -147,7 +147,7 @@ function consumerList(path: string, summary: string): Route {
     return objectList(consumers, withoutPaging(query), reader.silentNodes());
   };
   const vhostRules = { takesAnyVhost: true, takesVhostHeader: true };
-  return { method: 'GET', path, tag: 'management', ...vhostRules, summary, isShared: true, handle };
+  return { method: 'GET', path, tag: 'management', ...vhostRules, summary, isShared: true, isFresh: true, handle };
 }
 
 async function showQueue(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {
