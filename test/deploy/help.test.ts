@@ -1,0 +1,22 @@
+/** Every script in deploy/ and bench/ prints its usage for `--help`, and does nothing else. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { repositoryRoot } from '../support/repository-root.ts';
+
+/** These files are only imported. */
+const modules = ['deploy/bundle.mjs', 'deploy/options.mjs', 'deploy/test-tiers.mjs', 'dist/bench/micro/usage.js'];
+const scripts = ['deploy', 'deploy/debian', 'bench', 'dist/bench/micro']
+  .flatMap((folder) => readdirSync(join(repositoryRoot, folder)).map((name) => `${folder}/${name}`))
+  .filter((path) => /\.m?js$/.test(path) && !modules.includes(path));
+
+for (const script of scripts) {
+  test(`${script} answers --help`, () => {
+    const options = { cwd: repositoryRoot, encoding: 'utf8', timeout: 30_000 } as const;
+    const { status, stdout, stderr } = spawnSync(process.execPath, [script, '--help'], options);
+    assert.deepEqual({ status, stderr }, { status: 0, stderr: '' });
+    assert.match(stdout, new RegExp(`node ${script}|npm (run )?${/(\w+)\.m?js$/.exec(script)![1]}`));
+  });
+}
