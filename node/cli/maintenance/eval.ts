@@ -8,9 +8,8 @@ import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 
 const CLUSTER_SIZE = /^rabbit_nodes:reached_target_cluster_size\(\s*\)\s*\.$/;
-const STRING = String.raw`("(?:[^"\\]|\\.)*")`;
-const BINARY = String.raw`\s*(?:list_to_binary\(|<<)${STRING}(?:\)|>>)\s*`;
-const LOGIN = new RegExp(String.raw`^rabbit_access_control:check_user_pass_login\(${BINARY},${BINARY}\)\s*\.$`, 's');
+const LOGIN =
+  /^rabbit_access_control:check_user_pass_login\(\s*list_to_binary\(("(?:[^"\\]|\\.)*")\)\s*,\s*list_to_binary\(("(?:[^"\\]|\\.)*")\)\s*\)\s*\.$/s;
 
 export const evalCommand: CliCommand = command({
   name: 'eval',
