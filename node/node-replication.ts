@@ -9,6 +9,7 @@ import { MetadataPolicySource } from '../cluster/policy-source.ts';
 import type { LeadershipListener } from '../cluster/replicas/leaderships.ts';
 import { QueuePlacement } from '../cluster/replicas/queue-placement.ts';
 import { REPLICATION_TICK_MS, ReplicationDriver } from '../cluster/replicas/replication-driver.ts';
+import { withSessionReplicas } from '../cluster/replicas/session-replicas.ts';
 import type { TurnQueue } from '../proto/base/turn-queue.ts';
 import { ReplicaWarnings } from './alarms/replica-warnings.ts';
 import type { Warnings } from './alarms/warnings.ts';
@@ -46,7 +47,10 @@ export class NodeReplication {
     const { metadata, liveness } = member;
     this.policies = new MetadataPolicySource(metadata.view, (text) => log.info(text));
     metadata.subscribe(this.policies);
-    this.placement = new QueuePlacement(metadata.view, this.policies, config.values.queueLeaderLocator);
+    const { values, isSet } = config;
+    const hasSingleCopies = isSet.has('mqtt.durableQueueType') && values['mqtt.durableQueueType'] === 'classic';
+    const policies = hasSingleCopies ? this.policies : withSessionReplicas(this.policies);
+    this.placement = new QueuePlacement(metadata.view, policies, values.queueLeaderLocator);
     metadata.subscribe(this.placement);
     this.driver = new ReplicationDriver({
       node,
@@ -57,7 +61,7 @@ export class NodeReplication {
       clock,
       after: (ms, run) => void setTimeout(run, ms),
       liveness,
-      policies: this.policies,
+      policies,
       placement: this.placement,
       replicaLagMaxMs: config.values.clusterReplicaLagMaxMs,
       tailBytesMax: TAIL_BYTES_MAX,
