@@ -4,11 +4,25 @@ import type { BindingDefinition } from './definitions.ts';
 
 /** The argument of a binding that contains the topic filter. */
 export const FILTER_ARGUMENT = 'x-mqtt-filter';
+/** The argument of a binding that contains the QoS of the subscription. */
+export const QOS_ARGUMENT = 'x-mqtt-qos';
 /** Each member of a shared subscription has its own binding to the queue. This argument contains its client id. */
 export const MEMBER_ARGUMENT = 'x-mqtt-client-id';
 
 export function isSubscriptionQueue(queue: { readonly name: string }): boolean {
   return queue.name.startsWith('mqtt-subscription-');
+}
+
+/** Returns the client id and the kind of a session's own queue, or null for any other name. */
+export function sessionOfQueue(name: string): { readonly clientId: string; readonly isQos0: boolean } | null {
+  const match = /^mqtt-subscription-(.*)qos([01])$/s.exec(name);
+  return match === null ? null : { clientId: match[1]!, isQos0: match[2] === '0' };
+}
+
+/** Returns true for the binding of a member of a shared subscription with QoS 0. */
+export function isQos0Member(binding: BindingDefinition): boolean {
+  const qos = findField(binding.arguments, QOS_ARGUMENT);
+  return qos !== null && 'v' in qos && qos.v === 0 && memberOf(binding) !== null;
 }
 
 /** Returns the client id in the binding of a shared subscription, or null for any other binding. */
@@ -22,5 +36,5 @@ export function subscriberOf(binding: BindingDefinition): string | null {
   const name = binding.destination;
   if (binding.destinationKind !== 'queue' || !isSubscriptionQueue({ name })) return null;
   if (findField(binding.arguments, FILTER_ARGUMENT) === null) return null;
-  return /^mqtt-subscription-(.*)qos[01]$/s.exec(name)?.[1] ?? memberOf(binding);
+  return sessionOfQueue(name)?.clientId ?? memberOf(binding);
 }

@@ -17,6 +17,7 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
 import { BrokerAlarmBoard } from './alarm-board.ts';
 import { Announcer } from './announcer.ts';
+import { BestEffortWriter } from './best-effort.ts';
 import { BrokerSession } from './broker-session.ts';
 import { ChannelLimits } from './channel-limits.ts';
 import { Churn } from './churn.ts';
@@ -113,7 +114,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.turn = turn;
     this.deadlines = new DeadlineHeap(parts.wake);
     const deadlines = this.deadlines;
-    const feeding = { clock, turn, deadlines, store: parts.store };
+    const bestEffort = new BestEffortWriter({ clock, turn, deadlines }, parts.onNote);
+    const feeding = { clock, turn, deadlines, store: parts.store, bestEffort };
     const router = new Router();
     const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
     this.topology = new Topology(metadata.view, {

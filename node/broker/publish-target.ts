@@ -19,6 +19,8 @@ export class PublishTarget {
   outstanding: number;
   /** True from the first `moved` until all buffered messages were given to the new leader. */
   isMoved: boolean;
+  /** True while the buffered publishes of a client wait for a queue that has no leader. */
+  isAway: boolean;
   /** Number of consecutive attempts that ended with `moved`. */
   attempts: number;
   /** False while the queue applies back-pressure. */
@@ -30,6 +32,7 @@ export class PublishTarget {
     this.destination = destination;
     this.outstanding = 0;
     this.isMoved = false;
+    this.isAway = false;
     this.attempts = 0;
     this.isFlowOpen = true;
     this.buffered = new RingQueue<HeldPublish>();

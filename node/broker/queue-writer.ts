@@ -6,8 +6,9 @@
  * is retried at the end of the turn, and later with growing pauses. Newer messages never overtake it. If too many
  * publishes are pending, the publisher is paused.
  *
- * If a queue has no leader, publishes of clients are rejected. A queue writer with `isPatient`, as for dead letters,
- * retries a limited number of such publishes instead.
+ * If a queue has no leader, publishes of clients are rejected, unless the sink has `waitsForLeaders`. A queue writer
+ * with `isPatient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
+ * the queues of QoS 0 subscriptions (best-effort.ts).
  *
  * Hot path: `write` and `onPublished`.
  */
@@ -17,6 +18,7 @@ import type { Flushable, TurnQueue } from '../../proto/base/turn-queue.ts';
 import { TurnStage } from '../../proto/base/turn-queue.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
+import type { BestEffortWriter } from './best-effort.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
 import { PublishTarget } from './publish-target.ts';
 import type { DeadlineItem, Deadlines } from './queue/context.ts';
@@ -54,6 +56,8 @@ export interface QueueWriterContext {
   readonly turn: TurnQueue;
   readonly deadlines: Deadlines;
   readonly store: Pick<MessageStore, 'hurry'>;
+  /** Null for the writers that it uses itself. */
+  readonly bestEffort: BestEffortWriter | null;
 }
 
 export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
@@ -129,7 +133,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   /** Asks for an immediate commit, because the client is probably waiting for a confirm before it sends more. */
   private hurry(targets: readonly PublishTarget[]): void {
     this.context.store.hurry();
-    for (const { destination } of targets) destination.queue.hurry?.();
+    for (const { destination } of targets) if (!destination.isBestEffort) destination.queue.hurry?.();
   }
 
   /** Stops calls of the sink. Pending publishes are still completed. */
@@ -140,7 +144,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void {
     const target = queue === this.lastQueue ? this.lastTarget! : this.targetOf(queue);
     target.outstanding--;
-    const told = outcome === PublishOutcome.unavailable ? this.whileAway() : outcome;
+    const told = outcome === PublishOutcome.unavailable ? this.whileAway(target, this.tracker.message(token)) : outcome;
     if (told === PublishOutcome.moved) {
       const message = this.tracker.message(token);
       if (told !== outcome) message.isRepeated = true; // the failed leader may have accepted the message
@@ -171,7 +175,12 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
   }
 
   private give(target: PublishTarget, message: Message, token: number): PublishOutcome {
+    if (target.destination.isBestEffort && !this.isPatient && this.context.bestEffort !== null) {
+      this.context.bestEffort.write(target.destination, message);
+      return PublishOutcome.accepted;
+    }
     if (target.isMoved) {
+      if (target.isAway && !message.isPersistent) return PublishOutcome.rejected;
       target.buffer(token, message);
       return PublishOutcome.pending;
     }
@@ -180,7 +189,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     const told = target.destination.queue.publish(message, this, token);
     if (told === PublishOutcome.pending) return told;
     target.outstanding--;
-    const outcome = told === PublishOutcome.unavailable ? this.whileAway() : told;
+    const outcome = told === PublishOutcome.unavailable ? this.whileAway(target, message) : told;
     if (outcome !== PublishOutcome.moved) return outcome;
     target.buffer(token, message);
     this.markMoved(target);
@@ -243,6 +252,7 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
       this.answered(buffered.token, outcome === PublishOutcome.rejected);
     }
     target.isMoved = false;
+    target.isAway = false;
     this.movedTargets.delete(target);
   }
 
@@ -251,11 +261,15 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     target.outstanding++;
     const outcome = target.destination.queue.publish(message, this, token);
     if (outcome !== PublishOutcome.pending) target.outstanding--;
-    return outcome === PublishOutcome.unavailable ? this.whileAway() : outcome;
+    return outcome === PublishOutcome.unavailable ? this.whileAway(target, message) : outcome;
   }
 
   /** Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. */
-  private whileAway(): PublishOutcome {
+  private whileAway(target: PublishTarget, message: Message): PublishOutcome {
+    if (this.sink.waitsForLeaders === true && !this.isClosed && message.isPersistent) {
+      target.isAway = true;
+      return PublishOutcome.moved;
+    }
     const { count, bytes } = this.tracker;
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX;
     return this.isPatient && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;

@@ -84,6 +84,11 @@ export type PublishResult = (typeof PublishResult)[keyof typeof PublishResult];
 
 export interface PublisherSink {
   /**
+   * If true, a persistent message waits for a queue without a leader, instead of being rejected, until the publisher is
+   * closed. For protocols that cannot report a rejection.
+   */
+  readonly waitsForLeaders?: boolean;
+  /**
    * Called once for each pending publish, when all its queues have answered. Tokens may complete in any order, also
    * during a later call of `publish`.
    */

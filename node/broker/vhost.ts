@@ -1,8 +1,10 @@
 /** The exchanges, queues and bindings of one vhost. Only topology.ts adds and removes them. */
 import type { BindingDefinition, QueueDefinition, VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../cluster/metadata/internal-queue.ts';
+import { isQos0Member, sessionOfQueue } from '../../cluster/metadata/subscription-queue.ts';
 import { LazySet } from '../../proto/base/lazy-map.ts';
 import type { Address } from '../../proto/entry/address.ts';
+import type { BestEffortInput } from './best-effort.ts';
 import type { Binding } from './exchange/binding.ts';
 import type { Exchange } from './exchange/exchange.ts';
 import type { FirehoseTap } from './firehose.ts';
@@ -19,12 +21,26 @@ export class QueueDestination {
   isGone: boolean;
   /** Address of the last route that led only to this queue. Routes with the same exchange and key share it. */
   lastAddress: Address | null;
+  /** True if the queue serves only MQTT subscriptions with QoS 0. See best-effort.ts. */
+  isBestEffort: boolean;
+  bestEffortInput: BestEffortInput | null;
+  private qos0Members: number;
 
   constructor(queue: LiveQueue) {
     this.queue = queue;
     this.visit = 0;
     this.isGone = false;
     this.lastAddress = null;
+    this.isBestEffort = sessionOfQueue(queue.definition.name)?.isQos0 === true;
+    this.bestEffortInput = null;
+    this.qos0Members = 0;
+  }
+
+  /** Call it after adding a binding to `bindingsTo` (1), or removing one (-1). */
+  countBinding(binding: BindingDefinition, by: 1 | -1): void {
+    if (isQos0Member(binding)) this.qos0Members += by;
+    const isQos0Group = this.qos0Members > 0 && this.qos0Members === this.bindingsTo.size;
+    this.isBestEffort = isQos0Group || sessionOfQueue(binding.destination)?.isQos0 === true;
   }
 }
 

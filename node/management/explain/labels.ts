@@ -19,6 +19,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'no-majority': 'No majority',
     'node-down': 'Down',
     prefetch: 'Stuck',
+    'session-down': 'Unavailable',
     unroutable: 'Unroutable',
     'wrong-binding': 'Wrong binding',
   },

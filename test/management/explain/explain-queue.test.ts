@@ -247,6 +247,13 @@ const situations: readonly (readonly [
     "The node that leads the queue, 'rabbit@a', does not answer: the queue cannot take or deliver messages.",
   ],
   [
+    'the only copy of an MQTT session does not answer',
+    { name: 'mqtt-subscription-pumpqos1', numbers: null, consumers: [] },
+    'problem',
+    'session-down',
+    "The session of MQTT client 'pump' has its only copy on 'rabbit@a', which does not answer.",
+  ],
+  [
     'most replicas are missing',
     {
       numbers: numbers({ state: 'minority' }),

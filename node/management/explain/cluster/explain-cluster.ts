@@ -132,8 +132,9 @@ export class ClusterExplainer {
       for await (const batch of slices.batches([...view.queuesOf(vhost), ...internal])) {
         for (const queue of batch.filter(({ leader }) => !running.has(leader))) {
           const rows = replicas?.of(queue)?.rows ?? [];
-          const finding = availability({ leader: leaderNameOf(view, queue), numbers: null, replicas: rows });
-          if (finding !== null) groups.add(finding, { kind: 'queue', vhost, name: queue.name });
+          const { name } = queue;
+          const finding = availability({ name, leader: leaderNameOf(view, queue), numbers: null, replicas: rows });
+          if (finding !== null) groups.add(finding, { kind: 'queue', vhost, name });
         }
       }
     }

@@ -17,6 +17,7 @@ const URGENT_CODES: readonly string[] = [
   'node-down',
   'no-leader',
   'leader-down',
+  'session-down',
   'minority',
   'wrong-binding',
   'dead-letter-exchange-missing',

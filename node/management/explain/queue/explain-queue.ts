@@ -3,6 +3,7 @@
  * In: the state of the queue. Out: findings. Pure.
  */
 
+import { sessionOfQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, names } from '../../../base/words.ts';
 import { explainAlarms } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
@@ -36,10 +37,11 @@ function definition({ definitionProblem }: QueueState): Finding | null {
 }
 
 export function availability({
+  name,
   leader,
   numbers,
   replicas,
-}: Pick<QueueState, 'leader' | 'numbers' | 'replicas'>): Finding | null {
+}: Pick<QueueState, 'name' | 'leader' | 'numbers' | 'replicas'>): Finding | null {
   if (numbers !== null) return null;
   const holders = replicas.length === 0 ? [] : [`replicas on ${names(replicas.map(({ nodeName }) => nodeName))}`];
   if (leader === null) {
@@ -50,6 +52,16 @@ export function availability({
         ? 'Start the nodes that have replicas of it.'
         : `Start one of the nodes that have all of its messages: ${names(synced)}.`;
     return problem('no-leader', text, holders, advice);
+  }
+  const session = replicas.length > 1 ? null : sessionOfQueue(name);
+  if (session !== null) {
+    const text = `The session of MQTT client '${session.clientId}' has its only copy on '${leader}', which does not answer.`;
+    const effect = session.isQos0
+      ? 'the client cannot resume its session, and loses the messages of its QoS 0 subscriptions'
+      : 'the client cannot resume its session, and publishes that match its subscriptions are not acknowledged';
+    const advice =
+      'Start the node, or delete the queue to give up its messages. Sessions have replicas unless a policy with ha-mode or mqtt.durable_queue_type = classic prevents it.';
+    return problem('session-down', text, [effect], advice);
   }
   const text = `The node that leads the queue, '${leader}', does not answer: the queue cannot take or deliver messages.`;
   const advice =

@@ -51,6 +51,14 @@ export class Publishing implements PublisherSink, RetainSink {
     this.routes = new TopicRoutes(client.context, this.publisher);
   }
 
+  /**
+   * Before MQTT 5, only closing the connection rejects a message. The client would repeat it at once, and the available
+   * queues would get another copy each time.
+   */
+  get waitsForLeaders(): boolean {
+    return this.client.terms.version < 5;
+  }
+
   /** False during back-pressure. */
   get hasRoom(): boolean {
     return this.isFlowOpen && this.isExactlyOnceOpen && this.pendingBytes < PENDING_BYTES_MAX;
