@@ -47,6 +47,7 @@ export interface DeadLetters {
 export interface QueueOwner {
   /**
    * Proposes the deletion of the queue. The queue gets `onDeleted` when this node applies it.
+   * @param reason `removed` is unconditional. The other reasons apply only while this node leads the queue
    * @param onEnd receives null when all running nodes have applied it, or the reason why the queue was not deleted
    */
   requestDelete(queue: Queue, reason: 'removed' | 'unused' | 'expired', onEnd: (failure: string | null) => void): void;

@@ -109,7 +109,7 @@ export class Lifetime {
       sink.onQueueReply(this.queue, token, { type: 'refused', refusal: new Refusal('precondition-failed', why) });
       return;
     }
-    this.requestDelete('removed', (failure) => {
+    this.requestDelete(ifUnused || ifEmpty ? 'unused' : 'removed', (failure) => {
       const refusal = failure === null ? null : new Refusal('unavailable', failure);
       const reply: QueueReply = refusal === null ? { type: 'removed', count } : { type: 'refused', refusal };
       sink.onQueueReply(this.queue, token, reply);

@@ -196,4 +196,11 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     to: 'false',
     by: { lives: 'cancels' },
   },
+  {
+    name: 'a former leader cannot delete its queue as unused (rule 46)',
+    file: 'node/broker/queue-owner.js',
+    from: 'versionCheck(current)',
+    to: 'null',
+    by: { test: 'broker/queue-owner.test.js' },
+  },
 ];
