@@ -66,17 +66,11 @@ async function openIn(
     onNoSpace: (error) => space.begin('messages', error),
     onSpaceBack: () => space.end('messages'),
   };
-  let raftListener: RaftStoreEvents | null = null;
+  let raftListener: Pick<RaftStoreEvents, 'onFatal'> | null = null;
   const raftEvents: RaftStoreEvents = {
     onFatal: (error) => (raftListener === null ? options.onFatal(error) : raftListener.onFatal(error)),
-    onNoSpace: (error) => {
-      raftListener?.onNoSpace(error);
-      space.begin('raft', error);
-    },
-    onSpaceBack: () => {
-      raftListener?.onSpaceBack();
-      space.end('raft');
-    },
+    onNoSpace: (error) => space.begin('raft', error),
+    onSpaceBack: () => space.end('raft'),
   };
   const damage = { writeBufferBytes, acceptDamage, onLoss };
   const raftOptions = { ...damage, name: 'raft' };

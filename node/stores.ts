@@ -62,7 +62,7 @@ export interface NodeStores {
   /** Null if messages are kept in memory only. */
   readonly messageCommits: CommitMeters | null;
   /** Sets the listener for faults of the metadata store. */
-  tellRaftFaults(events: RaftStoreEvents): void;
+  tellRaftFaults(events: Pick<RaftStoreEvents, 'onFatal'>): void;
   tellSpace(listener: SpaceListener): void;
   /**
    * Writes pending data and closes the stores. The message store is closed first, because messages refer to the

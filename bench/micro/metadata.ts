@@ -25,6 +25,7 @@ const WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 
 /** A store for this measurement. It writes like the real one, and can't be read. */
 class WriteOnlyStore implements RaftStore {
+  readonly isWritable = true;
   commits = 0;
   private readonly database: LevelDatabase;
   private batch = new WriteBatch();

@@ -15,7 +15,6 @@
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { decodeProposalRefused, encodeProposalFrame } from '../../proto/peer/member-frames.ts';
-import type { RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
 import { type DiskStart, lostWritesText, otherHistoryText } from '../metadata/disk-starts.ts';
 import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
@@ -60,7 +59,7 @@ export const TICK_MS = 50;
 
 type DriverState = 'new' | 'starting' | 'running' | 'stopped';
 
-export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaft, PeerListener, FrameHandler {
+export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, FrameHandler {
   /**
    * The starts of this disk that may have been registered, ending with the current one. Empty if the node has no start
    * token.
@@ -85,7 +84,6 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   private applied: number;
   private appliedTerm = 0;
   private lastMembershipIndex = 0;
-  private isDiskFull = false;
   private readonly appliedListeners: (() => void)[] = [];
 
   /**
@@ -250,7 +248,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
       sink.reject(new MetadataUnavailable(why));
       return;
     }
-    if (this.isDiskFull) {
+    if (!this.options.store.isWritable) {
       const reason = 'the disk of the metadata log is full: changes are refused until there is space again';
       sink.reject(new MetadataUnavailable(reason));
       return;
@@ -343,20 +341,11 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
     }
   }
 
-  // RaftStoreEvents
-
+  /** Called for a fault of the store. */
   onFatal(error: Error): void {
     if (this.driverState === 'stopped') return;
     this.end(new MetadataUnavailable(`the metadata log has failed: ${error.message}`, true));
     this.options.events.onFatal(error);
-  }
-
-  onNoSpace(_error: Error): void {
-    this.isDiskFull = true;
-  }
-
-  onSpaceBack(): void {
-    this.isDiskFull = false;
   }
 
   private foundLog(nodeId: string): LoadedRaft {
@@ -437,7 +426,7 @@ export class MetadataDriver implements MetadataClient, RaftStoreEvents, LocalRaf
   private tick(): void {
     this.group?.tick();
     this.watch.tick();
-    this.proposals.tick(this.applier.isBusy, this.isDiskFull);
+    this.proposals.tick(this.applier.isBusy, !this.options.store.isWritable);
     this.registration.tick();
   }
 

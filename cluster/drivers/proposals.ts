@@ -28,6 +28,8 @@ export const COMMAND_CHARS_MAX = 1024 * 1024;
 const MAJORITY_GRACE_TICKS = 3;
 /** Ticks without a leader, although a majority is reachable, before proposals are refused. */
 const LEADERLESS_TICKS_MAX = 100;
+/** Ticks with a full disk before pending proposals are refused. Deleting the reserve usually helps sooner. */
+const DISK_FULL_TICKS_MAX = 60;
 const MAY_TAKE_EFFECT = 'the change may still take effect';
 const MAY_HAVE = 'this node was behind and got the metadata as a whole: the change may have taken effect';
 
@@ -99,6 +101,7 @@ export class Proposals {
   private appliedTerm = 0;
   private minorityTicks = 0;
   private leaderlessTicks = 0;
+  private diskFullTicks = 0;
 
   constructor(
     node: { readonly nodeId: string; readonly incarnation: number },
@@ -213,7 +216,9 @@ export class Proposals {
     if (why !== null && this.minorityTicks >= MAJORITY_GRACE_TICKS) this.refuseAll(why);
     this.leaderlessTicks = this.leader === null ? this.leaderlessTicks + 1 : 0;
     if (this.unsent.size > 0) this.tryUnsent();
-    if (!isHeldUp && this.earliestDeadline <= this.ticks) this.refuseLate(isDiskFull);
+    this.diskFullTicks = isDiskFull ? this.diskFullTicks + 1 : 0;
+    if (this.diskFullTicks >= DISK_FULL_TICKS_MAX) this.refuseAll('the disk of the metadata log is full');
+    if (!isHeldUp && this.earliestDeadline <= this.ticks) this.refuseLate();
   }
 
   /** Refuses all unanswered proposals. */
@@ -312,12 +317,11 @@ export class Proposals {
     }
   }
 
-  private refuseLate(isDiskFull: boolean): void {
+  private refuseLate(): void {
     const why = `no answer of the metadata log after ${ANSWER_TICKS_MAX * this.tickMs} ms; ${MAY_TAKE_EFFECT}`;
     this.earliestDeadline = Number.POSITIVE_INFINITY;
     for (const attempt of [...this.pending.values()]) {
-      if (attempt.deadlineTick <= this.ticks)
-        this.refuse(attempt, isDiskFull ? `${why} (the disk is full)` : why, true);
+      if (attempt.deadlineTick <= this.ticks) this.refuse(attempt, why, true);
       else if (attempt.deadlineTick < this.earliestDeadline) this.earliestDeadline = attempt.deadlineTick;
     }
   }

@@ -119,6 +119,10 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     );
   }
 
+  get isWritable(): boolean {
+    return this.database.isOpen;
+  }
+
   load(): RaftLoaded {
     const loaded = this.loaded;
     invariant(loaded !== null, 'a raft store is loaded once');

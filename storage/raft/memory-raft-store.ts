@@ -17,6 +17,7 @@ const EMPTY: RaftLoaded = {
 
 export class MemoryRaftStore implements RaftStore, Flushable {
   readonly turnStage = TurnStage.stores;
+  readonly isWritable = true;
   isDirty = false;
   private readonly turn: TurnQueue;
   private dones: (() => void)[] = [];

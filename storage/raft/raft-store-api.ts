@@ -57,6 +57,9 @@ export interface RaftLoaded {
 }
 
 export interface RaftStore {
+  /** False while a write that has failed for lack of space waits to be repeated. */
+  readonly isWritable: boolean;
+
   /**
    * Returns what was on disk when the store was opened. Call it once, before anything else: the store does
    * not keep a copy.

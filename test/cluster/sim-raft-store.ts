@@ -87,6 +87,7 @@ export class SimRaftStore implements RaftStore {
   private handedApplied: number;
   /** While true, no commit starts, as on a full disk. */
   isHeld = false;
+  isWritable = true;
 
   constructor(disk: SimDisk, schedule: (run: () => void) => void) {
     this.disk = disk;

@@ -273,16 +273,25 @@ test('while the disk is full, changes are refused, and the error says why', asyn
   const { driver, store } = await started(new SimDisk());
   store.isHeld = true;
   const waiting = driver.propose(declareQueue({ name: 'waiting' }));
-  driver.onNoSpace(new Error('ENOSPC'));
+  store.isWritable = false;
   await assert.rejects(driver.propose(declareQueue()), (error: unknown) => {
     assert.ok(error instanceof MetadataUnavailable);
     assert.equal(error.message, 'the disk of the metadata log is full: changes are refused until there is space again');
     return true;
   });
-  driver.onSpaceBack();
+  store.isWritable = true;
   store.release();
   assert.equal((await waiting).type, 'created');
   assert.equal((await driver.propose(declareQueue())).type, 'created');
+});
+
+test('a proposal that waits for a full disk ends after three seconds of ticks', async () => {
+  const running = await started(new SimDisk());
+  running.store.isHeld = true;
+  const waiting = running.driver.propose(declareQueue());
+  running.store.isWritable = false;
+  for (let i = 0; i < 60; i++) running.tick();
+  await assert.rejects(waiting, /the disk of the metadata log is full; the change may still take effect/);
 });
 
 test('a proposal without an answer ends after thirty seconds of ticks', async () => {
