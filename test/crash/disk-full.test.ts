@@ -8,16 +8,14 @@
  * The other tests have no ballast file: only consuming or purging messages frees space.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { RESERVE_BYTES } from '../../storage/directory/space-watch.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { crashable } from './crashable.ts';
+import { mountDisk, reasonNotToMount, reserveMade } from './small-disk.ts';
 
 const DISK_MIB = 320;
 const BALLAST_MIB = 120;
@@ -27,8 +25,6 @@ const BLOCKED_WITHIN_MS = 60_000;
 /** It takes seconds to delete the messages, free their space and check the disk again. */
 const UNBLOCKED_WITHIN_MS = 15_000;
 const SILENCE_MS = 500;
-const RESERVE_WITHIN_MS = 20_000;
-const LOOK_EVERY_MS = 20;
 
 const whyNot = reasonNotToMount();
 
@@ -111,19 +107,6 @@ for (const { name, diskMib, settings, isPurged } of [
 }
 
 /**
- * Waits for the reserve file, which a node writes one to two seconds after its start. If the disk is full before, the
- * node has no reserve to free.
- */
-async function reserveMade(file: string): Promise<void> {
-  const until = performance.now() + RESERVE_WITHIN_MS;
-  while (performance.now() < until) {
-    if ((statSync(file, { throwIfNoEntry: false })?.size ?? 0) === RESERVE_BYTES) return;
-    await delay(LOOK_EVERY_MS);
-  }
-  throw new Error(`${file}: not ${RESERVE_BYTES} bytes within ${RESERVE_WITHIN_MS} ms`);
-}
-
-/**
  * Consumes all messages and checks their order. All confirmed messages must be there; unconfirmed ones may
  * follow.
  */
@@ -195,30 +178,4 @@ class Writer {
 
 function numberOf(body: Buffer): number {
   return body.readUInt32BE(0);
-}
-
-function mountDisk(scope: { after(cleanUp: () => void): void }, diskMib: number, ballastMib: number): string {
-  const disk = mkdtempSync(join(tmpdir(), 'warren-disk-'));
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${diskMib}m`, 'tmpfs', disk]);
-  scope.after(() => {
-    execFileSync('umount', ['-l', disk]);
-    rmSync(disk, { recursive: true, force: true });
-  });
-  writeFileSync(join(disk, 'ballast'), Buffer.alloc(ballastMib * 1024 * 1024));
-  return disk;
-}
-
-/** Returns false if this machine can mount a tmpfs, otherwise the reason. */
-function reasonNotToMount(): string | false {
-  if (process.env['WARREN_ORACLE'] === '1') return 'the data directory of the original is not ours to choose';
-  const disk = mkdtempSync(join(tmpdir(), 'warren-disk-'));
-  try {
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', disk], { stdio: 'ignore' });
-    execFileSync('umount', [disk], { stdio: 'ignore' });
-    return false;
-  } catch {
-    return 'mounting a tmpfs is not permitted here';
-  } finally {
-    rmSync(disk, { recursive: true, force: true });
-  }
 }

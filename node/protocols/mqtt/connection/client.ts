@@ -143,6 +143,11 @@ export class MqttClient implements ClientConnection, SessionClient, ExactlyOnceC
 
   // SessionClient.
 
+  get hasLeft(): boolean {
+    const { endCause, parser } = this.connection.input;
+    return endCause !== null && parser.bufferedBytes === 0;
+  }
+
   consume(source: MessageSource): Promise<void> {
     return this.deliveries.consume(source);
   }

@@ -30,6 +30,8 @@ export interface SessionRequest {
 
 /** The connection, as its session sees it. All methods may be called during `open`. */
 export interface SessionClient {
+  /** True if the client has closed the connection, and has sent nothing after CONNECT. */
+  readonly hasLeft: boolean;
   /**
    * Subscribes to a queue. The client gets the messages after CONNACK.
    * @throws Refusal

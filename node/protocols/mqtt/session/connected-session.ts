@@ -3,9 +3,10 @@
  * holds the lock of its client id during that time. A session has a record in the metadata only if it has an expiry
  * interval, a will message or a shared subscription.
  */
-import { rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../../access/access.ts';
 import { checkPermission } from '../../../broker/declare/permissions.ts';
+import { Refusal } from '../../../broker/refusal.ts';
 import type {
   MqttSession,
   SessionClient,
@@ -15,14 +16,14 @@ import type {
 } from '../interfaces/sessions.ts';
 import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
-import type { OfflineSessions } from './offline-sessions.ts';
+import { type OfflineSessions, RETRY_MS } from './offline-sessions.ts';
 import { deleteQueues, ignoreRefusal, queuesOf } from './queues.ts';
 import {
   connectedRecord,
   dueAtMs,
   endRecord,
   endsAtMs,
-  putRecord,
+  isAlone,
   recordOf,
   storedExpiry,
   takenOver,
@@ -52,6 +53,10 @@ export class ConnectedSession implements MqttSession {
   private subscriber: Subscriber | null = null;
   /** A refused CONNECT neither leaves a new session nor changes the expiry interval of an existing one. */
   private expirySecondsIfRefused = 0;
+  /** False while `putResumed` repeats its write. */
+  private isWritten = true;
+  private retryTimer: NodeJS.Timeout | undefined;
+  private retrying: Promise<unknown> | null = null;
 
   private constructor(
     services: SessionServices,
@@ -71,7 +76,10 @@ export class ConnectedSession implements MqttSession {
   static async open(services: SessionServices, request: SessionRequest, client: SessionClient): Promise<MqttSession> {
     const { takeover, locks } = services;
     const { vhost, connectionId } = request.broker.identity;
-    await services.metadata.catchUp();
+    const caughtUp = services.metadata.catchUp();
+    await caughtUp;
+    // After a pause, the node reads CONNECT packets of clients that have moved on. They must not take over a session.
+    if (caughtUp !== null && client.hasLeft) throw new Refusal('unavailable', 'the client has closed the connection');
     // A client that will be refused must not disconnect the current one.
     await whenDecided(() => checkQueues(services, request));
     if (!request.isCleanStart && mayBeResumed(services, request)) await loadSubscriptions(services, request);
@@ -96,12 +104,14 @@ export class ConnectedSession implements MqttSession {
     return this.subscriber?.table.values() ?? [];
   }
 
-  subscribe(request: SubscriptionRequest): Promise<boolean> {
+  async subscribe(request: SubscriptionRequest): Promise<boolean> {
+    await this.checkHolder();
     this.subscriber ??= new Subscriber(this.services, this.request, this.client);
     return this.subscriber.subscribe(request);
   }
 
   async unsubscribe(filter: string): Promise<boolean> {
+    await this.checkHolder();
     return this.subscriber?.unsubscribe(filter) ?? false;
   }
 
@@ -110,12 +120,17 @@ export class ConnectedSession implements MqttSession {
     await this.request.broker.close();
   }
 
+  /** Refuses a connection that another one has replaced, also while this node was paused or isolated. */
+  private async checkHolder(): Promise<void> {
+    await this.services.metadata.catchUp();
+    if (this.services.takeover.holderOf(this.claim.key) !== this.claim) throw takenOver();
+  }
+
   /** Resumes or replaces the previous session. Returns false if another node has changed its record meanwhile. */
   private async start(): Promise<boolean> {
     const { services, request, claim } = this;
-    await services.metadata.catchUp();
-    if (services.takeover.holderOf(claim.key) !== claim) throw takenOver();
-    const previous = services.offline.read(claim.key);
+    await this.checkHolder();
+    let previous = services.offline.read(claim.key);
     const queues = queuesOf(services, request);
     // The time of the node that wrote the record may be slightly ahead.
     const nowMs = Math.max(services.time.nowMs(), previous?.disconnectedAtMs ?? 0);
@@ -123,32 +138,64 @@ export class ConnectedSession implements MqttSession {
     const exists = previous === null ? queues.some((queue) => queue.isDurable) : endsAtMs(previous) > nowMs;
     this.isPresent = exists && !request.isCleanStart;
     if (previous !== null && (!this.isPresent || dueAtMs(previous) <= nowMs)) {
-      await services.offline.publishWill(claim.key, previous);
+      previous = await services.offline.publishWill(claim.key, previous);
+      if (previous === null) return false;
     }
     if (this.isPresent) {
       this.expirySecondsIfRefused = previous?.expirySeconds ?? Infinity;
       const table = await loadSubscriptions(services, request);
-      if (!(await putRecord(services, connectedRecord(services, request, previous)))) return false;
+      if (!(await this.putResumed(connectedRecord(services, request, previous)))) return false;
       this.subscriber = new Subscriber(services, request, this.client, table);
       await this.subscriber.resume();
       const record = recordOf(services, request);
-      if (record?.owner.connectionId !== claim.connectionId) throw takenOver();
+      if (record === null || !this.isOwner) throw takenOver();
       if (record.hasLostSubscriptions !== true) return true;
       // Report no session, so that the client subscribes again. It still gets the messages in its queues.
       this.isPresent = false;
-      if (await putRecord(services, { ...record, hasLostSubscriptions: false })) return true;
+      if (!this.isWritten || (await services.offline.put(claim.key, { ...record, hasLostSubscriptions: false })))
+        return true;
       throw takenOver();
     }
     if (previous === null) await deleteQueues(services, queues);
     else if (!(await endRecord(services, previous))) return false;
     if (request.expirySeconds === 0 && request.will === null) return true;
     request.broker.checkRoom('new session');
-    return putRecord(services, connectedRecord(services, request, null));
+    return services.offline.put(claim.key, connectedRecord(services, request, null));
+  }
+
+  private get isOwner(): boolean {
+    return !this.isWritten || recordOf(this.services, this.request)?.owner.connectionId === this.claim.connectionId;
+  }
+
+  /**
+   * Writes the record of a resumed session. If the disk of a single node is full, the session continues and the write is
+   * repeated, because the client has to consume its messages to free space.
+   */
+  private async putResumed(record: MqttSessionRecord): Promise<boolean> {
+    const { services, request, claim } = this;
+    try {
+      const isStored = await services.offline.put(claim.key, record);
+      this.isWritten = true;
+      return isStored;
+    } catch (error) {
+      ignoreRefusal(error);
+      if (!isAlone(services) || record.version === 0) throw error;
+      this.isWritten = false;
+      services.offline.keep(claim.key, record);
+      this.retryTimer = setTimeout(() => {
+        const stored = recordOf(services, request);
+        if (stored !== null)
+          this.retrying = this.putResumed(connectedRecord(services, request, stored)).catch(ignoreRefusal);
+      }, RETRY_MS).unref();
+      return true;
+    }
   }
 
   private async end(ending: SessionEnding): Promise<void> {
     const { takeover, offline } = this.services;
     takeover.release(this.claim);
+    if (this.retrying !== null) await this.retrying;
+    clearTimeout(this.retryTimer);
     // If the metadata is unavailable, `offline` saves the record later, and transient queues delete themselves.
     await this.save(ending).catch(ignoreRefusal);
     this.unlock();
@@ -157,10 +204,10 @@ export class ConnectedSession implements MqttSession {
 
   private async save({ isWillDue, expirySeconds }: SessionEnding): Promise<void> {
     const { services } = this;
-    const { key, connectionId } = this.claim;
+    const { key } = this.claim;
     const queues = (await this.subscriber?.close()) ?? [];
     const record = services.offline.read(key);
-    if (record === null || services.metadata.view.get('mqttSessions', key)?.owner.connectionId !== connectionId) {
+    if (record === null || !this.isOwner) {
       return deleteQueues(
         services,
         queues.filter((queue) => !queue.isDurable),

@@ -9,6 +9,11 @@ import type { SessionRequest } from '../interfaces/sessions.ts';
 import { propose, type SessionsContext } from './context.ts';
 import { storedWillOf } from './will.ts';
 
+/** Returns true on a single node. Only the holder of a client id's lock can then change its record. */
+export function isAlone({ metadata }: SessionsContext): boolean {
+  return metadata.view.size('nodes') === 1;
+}
+
 export function recordOf({ metadata }: SessionsContext, request: SessionRequest): MqttSessionRecord | null {
   return metadata.view.get('mqttSessions', rowKey(request.broker.identity.vhost, request.clientId));
 }
