@@ -23,6 +23,7 @@ import { descriptorFaults } from './faults-descriptors.ts';
 import { diskFaults } from './faults-disk.ts';
 import { linkFaults } from './faults-links.ts';
 import { recordFaults } from './faults-records.ts';
+import { willFaults } from './faults-wills.ts';
 import { patiently } from './patiently.ts';
 import { CLIENTS } from './wires.ts';
 import {
@@ -375,5 +376,6 @@ export function faultsFor({ nodes, hasSmallDisks, wires }: World): readonly Faul
     ...descriptorFaults,
     ...diskFaults,
     ...recordFaults,
+    ...willFaults,
   ];
 }

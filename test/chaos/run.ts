@@ -79,8 +79,11 @@ export async function run(options: RunOptions): Promise<Outcome> {
   process.once('exit', killAll);
   let isWell = false;
   try {
+    const members = nodes.slice(0, options.nodes);
+    const protocolPorts = await freeProtocolPorts(); // the same for all nodes, because each one has its own address
     const world = {
-      nodes: nodes.slice(0, options.nodes),
+      nodes: members,
+      endpoints: members.map((node) => node.serveProtocols(protocolPorts)),
       spares: nodes.slice(options.nodes),
       wires,
       random: new Random(options.seed),
@@ -119,7 +122,7 @@ class Run {
   async play(): Promise<Outcome> {
     const { say, seconds } = this.options;
     const { nodes, wires } = this.world;
-    if (this.options.hasProtocols) this.protocols = await this.protocolLoad();
+    if (this.options.hasProtocols) this.protocols = this.protocolLoad();
     for (const node of nodes) node.start();
     await Promise.all(nodes.map((node) => node.ready(READY_MS)));
     for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
@@ -147,12 +150,10 @@ class Run {
     return { book, protocolBook, pauses: this.pauses, failures };
   }
 
-  private async protocolLoad(): Promise<ProtocolLoad> {
-    const ports = await freeProtocolPorts(); // the same for all nodes, because each one has its own address
-    const nodes = this.world.nodes.map((node) => node.serveProtocols(ports));
+  private protocolLoad(): ProtocolLoad {
     const perSecond = this.options.perSecond * PROTOCOL_RATE_SHARE;
     return new ProtocolLoad({
-      nodes,
+      nodes: this.world.endpoints,
       perSecond,
       keyedPerSecond: perSecond,
       patienceMs: PROTOCOL_PATIENCE_MS,

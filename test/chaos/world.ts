@@ -7,12 +7,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../fuzz/core/random.ts';
 import type { ChaosNode } from './cluster.ts';
 import { patiently } from './patiently.ts';
+import type { Endpoint } from './protocols/endpoint.ts';
 import type { Wires } from './wires.ts';
 
 export const READY_MS = 60_000;
 
 export interface World {
   readonly nodes: readonly ChaosNode[];
+  /** The listeners of `nodes` for the protocols other than AMQP. */
+  readonly endpoints: readonly Endpoint[];
   /** Stopped nodes, which join and leave. */
   readonly spares: readonly ChaosNode[];
   readonly wires: Wires;

@@ -27,7 +27,6 @@ export async function freeProtocolPorts(): Promise<ProtocolPorts> {
 export function settingsOf({ host, ports }: Endpoint): Readonly<Record<string, string | number>> {
   return {
     'mqtt.listeners.tcp.default': `${host}:${ports.mqtt}`,
-    'mqtt.durable_queue_type': 'quorum',
     'mqtt.prefetch': 50,
     'stomp.listeners.tcp.default': `${host}:${ports.stomp}`,
     'web_mqtt.tcp.ip': host,
