@@ -211,6 +211,7 @@ function contextOf(
       },
       maxMessageBytes: values.maxMessageBytes,
       channelConsumersMax: values.channelConsumersMax,
+      defaultPrefetch: values.defaultPrefetch,
       consumerTimeoutMs: values.consumerTimeoutMs,
     },
     product: {

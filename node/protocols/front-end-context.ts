@@ -19,6 +19,8 @@ export interface FrontEndSettings {
   readonly initialFrameMax: number;
   readonly channelMax: number;
   readonly channelConsumersMax: number;
+  /** The prefetch of consumers before basic.qos; 0 for no limit. */
+  readonly defaultPrefetch: number;
   /** The heartbeat interval that is proposed to clients; 0 for none. */
   readonly heartbeatSeconds: number;
   readonly handshakeTimeoutMs: number;

@@ -39,6 +39,23 @@ test('consumer_max_per_channel counts the current consumers of one channel', asy
   assert.match(String(await failed), /530.*reached maximum \(1\) of consumers per channel/);
 });
 
+test('the default prefetch limits consumers until the client sets its own', async (t) => {
+  const { amqpUrl } = await startApiNode(t, { config: { 'warren.default_consumer_prefetch': 2 } });
+  const connection = await amqp.connect(amqpUrl);
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue('q');
+  for (let i = 0; i < 5; i++) channel.sendToQueue('q', Buffer.from('m'));
+  await channel.waitForConfirms();
+  const waitingAfterConsume = async (count: number): Promise<number> => {
+    await new Promise((resolve) => void channel.consume('q', () => --count === 0 && resolve(null)));
+    return (await channel.checkQueue('q')).messageCount;
+  };
+  assert.equal(await waitingAfterConsume(2), 3);
+  await channel.prefetch(0);
+  assert.equal(await waitingAfterConsume(3), 0);
+  await connection.close();
+});
+
 test('vhost_max refuses a further vhost, also in an import, but not changes of existing ones', async (t) => {
   const { api } = await startApiNode(t, { config: { vhost_max: 2 } });
   await api.ok('PUT', '/api/vhosts/second');

@@ -64,3 +64,10 @@ test('a socket option that restricts the address of listeners is not ignored', (
     assert.match(load('{tcp_listen_options, [{ip, {0,0,0,0}}]}', application).warnings.join(), /has no effect/);
   }
 });
+
+test('default_consumer_prefetch applies to each consumer', () => {
+  for (const isGlobal of [false, true]) {
+    const { values, warnings } = load(`{default_consumer_prefetch, {${isGlobal}, 250}}`);
+    assert.deepEqual([values.defaultPrefetch, warnings.length], [250, Number(isGlobal)]);
+  }
+});

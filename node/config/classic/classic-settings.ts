@@ -132,6 +132,12 @@ function defaultRules(): Rules {
     );
   return {
     default_queue_type: value('default_queue_type'),
+    // `{IsGlobal, Count}`
+    default_consumer_prefetch: (term, path, output) => {
+      const [isGlobal = term, count = term] = term.type === 'tuple' ? term.items : [];
+      value('warren.default_consumer_prefetch')(count, path, output);
+      if (scalarText(isGlobal) === 'true') output.ignore(`the limit for the whole channel in ${path}`, term);
+    },
     default_users: objects('default_users'),
     default_policies: group({ operator: objects('default_policies.operator') }),
     default_limits: group({ vhosts: objects('default_limits.vhosts') }),

@@ -32,6 +32,12 @@ export const limitSettings = {
     'consumer_max_per_channel',
     'Maximum number of consumers on one channel. A connection that starts another one is closed with 530.',
   ),
+  defaultPrefetch: scalar({
+    key: 'warren.default_consumer_prefetch',
+    type: integer(0, 65535),
+    default: 0,
+    doc: 'Prefetch of each AMQP consumer whose channel has not set one; 0 means no limit. In a classic file: `{default_consumer_prefetch, {false, 250}}`.',
+  }),
   vhostsMax: countLimit(
     'vhost_max',
     'Maximum number of vhosts that operators can create through this node. `load_definitions` is not limited.',

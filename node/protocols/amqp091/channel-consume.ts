@@ -56,7 +56,7 @@ const TWO_TO_32 = 4_294_967_296;
 
 export class ChannelConsume implements ConsumerOwner, ReplyOwner {
   /** The prefetch of consumers that start from now on; 0 for no limit. */
-  prefetch = 0;
+  prefetch: number;
   /** The prefetch of the whole channel; 0 for no limit. */
   globalPrefetch = 0;
   replySubscription: ReplySubscription | null = null;
@@ -80,6 +80,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner {
 
   constructor(channel: Channel) {
     this.channel = channel;
+    this.prefetch = channel.host.settings.defaultPrefetch;
     if (channel.host.isMemoryCritical) this.limit = UNSETTLED_CRITICAL_MAX;
   }
 

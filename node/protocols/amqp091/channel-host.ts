@@ -33,7 +33,7 @@ export interface ChannelHost {
   readonly unfinished: UnfinishedShare;
   readonly context: Pick<FrontEndContext, 'unfinished'>;
   readonly maxMessageBytes: number;
-  readonly settings: Pick<FrontEndSettings, 'consumerTimeoutMs' | 'channelConsumersMax'>;
+  readonly settings: Pick<FrontEndSettings, 'consumerTimeoutMs' | 'channelConsumersMax' | 'defaultPrefetch'>;
   /** Whether memory is critically low. */
   readonly isMemoryCritical: boolean;
   nextHolderId(): HolderId;

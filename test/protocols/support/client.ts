@@ -34,6 +34,7 @@ export const defaultSettings: FrontEndSettings = {
   certificateLogin: { from: 'distinguished_name', sanType: 'dns', sanIndex: 0 },
   maxMessageBytes: 1_000_000,
   channelConsumersMax: Infinity,
+  defaultPrefetch: 0,
   consumerTimeoutMs: 0,
 };
 
