@@ -43,6 +43,7 @@ class PublisherRoute implements Route {
   /** Empty when `isPerMessage`. */
   readonly targets: readonly PublishTarget[];
   readonly isPerMessage: boolean;
+  readonly mqttTopic: string | null;
 
   constructor(
     generation: number,
@@ -51,6 +52,7 @@ class PublisherRoute implements Route {
     exchange: Exchange,
     targets: readonly PublishTarget[],
     isPerMessage: boolean,
+    mqttTopic: string | null,
   ) {
     this.generation = generation;
     this.address = address;
@@ -58,6 +60,7 @@ class PublisherRoute implements Route {
     this.exchange = exchange;
     this.targets = targets;
     this.isPerMessage = isPerMessage;
+    this.mqttTopic = mqttTopic;
   }
 }
 
@@ -87,16 +90,21 @@ export class BrokerPublisher implements Publisher {
     this.writer = new QueueWriter(context, sink);
   }
 
-  route(exchangeName: string, routingKey: string): Route | Refusal {
+  route(exchangeName: string, routingKey: string, mqttTopic: string | null = null): Route | Refusal {
     const denied = permissionRefusal(this.identity, 'write', 'exchange', exchangeName);
-    return denied ?? this.findRoute(exchangeName, routingKey, true);
+    return denied ?? this.findRoute(exchangeName, routingKey, mqttTopic, true);
   }
 
-  routeAgain(exchangeName: string, routingKey: string): Route | Refusal {
-    return this.findRoute(exchangeName, routingKey, false);
+  routeAgain(exchangeName: string, routingKey: string, mqttTopic: string | null = null): Route | Refusal {
+    return this.findRoute(exchangeName, routingKey, mqttTopic, false);
   }
 
-  private findRoute(exchangeName: string, routingKey: string, isChecked: boolean): Route | Refusal {
+  private findRoute(
+    exchangeName: string,
+    routingKey: string,
+    mqttTopic: string | null,
+    isChecked: boolean,
+  ): Route | Refusal {
     const { topology, router } = this.context;
     const vhost = topology.vhosts.get(this.identity.vhost);
     const exchange = vhost?.exchanges.get(exchangeName);
@@ -106,12 +114,15 @@ export class BrokerPublisher implements Publisher {
     if (unusable !== null) return unusable;
     const topicDenied = isChecked ? topicRefusal(this.identity, 'write', exchange, routingKey) : null;
     if (topicDenied !== null) return topicDenied;
-    const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null);
+    const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null, mqttTopic);
     // Starting or stopping a trace increases the generation of routes, so this flag is never stale.
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
     const targets = isPerMessage ? [] : matches.queues.map((queue) => this.writer.target(queue));
-    const address = addressOf(targets, exchangeName, routingKey);
-    return new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage);
+    // Topics with the same key must not share an Address, because its identity tells an MQTT publisher the route.
+    const address = mqttTopic?.includes('.')
+      ? new Address(exchangeName, routingKey)
+      : addressOf(targets, exchangeName, routingKey);
+    return new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage, mqttTopic);
   }
 
   isCurrent(route: Route): boolean {
@@ -183,8 +194,8 @@ export class BrokerPublisher implements Publisher {
   }
 
   private walk(route: PublisherRoute, message: Message): Matches {
-    const { vhost, exchange, address } = route;
-    return this.context.router.route(vhost, exchange, address.routingKey, message.extraRoutingKeys, message);
+    const { vhost, exchange, address, mqttTopic } = route;
+    return this.context.router.route(vhost, exchange, address.routingKey, message.extraRoutingKeys, message, mqttTopic);
   }
 }
 

@@ -105,14 +105,15 @@ export interface Publisher {
   /**
    * Finds the exchange and its queues, and checks the write permission and the topic permission. This is slow, so cache
    * the route by the raw bytes of exchange and routing key. A refusal is returned, not thrown.
+   * @param mqttTopic the topic of an MQTT publisher, which the filters of MQTT subscribers match instead of the key
    * @throws Undecided
    */
-  route(exchange: string, routingKey: string): Route | Refusal;
+  route(exchange: string, routingKey: string, mqttTopic?: string | null): Route | Refusal;
   /**
    * Like `route`, without permission checks. Used when a transaction commits a message that `route` has already
    * allowed.
    */
-  routeAgain(exchange: string, routingKey: string): Route | Refusal;
+  routeAgain(exchange: string, routingKey: string, mqttTopic?: string | null): Route | Refusal;
   /** Returns false after a change of users, permissions, policies or the topology. Call `route` again then. */
   isCurrent(route: Route): boolean;
   /**

@@ -69,6 +69,11 @@ export function matchesFilter(filter: string, topic: string): boolean {
   return topicAt > topic.length;
 }
 
+/** Replaces each level `*` of a filter by `+`. As in RabbitMQ, both are wildcards. */
+export function withPlusForStar(filter: string): string {
+  return filter.includes('*') ? filter.replace(/(?<=^|\/)\*(?=\/|$)/g, '+') : filter;
+}
+
 function levelEnd(text: string, start: number): number {
   const end = text.indexOf('/', start);
   return end < 0 ? text.length : end;

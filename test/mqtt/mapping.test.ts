@@ -63,7 +63,7 @@ for (const [topic, key] of Object.entries(keys)) {
 test('a key has at most 255 bytes, and Sparkplug is optional', () => {
   const filters = ['+/a/#', 'x'.repeat(255), 'x'.repeat(256), 'é'.repeat(128), 'spBv1.0/'.padEnd(254, 'x')];
   assert.deepEqual(
-    filters.map((filter) => mapping.bindingKeyOf(filter)),
+    filters.map((filter) => mapping.routingKeyOf(filter)),
     ['*.a.#', filters[1], null, null, null],
   );
   assert.equal(new TopicMapping(false).routingKeyOf('spBv1.0/a'), 'spBv1.0.a');

@@ -1,13 +1,14 @@
 /** The parts of retained messages that need no node: the search for topics, the limits, and the order of removals. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { PeerQuestions } from '../../node/admin/peers/peer-questions.ts';
 import type { Queue } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
-import { TopicMapping } from '../../node/protocols/mqtt/mapping/topic-mapping.ts';
 import { Compaction } from '../../node/protocols/mqtt/retained/compaction.ts';
 import { Quota } from '../../node/protocols/mqtt/retained/quota.ts';
-import { encodeDeletion } from '../../node/protocols/mqtt/retained/record.ts';
+import { encodeDeletion, summaryOf } from '../../node/protocols/mqtt/retained/record.ts';
 import { PENDING_BYTES_MAX, RecordWriter } from '../../node/protocols/mqtt/retained/record-writer.ts';
+import { RemotePages } from '../../node/protocols/mqtt/retained/remote-pages.ts';
 import { TopicIndex } from '../../node/protocols/mqtt/retained/topic-index.ts';
 import { matchesFilter } from '../../proto/mqtt/topics.ts';
 import { eventually } from '../support/wait-for.ts';
@@ -19,11 +20,11 @@ function paths(levels: readonly string[], depth: number): string[] {
 }
 
 test('a paged search finds the same topics as a scan, for every filter', () => {
-  // '!' sorts before the separator, and '0' directly after it.
-  const levels = ['a', '', 'a!', 'a0', '$s', '0'];
+  // '!' and '.' sort before the separator, and '0' directly after it.
+  const levels = ['a', '', 'a!', 'a0', '$s', 'a.0'];
   const all = paths(levels, 4).filter((topic) => topic !== '');
   const kept = new Set(all.filter((topic, i) => i % 5 !== 0 && !topic.startsWith('a!')).sort());
-  const index = new TopicIndex(new TopicMapping(false));
+  const index = new TopicIndex();
   for (const topic of [...all, ...all]) index.add(topic);
   for (const topic of all) if (!kept.has(topic)) index.delete(topic);
   for (const filter of ['#', ...paths([...levels, '+'], 3).flatMap((path) => [path || '+', `${path}/#`])]) {
@@ -38,8 +39,27 @@ test('a paged search finds the same topics as a scan, for every filter', () => {
   }
 });
 
+test('a search with the cursor of an older release begins again', () => {
+  const index = new TopicIndex();
+  for (const topic of ['a.c', 'a/b']) index.add(topic);
+  const found: string[] = [];
+  index.search('#', 'a/b\0', 9, (topic) => found.push(topic) > 0);
+  assert.deepEqual(found, ['a.c', 'a/b']);
+});
+
+test('a node drops the topics that an older leader matches only because of a dot', async () => {
+  const records = ['a.b', 'a/b'].map((topic) => encodeDeletion(topic).body().toString('base64'));
+  const questions = { ask: async () => ({ records, next: null }) } as unknown as PeerQuestions;
+  const queue = { id: 1, definition: { leader: 2 } } as unknown as Queue;
+  const page = await new RemotePages(questions, async () => null).page(queue, 'a/*', '');
+  assert.deepEqual(
+    page?.records.map((record) => summaryOf(record).topic),
+    ['a/b'],
+  );
+});
+
 test('a search skips the branches that cannot match', () => {
-  const index = new TopicIndex(new TopicMapping(false));
+  const index = new TopicIndex();
   for (let i = 0; i < 30_000; i++) index.add(`site${i % 3}/${i}/state`);
   for (const filter of ['site1/15001/state', '+/15001/#']) {
     const found: string[] = [];

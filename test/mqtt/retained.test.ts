@@ -220,7 +220,7 @@ test('policies, queue limits, lists, definitions and AMQP clients do not see an 
 
 test('a filter matches the same retained and live messages if topics have dots', async (t) => {
   const { client, newClient } = await start(t);
-  const messages = { 'fw/v1': 'x', 'fw/v1/2': 'x', 'fw/v1.2': 'x', 'fw.v2': 'x' };
+  const messages = { 'fw.v2': 'x', 'fw/v1': 'x', 'fw/v1.2': 'x', 'fw/v1/2': 'x' };
   await retain(client, messages);
   for (const filter of ['fw/+', 'fw/*', 'fw/+/+', 'fw/v1.2', 'fw/#', '+']) {
     const subscriber = await newClient();

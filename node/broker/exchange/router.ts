@@ -17,6 +17,7 @@ export class Router {
    *
    * @param extraRoutingKeys the keys in the CC and BCC headers
    * @param message null to prepare a route from the key alone. That route is usable only if `isPerMessage` is false.
+   * @param mqttTopic the topic, if the publisher is an MQTT client
    */
   route(
     vhost: Vhost,
@@ -24,9 +25,10 @@ export class Router {
     routingKey: string,
     extraRoutingKeys: readonly string[],
     message: Message | null,
+    mqttTopic: string | null = null,
   ): Matches {
     const matches = this.matches;
-    matches.begin(exchange, message);
+    matches.begin(exchange, message, mqttTopic);
     for (let i = 0; i < matches.exchanges.length; i++) {
       const current = matches.exchanges[i]!;
       matches.found = 0;

@@ -12,11 +12,14 @@
  *
  * As in RabbitMQ, the empty key has no words, and `a..b` has an empty word in the middle. Adding or removing a binding
  * takes one step per word.
+ *
+ * If the topic of an MQTT publisher or a matching filter has a dot, `mqtt-filters.ts` chooses among the bindings.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Binding } from './binding.ts';
 import { Bucket } from './binding.ts';
 import type { Matches } from './matches.ts';
+import { bindingsForTopic, filterOf, levelsOf } from './mqtt-filters.ts';
 import { WordTable } from './word-table.ts';
 
 /** Special values of `TrieNode.word`. All other values are ids from the `WordTable`. */
@@ -32,6 +35,8 @@ class TrieNode {
   star: TrieNode | null = null;
   hash: TrieNode | null = null;
   bucket: Bucket | null = null;
+  /** Number of its bindings whose MQTT filter has a dot. */
+  dottedCount = 0;
   /** The number of the last matching step that visited this node. */
   step = 0;
 
@@ -72,6 +77,7 @@ export class TopicTrie {
     for (const word of wordsOf(binding.definition.routingKey)) node = this.childOrNew(node, word);
     node.bucket ??= new Bucket();
     node.bucket.add(binding);
+    if (hasDottedFilter(binding)) node.dottedCount++;
   }
 
   remove(binding: Binding): void {
@@ -83,26 +89,55 @@ export class TopicTrie {
     }
     invariant(node.bucket !== null, 'a binding is removed from the trie that holds it');
     node.bucket.remove(binding);
+    if (hasDottedFilter(binding)) node.dottedCount--;
     if (node.bucket.size === 0) node.bucket = null;
     this.prune(node);
   }
 
   match(routingKey: string, matches: Matches): void {
-    this.active.length = 0;
-    this.step++;
-    enter(this.root, this.step, this.active);
+    this.restart();
     if (routingKey.length > 0) {
       let start = 0;
-      for (let i = 0; i <= routingKey.length; i++) {
+      for (let i = 0; i <= routingKey.length && this.active.length > 0; i++) {
         if (i !== routingKey.length && routingKey.charCodeAt(i) !== DOT) continue;
         this.advance(this.words.find(routingKey, start, i));
-        if (this.active.length === 0) return;
         start = i + 1;
       }
+    }
+    const topic = matches.mqttTopic;
+    if (topic !== null && (topic.includes('.') || this.hasDottedMatch())) {
+      const byKey = this.activeBindings();
+      this.walkLevels(levelsOf(routingKey, topic));
+      for (const binding of bindingsForTopic(topic, byKey, this.activeBindings())) matches.take(binding);
+      return;
     }
     for (let i = 0; i < this.active.length; i++) {
       const bucket = this.active[i]!.bucket;
       if (bucket !== null) matches.takeAll(bucket);
+    }
+  }
+
+  private restart(): void {
+    this.active.length = 0;
+    enter(this.root, ++this.step, this.active);
+  }
+
+  private hasDottedMatch(): boolean {
+    for (let i = 0; i < this.active.length; i++) if (this.active[i]!.dottedCount > 0) return true;
+    return false;
+  }
+
+  private activeBindings(): Binding[] {
+    return this.active.flatMap((node) => node.bucket?.bindings ?? []);
+  }
+
+  /** Matches a key in which `*` can also stand for all words of a level. */
+  private walkLevels(levels: readonly (readonly string[])[]): void {
+    this.restart();
+    for (const words of levels) {
+      const stars = this.active.map((node) => node.star);
+      for (const word of words) this.advance(this.words.find(word, 0, word.length));
+      for (const star of stars) if (star !== null) enter(star, this.step, this.active);
     }
   }
 
@@ -157,6 +192,10 @@ export class TopicTrie {
       node = parent;
     }
   }
+}
+
+function hasDottedFilter({ definition }: Binding): boolean {
+  return filterOf(definition)?.includes('.') === true;
 }
 
 function enter(node: TrieNode, step: number, into: TrieNode[]): void {

@@ -25,7 +25,7 @@ export async function subscribe(
   const reasons = await changeAll(client, 'SUBSCRIBE', filters, async (filter, index) => {
     const { qos, isNoLocal, isRetainAsPublished, retainHandling } = subscriptions[index]!;
     const split = splitSharedFilter(filter);
-    if (client.context.topics.bindingKeyOf(split.filter) === null) return ReasonCode.topicFilterInvalid;
+    if (client.context.topics.routingKeyOf(split.filter) === null) return ReasonCode.topicFilterInvalid;
     const isShared = split.shareName !== null;
     // An invalid filter is only a binding key, as in RabbitMQ. It has no retained messages and cannot be shared.
     const isValid = filterProblem(filter) === null;

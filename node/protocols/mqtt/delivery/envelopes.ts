@@ -77,7 +77,8 @@ export class Envelopes {
     const { context } = this;
     const { exchange, routingKey } = message.address;
     const publication = publicationOf(message, context.topics, context.node.broker.clock.wallMs());
-    const match = this.source.match(exchange, routingKey, publication.origin === this.clientId);
+    const topic = publication.exactTopic ?? context.topics.topicOf(routingKey);
+    const match = this.source.match(exchange, routingKey, topic, publication.origin === this.clientId);
     return match === null ? null : envelopeOf(context, routingKey, publication, match);
   }
 

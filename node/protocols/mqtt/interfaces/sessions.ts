@@ -57,7 +57,7 @@ export interface MessageSource {
    * because another queue of the session delivers it.
    * @param isOwn true if a client with this session's id published the message (No Local)
    */
-  match(exchange: string, routingKey: string, isOwn: boolean): SubscriptionMatch | null;
+  match(exchange: string, routingKey: string, topic: string, isOwn: boolean): SubscriptionMatch | null;
 }
 
 export interface SubscriptionMatch {
@@ -67,7 +67,7 @@ export interface SubscriptionMatch {
 }
 
 export interface SubscriptionRequest {
-  /** A valid topic filter as the client sent it, including `$share/NAME/`. */
+  /** A topic filter as the client sent it, including `$share/NAME/`. */
   readonly filter: string;
   readonly qos: Qos;
   readonly isNoLocal: boolean;

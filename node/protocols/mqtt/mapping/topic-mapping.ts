@@ -1,10 +1,11 @@
 /**
  * Converts between MQTT topics and the keys of a topic exchange, as RabbitMQ 3.13 does: `/` becomes `.`, and `+`
- * becomes `*`. So a dot in a topic also separates levels, and a level `*` in a filter is also a wildcard.
+ * becomes `*`. A key does not tell a dot from a slash, so MQTT publishers also give their topic to the router.
  *
  * Unlike in RabbitMQ, a subscriber receives the topic as it was published (`exactTopicOf`), and never an invalid one.
  * These functions create strings: callers cache the results.
  */
+import { topicProblem } from '../../../../proto/mqtt/topics.ts';
 
 /** Largest short string of AMQP, and so of a routing key or binding key. */
 export const KEY_BYTES_MAX = 255;
@@ -20,21 +21,16 @@ export class TopicMapping {
     this.isSparkplug = isSparkplug;
   }
 
-  /** Returns null if the key would exceed KEY_BYTES_MAX. */
+  /** Returns the key of a topic, or of a filter without `$share/<name>/`. Null if it would exceed KEY_BYTES_MAX. */
   routingKeyOf(topic: string): string | null {
     if (topic.length > KEY_BYTES_MAX) return null;
     const key = (this.isSparkplug ? topic.replace(SPARKPLUG_TOPIC, '$1___') : topic).replaceAll('/', '.');
     return Buffer.byteLength(key) > KEY_BYTES_MAX ? null : key.replaceAll('+', '*');
   }
 
-  /** Returns null if the key would exceed KEY_BYTES_MAX. @param filter without `$share/<name>/` */
-  bindingKeyOf(filter: string): string | null {
-    return this.routingKeyOf(filter)?.replaceAll('+', '*') ?? null;
-  }
-
-  /** Returns a topic or filter with `/` between all the levels that the exchange sees. */
-  pathOf(topic: string): string {
-    return topic.includes('.') ? (this.routingKeyOf(topic) ?? topic).replaceAll('.', '/') : topic;
+  /** Returns the topic for the router. Null for an invalid one: subscribers get the topic of its key instead. */
+  routedTopicOf(topic: string): string | null {
+    return topicProblem(topic) === null ? topic : null;
   }
 
   /** Returns a valid topic for any key: the empty key gives `/`, and forbidden characters become `_`. */

@@ -112,7 +112,7 @@ export class Publishing implements PublisherSink, RetainSink {
   // Calls of the QoS 2 state.
 
   forward(packetId: number, message: Message, isRetained: boolean): void {
-    const route = this.routes.ofAllowed(message.address);
+    const route = this.routes.ofAllowed(message);
     if (route instanceof Refusal) this.client.connection.fail(route);
     else this.publishTracked(route, message, 2, packetId, isRetained);
   }

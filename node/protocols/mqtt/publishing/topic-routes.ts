@@ -3,7 +3,7 @@
  * the topic and by topic alias (MQTT 5, section 3.3.2.3.4).
  */
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
-import type { Address } from '../../../../proto/entry/address.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { PublishView } from '../../../../proto/mqtt/packets.ts';
 import { readTopic } from '../../../../proto/mqtt/topics.ts';
@@ -11,12 +11,15 @@ import { Refusal } from '../../../broker/refusal.ts';
 import type { Publisher, Route } from '../../../broker/session.ts';
 import { RouteCache } from '../../input/route-cache.ts';
 import type { MqttContext } from '../context.ts';
+import { plainQosOf, publicationOf } from '../mapping/from-message.ts';
 
 export interface TopicRoute {
   /** The bytes of the topic. */
   readonly key: Buffer;
   /** The topic, if it cannot be derived from the routing key. */
   readonly exactTopic: string | null;
+  /** See `TopicMapping.routedTopicOf`. */
+  readonly routedTopic: string | null;
   route: Route;
 }
 
@@ -35,7 +38,8 @@ export class TopicRoutes {
   /** Hot path. @throws MqttError, Refusal, Undecided */
   ofPublish(view: PublishView): TopicRoute {
     const found = view.topicAlias === 0 ? this.byBytes(view) : this.byAlias(view);
-    if (!this.publisher.isCurrent(found.route)) found.route = this.checkedRoute(found.route.address.routingKey);
+    if (!this.publisher.isCurrent(found.route))
+      found.route = this.checkedRoute(found.route.address.routingKey, found.routedTopic);
     this.last = found.route;
     return found;
   }
@@ -48,14 +52,26 @@ export class TopicRoutes {
     if (routingKey === null) {
       throw new MqttError(ReasonCode.topicNameInvalid, `topic of ${key.length} bytes, expected at most 255`);
     }
-    return { key, exactTopic: topics.exactTopicOf(topic), route: this.checkedRoute(routingKey) };
+    const routedTopic = topics.routedTopicOf(topic);
+    return {
+      key,
+      exactTopic: topics.exactTopicOf(topic),
+      routedTopic,
+      route: this.checkedRoute(routingKey, routedTopic),
+    };
   }
 
   /** Returns the current route for a message that `ofPublish` has allowed earlier. */
-  ofAllowed(address: Address): Route | Refusal {
+  ofAllowed(message: Message): Route | Refusal {
+    const { address } = message;
     const { last, publisher } = this;
     if (last?.address === address && publisher.isCurrent(last)) return last;
-    return publisher.routeAgain(address.exchange, address.routingKey);
+    const { topics } = this.context;
+    const exactTopic = plainQosOf(message) === -1 ? publicationOf(message, topics, 0).exactTopic : null;
+    // An invalid topic has no exact form, and is routed by its key.
+    const isInvalid = address.routingKey === '' || address.routingKey.includes('#');
+    const topic = exactTopic ?? (isInvalid ? null : topics.topicOf(address.routingKey));
+    return publisher.routeAgain(address.exchange, address.routingKey, topic);
   }
 
   private byBytes({ bytes, topicStart, topicEnd }: PublishView): TopicRoute {
@@ -78,8 +94,8 @@ export class TopicRoutes {
     throw new MqttError(ReasonCode.protocolError, `topic alias ${alias} is not defined, expected a topic with it`);
   }
 
-  private checkedRoute(routingKey: string): Route {
-    const route = this.publisher.route(this.context.settings.exchange, routingKey);
+  private checkedRoute(routingKey: string, topic: string | null): Route {
+    const route = this.publisher.route(this.context.settings.exchange, routingKey, topic);
     if (route instanceof Refusal) throw route;
     return route;
   }

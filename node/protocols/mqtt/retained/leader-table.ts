@@ -13,7 +13,6 @@ import { DeadlineHeap } from '../../../broker/deadlines.ts';
 import type { DeadlineItem } from '../../../broker/queue/context.ts';
 import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
 import type { ConsumerSink, HolderId } from '../../../broker/queue/queue.ts';
-import type { TopicMapping } from '../mapping/topic-mapping.ts';
 import { Compaction, type RecordId } from './compaction.ts';
 import { Quota, type RetainedLimits } from './quota.ts';
 import { copyRecord, summaryOf } from './record.ts';
@@ -36,7 +35,6 @@ export interface Page {
 }
 
 export interface TableOwner {
-  readonly mapping: TopicMapping;
   /** Called for each message that exceeds the limits. */
   onRefused(table: LeaderTable): void;
   onStopped(table: LeaderTable): void;
@@ -53,7 +51,7 @@ export class LeaderTable implements ConsumerSink {
   private readonly clock: Clock;
   private readonly owner: TableOwner;
   private readonly entries = new Map<string, Entry>();
-  private readonly index: TopicIndex;
+  private readonly index = new TopicIndex();
   /** By wall clock. */
   private readonly expiries = new DeadlineHeap(() => {});
   private readonly compaction: Compaction;
@@ -70,7 +68,6 @@ export class LeaderTable implements ConsumerSink {
     this.clock = clock;
     this.queue = queue;
     this.owner = owner;
-    this.index = new TopicIndex(owner.mapping);
     this.quota = new Quota(limits);
     this.compaction = new Compaction(queue, holder);
     this.timer = setTimeout(() => this.upkeep(), UPKEEP_MS).unref();

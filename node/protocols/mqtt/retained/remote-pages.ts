@@ -9,9 +9,11 @@
  * number of open questions, and only one of them may be answered with a large page.
  */
 import { textOrNull } from '../../../../proto/base/json.ts';
+import { matchesFilter, withPlusForStar } from '../../../../proto/mqtt/topics.ts';
 import type { PeerQuestions, Report } from '../../../admin/peers/peer-questions.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import type { Page } from './leader-table.ts';
+import { summaryOf } from './record.ts';
 
 const QUESTIONS_MAX = 64;
 const SMALL_PAGE_BYTES_MAX = 128 * 1024;
@@ -39,7 +41,13 @@ export class RemotePages {
     if (answer?.['isLarge'] === true) answer = await this.large.run(() => ask(true));
     const { records, next } = answer ?? {};
     if (!Array.isArray(records)) return null;
-    return { records: records.map((text) => Buffer.from(String(text), 'base64')), next: textOrNull(next) };
+    const pattern = filter === null ? null : withPlusForStar(filter);
+    // A leader of an older release does not tell a dot from a slash.
+    const isWanted = (record: Buffer) => pattern === null || matchesFilter(pattern, summaryOf(record).topic);
+    return {
+      records: records.map((text) => Buffer.from(String(text), 'base64')).filter(isWanted),
+      next: textOrNull(next),
+    };
   }
 
   async answer({ queueId, filter, from, isLarge }: Report): Promise<string | null> {

@@ -25,7 +25,7 @@ import { RemotePages } from './remote-pages.ts';
 const WARNING_MS = 60_000;
 
 export class RetainedStore implements RetainedMessages, TableOwner {
-  readonly mapping: TopicMapping;
+  private readonly mapping: TopicMapping;
   private readonly parts: RetainedParts;
   private readonly isEnabled: boolean;
   private readonly limits: RetainedLimits;

@@ -5,12 +5,12 @@
  * match. The cursor of a search is a plain string. Any node can continue the search from it, even after topics were
  * added or removed.
  *
- * A filter matches the same topics as its binding does. A topic with dots is therefore sorted by its path, in which
- * each dot is replaced by a slash. Its entry consists of the path, a zero character, and the topic.
+ * An older release sorts topics with dots differently. A search that moves between the releases must begin again, so a
+ * cursor has a prefix that is less than every topic, and a cursor without it is ignored.
  */
-import { matchesFilter } from '../../../../proto/mqtt/topics.ts';
-import type { TopicMapping } from '../mapping/topic-mapping.ts';
+import { matchesFilter, withPlusForStar } from '../../../../proto/mqtt/topics.ts';
 
+const CURSOR_PREFIX = '\0';
 /** A larger block is split. An insertion moves the topics of one block. */
 const BLOCK_COUNT_MAX = 512;
 /** The character after '/'. All topics that begin with `a/` are less than `a0`. */
@@ -19,32 +19,25 @@ const AFTER_SEPARATOR = '0';
 export class TopicIndex {
   /** Sorted, and none is empty. */
   private readonly blocks: string[][] = [];
-  private readonly mapping: TopicMapping;
-
-  constructor(mapping: TopicMapping) {
-    this.mapping = mapping;
-  }
 
   add(topic: string): void {
-    const entry = this.entryOf(topic);
-    const blockIndex = Math.min(this.blockFrom(entry), this.blocks.length - 1);
+    const blockIndex = Math.min(this.blockFrom(topic), this.blocks.length - 1);
     const block = this.blocks[blockIndex];
     if (block === undefined) {
-      this.blocks.push([entry]);
+      this.blocks.push([topic]);
       return;
     }
-    const index = indexFrom(block, entry);
-    if (block[index] !== entry) block.splice(index, 0, entry);
+    const index = indexFrom(block, topic);
+    if (block[index] !== topic) block.splice(index, 0, topic);
     if (block.length > BLOCK_COUNT_MAX) this.blocks.splice(blockIndex + 1, 0, block.splice(BLOCK_COUNT_MAX / 2));
   }
 
   delete(topic: string): void {
-    const entry = this.entryOf(topic);
-    const blockIndex = this.blockFrom(entry);
+    const blockIndex = this.blockFrom(topic);
     const block = this.blocks[blockIndex];
     if (block === undefined) return;
-    const index = indexFrom(block, entry);
-    if (block[index] === entry) block.splice(index, 1);
+    const index = indexFrom(block, topic);
+    if (block[index] === topic) block.splice(index, 1);
     if (block.length === 0) this.blocks.splice(blockIndex, 1);
   }
 
@@ -55,26 +48,17 @@ export class TopicIndex {
    * @returns where to continue, or null at the end
    */
   search(filter: string | null, from: string, stepsMax: number, take: (topic: string) => boolean): string | null {
-    const levels = this.mapping
-      .pathOf(filter ?? '#')
-      .split('/')
-      .map((level) => (level === '*' ? '+' : level));
-    const pattern = levels.join('/');
-    let next: string | null = from;
+    const pattern = withPlusForStar(filter ?? '#');
+    const levels = pattern.split('/');
+    let next: string | null = from.startsWith(CURSOR_PREFIX) ? from.slice(1) : '';
     for (let step = 0; step < stepsMax && next !== null; step++) {
-      const entry = this.firstFrom(next);
-      if (entry === null) return null;
-      const [path = '', topic = path] = entry.split('\0');
-      const isMatch = filter === null || matchesFilter(pattern, path);
-      next = isMatch ? `${entry}\0` : nextCandidate(levels, path);
+      const topic = this.firstFrom(next);
+      if (topic === null) return null;
+      const isMatch = filter === null || matchesFilter(pattern, topic);
+      next = isMatch ? `${topic}\0` : nextCandidate(levels, topic);
       if (isMatch && !take(topic)) break;
     }
-    return next;
-  }
-
-  private entryOf(topic: string): string {
-    const path = this.mapping.pathOf(topic);
-    return path === topic ? topic : `${path}\0${topic}`;
+    return next === null ? null : CURSOR_PREFIX + next;
   }
 
   private firstFrom(text: string): string | null {
@@ -100,7 +84,7 @@ function nextCandidate(filterLevels: readonly string[], topic: string): string |
     }
     parent += `${level}/`;
   }
-  return `${topic}\x01`; // after all entries with this path
+  return `${topic}\0`;
 }
 
 function indexFrom(block: readonly string[], text: string): number {

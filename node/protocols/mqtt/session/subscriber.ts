@@ -217,10 +217,10 @@ class QueueSource implements MessageSource {
     return this.table.generation;
   }
 
-  match(exchange: string, routingKey: string, isOwn: boolean): SubscriptionMatch | null {
-    if (this.kind === 'shared') return this.table.matchShared(this.filter, routingKey);
+  match(exchange: string, routingKey: string, topic: string, isOwn: boolean): SubscriptionMatch | null {
+    if (this.kind === 'shared') return this.table.matchShared(this.filter, routingKey, topic);
     // A message from another exchange might reach only one of the two queues, even if its key matches both.
-    const match = this.table.match(this.kind, routingKey, isOwn);
+    const match = this.table.match(this.kind, routingKey, topic, isOwn);
     return exchange === this.exchange ? match : (match ?? DEFAULT_MATCH[this.kind]);
   }
 }

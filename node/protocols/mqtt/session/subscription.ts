@@ -31,7 +31,7 @@ export function newSubscription(
   request: SubscriptionRequest,
 ): Subscription {
   const { shareName, filter } = splitSharedFilter(request.filter);
-  const routingKey = mapping.bindingKeyOf(filter);
+  const routingKey = mapping.routingKeyOf(filter);
   if (routingKey === null || Buffer.byteLength(shareName ?? '') > NAME_BYTES_MAX) {
     throw new Refusal('command-invalid', `a topic filter or share name may have at most ${NAME_BYTES_MAX} bytes`);
   }

@@ -71,7 +71,7 @@ async function publish(context: SessionsContext, identity: Identity, will: Store
   const session = broker.openDeclaringSession(identity, null);
   const publisher = session.createPublisher(sink, 0);
   try {
-    const route = publisher.routeAgain(context.exchange, key);
+    const route = publisher.routeAgain(context.exchange, key, mapping.routedTopicOf(will.topic));
     if (route instanceof Refusal) throw route;
     const exactTopic = mapping.exactTopicOf(will.topic);
     const create = () =>
