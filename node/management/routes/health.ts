@@ -9,7 +9,6 @@ import { type CriticalRule, criticalQueues } from '../../admin/maintenance/criti
 import type { BrokerOperations } from '../../admin/operations.ts';
 import { resourceText } from '../../broker/refusal.ts';
 import { withSilentNodes } from '../list-query.ts';
-import { listedVhosts } from '../objects/requests.ts';
 import { type Answer, badRequest, json, notFound, type Route } from '../route.ts';
 
 const OK: JsonObject = { status: 'ok' };
@@ -120,9 +119,8 @@ function criticalCheck(path: string, summary: string, rule: CriticalRule, reason
     if (objects.declared.size('nodes') === 1) return json({ ...OK, reason: 'single node cluster' });
     const critical = await criticalQueues(objects, node.name, rule);
     if (critical.length === 0) return json(OK);
-    const visible = new Set(await listedVhosts(request, operations));
     const queues = critical
-      .filter(({ vhost }) => visible.has(vhost))
+      .filter(({ vhost }) => request.user.maySee(vhost))
       .slice(0, QUEUES_NAMED_MAX)
       .map(({ name, vhost, type }) => ({
         name,

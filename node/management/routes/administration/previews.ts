@@ -8,6 +8,7 @@ import { parseVhostLimit, withoutVhostLimit } from '../../../admin/limits.ts';
 import { policyFromJson } from '../../../admin/policy-operations.ts';
 import type { PreviewableOperations } from '../../../admin/previews/dry-run.ts';
 import { parseJson } from '../../json-input.ts';
+import { checkUnrestricted } from '../../restrictions.ts';
 import { type ApiRequest, json, type Route, type UserTag } from '../../route.ts';
 import { optionalFlag, requiredText } from './fields.ts';
 
@@ -67,7 +68,8 @@ export const previewRoutes: readonly Route[] = SUBJECTS.map((subject) => ({
   tag: subject.tag,
   summary: `Shows the effect of setting or deleting ${subject.what}, without changing anything.`,
   query: { ...subject.query, delete: 'true previews the deletion, and needs no other parameter.' },
-  handle: async ({ params, query }, { preview }) => {
+  handle: async ({ params, query }, { node, preview }) => {
+    if (subject.path.startsWith('operator-policies/')) checkUnrestricted('areOperatorPoliciesLocked', node);
     const fields = Object.fromEntries(query);
     const isDeletion = optionalFlag(fields, 'delete') === true;
     return json(
