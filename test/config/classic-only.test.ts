@@ -58,10 +58,10 @@ test('the warning about an ignored setting names its replacement', () => {
   }
 });
 
-test('a socket option that restricts the address of listeners is not ignored', () => {
+test('a socket option that restricts the address of listeners causes a warning that names the consequence', () => {
   for (const application of ['rabbit', 'rabbitmq_mqtt', 'rabbitmq_stomp']) {
-    assert.throws(() => load('{tcp_listen_options, [{ip, {127,0,0,1}}]}', application), /ip is not supported/);
-    assert.match(load('{tcp_listen_options, [{ip, {0,0,0,0}}]}', application).warnings.join(), /has no effect/);
+    const { warnings } = load('{tcp_listen_options, [{ip, {127,0,0,1}}]}', application);
+    assert.match(warnings.join(), /ip has no effect here; a listener is open to all networks unless/);
   }
 });
 

@@ -221,10 +221,7 @@ class Translation implements Source {
   }
 
   ignore(path: string, term: ErlangTerm): void {
-    if (BINDING_OPTION.test(path) && !isAnyAddress(pairOf(term)?.value ?? term)) {
-      const remedy = 'remove it, and write each listener as {"address", port}';
-      this.refuse(term, `${path} is not supported, and ignoring it could open the port to other networks; ${remedy}`);
-    } else this.warnings.push(`${this.originOf(term.line)}: ${path} has no effect here${replacementOf(path)}`);
+    this.warnings.push(`${this.originOf(term.line)}: ${path} has no effect here${replacementOf(path)}`);
   }
 
   add(key: string, text: string, term: ErlangTerm): void {
@@ -241,9 +238,7 @@ class Translation implements Source {
 }
 
 function replacementOf(name: string): string {
+  if (BINDING_OPTION.test(name))
+    return '; a listener is open to all networks unless it is written as {"address", port}';
   return replacements.has(name) ? `; ${replacements.get(name)}` : '';
-}
-
-function isAnyAddress(term: ErlangTerm): boolean {
-  return term.type === 'tuple' ? term.items.every((item) => scalarText(item) === '0') : scalarText(term) === 'any';
 }
