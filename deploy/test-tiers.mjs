@@ -32,11 +32,13 @@ export const longTests = [
   'limits/memory-alarm',
   'limits/misbehaving',
   'limits/slow-clients',
+  'limits/unfinished-work',
   'storage/messages/kill',
 
   // Images, packages and benchmarks.
   'bench/bench',
   'deploy/debian',
+  'deploy/help',
   'deploy/image',
   'deploy/npm-scripts',
   'pack/pack',
@@ -77,6 +79,7 @@ export const longTests = [
   'clustered/queues-that-end',
   'clustered/replicated',
   'clustered/scale-down',
+  'clustered/starved',
   'clustered/web-sessions',
   'discovery/stateful-set',
   'fixtures/data-formats',
