@@ -3,6 +3,7 @@
  * The settings come from `effectiveSettings`, which the queue itself uses, so declared arguments are respected.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { count, duration } from '../../base/words.ts';
 import { effectiveSettings, type QueueSettings } from '../../broker/queue/arguments.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
@@ -42,8 +43,12 @@ export function queueOutcome(
   if (isChanged('message-ttl') && stricter.ttlMs === null && Number(contents['messages_ready']) > 0)
     effects.push(effect('note', 'ttl-kept', 'Messages that arrived under the old TTL keep their deadline.'));
   const hasMirrors = (queue.replication?.replicas.length ?? 1) > 1;
-  if (hasMirrors && isChanged('ha-mode') && values['ha-mode'] === undefined)
-    effects.push(effect('warning', 'unmirrored', 'Loses its mirrors.'));
+  if (hasMirrors && isChanged('ha-mode') && values['ha-mode'] === undefined) {
+    const text = isSubscriptionQueue(queue)
+      ? 'Returns to the default replicas of MQTT sessions.'
+      : 'Loses its mirrors.';
+    effects.push(effect('warning', 'unmirrored', text));
+  }
   const declared = Object.keys(policy.after).filter((key) => key in values && values[key] !== policy.after[key]);
   if (declared.length > 0) effects.push(effect('note', 'argument', `Keeps its declared ${declared.join(', ')}.`));
   return { changes, effects, ...counts };

@@ -83,7 +83,7 @@ export const clusterSettings = {
     key: 'cluster_partition_handling',
     type: partitionHandling,
     default: 'pause_minority' as const,
-    doc: 'Accepted for compatibility. All values have the same effect: when the network is partitioned, the side with the majority of the disc nodes continues. For a value that is set, the log says how this differs from RabbitMQ. See [clustering.md](../operating/clustering.md).',
+    doc: 'Accepted for compatibility. All values have the same effect: when the network is partitioned, the side with the majority of the disc nodes continues. For a value that is set, the log says how this differs from RabbitMQ. See [failures](../operating/cluster-failures.md#without-a-majority).',
   }),
   queueLeaderLocator: scalar({
     key: 'queue_leader_locator',

@@ -55,7 +55,7 @@ const mqtt = settingGroup('mqtt', {
     key: 'mqtt.durable_queue_type',
     type: oneOf('classic', 'quorum'),
     default: 'classic' as const,
-    doc: 'Type of the queues of persistent sessions.',
+    doc: 'Type of the queues of persistent sessions. In a cluster, they have replicas unless you set `classic` explicitly.',
   }),
   sessionExpirySecondsMax: sessionExpiry(),
   prefetch: scalar({
