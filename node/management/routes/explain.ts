@@ -10,8 +10,11 @@ import type { BrokerOperations } from '../../admin/operations.ts';
 import { removeWithoutLoss } from '../../admin/peers/node-removal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
 import type { Explanation, Finding, Viewer } from '../explain/finding.ts';
+import { nameApplications } from '../explain/name-applications.ts';
 import type { RouteWalk } from '../explain/route/route-walk.ts';
 import { parseJson } from '../json-input.ts';
+import { wantedOf } from '../list-query.ts';
+import { connectionObjects, findClients } from '../objects/client-objects.ts';
 import { textFilter } from '../objects/node-texts.ts';
 import { ObjectReader } from '../objects/object-reader.ts';
 import { exchangeName, listedVhosts } from '../objects/requests.ts';
@@ -63,9 +66,10 @@ export const explainRoutes: readonly Route[] = [
     tag: 'management',
     summary: 'Says what is wrong with a queue, why, and what to do.',
     query: { user: USER },
-    handle: async (request, { explain }) => {
+    handle: async (request, operations) => {
       const { vhost = '', queue = '' } = request.params;
-      return answerOf(await explain.queue(vhost, queue, askedUser(request)));
+      const found = await operations.explain.queue(vhost, queue, askedUser(request));
+      return answerOf({ ...found, findings: await namedFindings(found.findings, request, operations) });
     },
   },
   {
@@ -129,7 +133,7 @@ function clusterRoute(path: string, summary: string): Route {
         nodes: found.nodeCount,
         queues: found.queueCount,
         longest_wait_ms: found.longestWaitMs,
-        findings: filtered(found.findings, request, operations),
+        findings: await namedFindings(filtered(found.findings, request, operations), request, operations),
       });
     },
   };
@@ -143,6 +147,16 @@ function filtered(findings: readonly Finding[], { user }: ApiRequest, operations
     sentence: shown(one.sentence),
     evidence: [...new Set(one.evidence.map(shown))],
   }));
+}
+
+function namedFindings(findings: Explanation['findings'], { query }: ApiRequest, operations: BrokerOperations) {
+  const reader = new ObjectReader(query, operations);
+  const wanted = wantedOf(new URLSearchParams({ columns: 'user_provided_name' }));
+  return nameApplications(findings, async (connection) => {
+    const [found] = await connectionObjects(reader, await findClients(reader, 'connections', connection), wanted);
+    const name = found?.['user_provided_name'];
+    return typeof name === 'string' ? name : '';
+  });
 }
 
 async function viewerOf(request: ApiRequest, operations: BrokerOperations): Promise<Viewer> {

@@ -14,7 +14,7 @@ test('the worst three findings of a kind are shown, and only to users of their v
     await fill(channel, `q${length}`, numbers(length));
   }
   assert.deepEqual(await outline(api), ['full q1', 'no-consumers q5', 'no-consumers q4', 'no-consumers q3', 'more']);
-  assert.equal((await findingsOf(api, 'cluster')).at(-1)?.sentence, 'And 2 more findings of this kind.');
+  assert.equal((await findingsOf(api, 'cluster')).at(-1)?.sentence, 'And 1 more finding of this kind.');
   const outsider = await addUser(api, 'outsider', '', '');
   await api.ok('DELETE', '/api/permissions/%2F/outsider');
   const { summary, nodes, findings } = await outsider.ok('GET', '/api/explain/cluster');
@@ -36,6 +36,7 @@ test('waiting messages are a finding in a work queue, but not in a dead-letter o
   );
   await fill(channel, 'work', ['x']);
   await eventually(['no-consumers work', 'dead-letters-waiting dead'], () => outline(api));
+  assert.equal((await findingsOf(api, 'cluster'))[0]?.severity, 'warning', 'a young message is no problem');
   await eventually(true, async () => (await api.ok('GET', '/api/explain/cluster')).longest_wait_ms > 0);
 });
 
@@ -71,13 +72,14 @@ test('a node is removed only when it is down and other nodes have all its messag
   await channel.assertQueue('only');
   await fill(channel, 'only', Array(30).fill(Buffer.alloc(50_000)));
   await fill(channel, 'none', ['x']);
-  await eventually(['no-consumers only', 'unroutable'], () => outline(api));
+  await eventually(['unroutable', 'no-consumers only'], () => outline(api));
   assert.deepEqual(await outline(api, 'exchange/%2F/amq.default'), ['unroutable']);
   assert.match(await refusal(), /is running/);
 
   await control(c, 'stop_app');
   await eventually(['node', 'queue'], async () => (await findingsOf(api, 'cluster')).map(({ object }) => object?.kind));
   assert.deepEqual(await actions(subject), ['start-node']);
+  assert.equal((await findingsOf(api, subject))[0]?.severity, 'problem');
   assert.match(await refusal(), /could lose messages of queue 'only'/);
   assert.match(
     await control(a, 'explain', 'cluster'),
@@ -91,6 +93,8 @@ test('a node is removed only when it is down and other nodes have all its messag
   await eventually(false, async () => (await outline(api, 'queue/%2F/only')).includes('replicas-filling'));
   process.kill(c.pid, 'SIGKILL');
   await eventually(['start-node', 'remove-node'], () => actions(subject));
+  const [{ severity, label } = assert.fail()] = await findingsOf(api, subject);
+  assert.deepEqual([severity, label], ['warning', 'Down']);
   await applyFix(api, subject, 'remove-node');
   await eventually(['no-consumers only'], () => outline(api));
   assert.match((await findingsOf(api, 'cluster'))[0]!.sentence, /^30 messages wait/);

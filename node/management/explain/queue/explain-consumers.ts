@@ -42,7 +42,9 @@ function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: 
     return note('delayed', text, [], 'This is normal for a queue that delays messages. Otherwise, start a consumer.');
   }
   const advice = 'Start the application that consumes from this queue, and check its log for errors.';
-  return problem('no-consumers', text, [], advice);
+  // Consumers are absent for a moment whenever their application restarts.
+  const finding = (numbers?.oldestReadyMs ?? SLOW_MS) < SLOW_MS ? warning : problem;
+  return finding('no-consumers', text, [], advice);
 }
 
 function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolean {

@@ -20,6 +20,7 @@ export const numberColumns = [
   'messages_ready',
   'messages_unacknowledged',
   'message_bytes_ready',
+  'oldest_ready_ms',
   'state',
   'total_published',
   'total_acknowledged',
@@ -102,7 +103,7 @@ function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: s
 
 /** @param cells in the order of `numberColumns`. Columns that an older release does not know are null. */
 function numbersOf(cells: readonly Cell[]): QueueNumbers {
-  const [ready, unsettled, readyBytes, state, published, ...rest] = cells;
+  const [ready, unsettled, readyBytes, oldestReadyMs, state, published, ...rest] = cells;
   const [acknowledged, expired, dropped, deadLettered, deadLettersLost] = rest.map(numberOf);
   const totals = {
     published: numberOf(published),
@@ -116,6 +117,7 @@ function numbersOf(cells: readonly Cell[]): QueueNumbers {
     ready: numberOf(ready),
     unsettled: numberOf(unsettled),
     readyBytes: numberOf(readyBytes),
+    ...(typeof oldestReadyMs === 'number' && { oldestReadyMs }),
     state: String(state),
     totals: typeof published === 'number' ? totals : null,
   };

@@ -28,6 +28,8 @@ export interface QueueNumbers {
   readonly ready: number;
   readonly unsettled: number;
   readonly readyBytes: number;
+  /** Age of the oldest ready message; absent if it is unknown. */
+  readonly oldestReadyMs?: number;
   /** running, flow, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;
   /** Totals since the current leader took over. Null if the leader runs an older release. */
