@@ -55,7 +55,7 @@ test('a monitoring user sees the problems and the start command, but no fix that
   await addUser(api, 'watcher', '', '', 'monitoring');
   const own = await newPage({ user: 'watcher', password: 'secret' });
   await open('#/', own);
-  await own.getByRole('heading', { name: 'No queue depends on it' }).getByRole('link').click();
+  await own.getByRole('listitem').getByText('No queue depends on it').getByRole('link').click();
   await own.getByText(/^kill -USR2 \d+$/).waitFor();
   assert.equal(await own.getByRole('button', { name: 'Remove from the cluster' }).count(), 0);
   await own.close();

@@ -1,5 +1,7 @@
 /** Reads the content of messages for operators: ranges of a body, and properties and payloads in RabbitMQ's JSON. */
+
 import { isUtf8 } from 'node:buffer';
+import type { FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { type PlainValue, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -35,8 +37,30 @@ export function propertiesJson({ headers, ...others }: Properties): Readonly<Rec
   return Object.fromEntries(all.filter(([, value]) => value !== null).map(([name, value]) => [jsonName(name), value]));
 }
 
+/** Returns the key `binary_headers` with the headers that contain bytes, in hex. There is no key if none does. */
+export function binaryHeadersJson({ headers }: Properties): Readonly<Record<string, PlainValue>> {
+  const binary = (headers ?? []).filter(([, value]) => hasBytes(value));
+  return binary.length === 0 ? {} : { binary_headers: plainTable(binary.map(([name, value]) => [name, inHex(value)])) };
+}
+
+/** Text with control characters other than white space counts as bytes. */
+function hasBytes(value: FieldValue): boolean {
+  if (value.t === 'A') return value.v.some(hasBytes);
+  if (value.t === 'F') return value.v.some(([, member]) => hasBytes(member));
+  return value.t === 'x' || (value.t === 'S' && (value.isBinary === true || /[^\P{Cc}\t\n\r]/u.test(value.v)));
+}
+
+function inHex(value: FieldValue): FieldValue {
+  if (value.t === 'A') return { t: 'A', v: value.v.map(inHex) };
+  if (value.t === 'F') return { t: 'F', v: value.v.map(([name, member]) => [name, inHex(member)]) };
+  if ((value.t !== 'x' && value.t !== 'S') || !hasBytes(value)) return value;
+  const bytes = Buffer.from(value.v, value.t === 'x' || value.isBinary ? 'latin1' : 'utf8');
+  return { t: 'S', v: `0x${bytes.toString('hex')}` };
+}
+
 export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): Readonly<Record<string, PlainValue>> {
   const body = Buffer.from(message.bodyBase64, 'base64');
+  const properties = propertiesOf(message);
   const isTruncated = body.length < message.bodyBytes;
   const text = encoding === 'auto' ? textOf(body, isTruncated) : null;
   return {
@@ -46,7 +70,8 @@ export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): R
     redelivered: message.isRedelivered,
     delivery_count: message.deliveryCount,
     arrived_at: Math.floor(message.arrivedAtMs),
-    properties: propertiesJson(propertiesOf(message)),
+    properties: propertiesJson(properties),
+    ...binaryHeadersJson(properties),
     payload_bytes: message.bodyBytes,
     payload: text ?? message.bodyBase64,
     payload_encoding: text === null ? 'base64' : 'string',

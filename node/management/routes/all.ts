@@ -12,6 +12,7 @@ import { messageRoutes } from './messages/all.ts';
 import { nodeRoutes } from './nodes.ts';
 import { objectRoutes } from './objects/all.ts';
 import { overviewRoutes } from './overview.ts';
+import { ownPermissionsRoute } from './own-permissions.ts';
 import { referenceRoutes } from './reference.ts';
 import { traceRoutes } from './traces.ts';
 import { warningRoutes } from './warnings.ts';
@@ -20,6 +21,7 @@ export const apiRoutes: readonly Route[] = [
   ...referenceRoutes(() => apiRoutes),
   ...overviewRoutes,
   ...administrationRoutes,
+  ownPermissionsRoute,
   ...authRoutes,
   ...configRoutes,
   ...cliRoutes,

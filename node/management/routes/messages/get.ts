@@ -2,6 +2,8 @@
  * RabbitMQ's route that takes messages from a queue. The response is written in pieces, and the messages are settled
  * before its last byte. If the client disconnects earlier, they are requeued.
  */
+import { decodeProperties } from '../../../../proto/amqp091/properties.ts';
+import { binaryHeadersJson } from '../../../admin/messages/content.ts';
 import {
   deliveryFields,
   type MessageFields,
@@ -70,8 +72,15 @@ async function* responseOf(taken: TakenMessages, outcome: Outcome, format: Paylo
 
 function fieldsOf(taken: TakenMessage): MessageFields {
   const { properties, ...others } = deliveryFields(taken);
+  const { bytes, propertiesStart, propertiesEnd } = taken.message;
+  const binary = binaryHeadersJson(decodeProperties(bytes, propertiesStart, propertiesEnd));
   // RabbitMQ writes empty properties as a list.
-  return { ...others, message_count: taken.ready, properties: Object.keys(properties).length === 0 ? [] : properties };
+  return {
+    ...others,
+    ...binary,
+    message_count: taken.ready,
+    properties: Object.keys(properties).length === 0 ? [] : properties,
+  };
 }
 
 function getError({ kind, message }: Refusal): ApiError | null {

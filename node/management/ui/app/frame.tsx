@@ -1,11 +1,14 @@
 /** The frame around the pages: header, the page of the current address, footer and dialogs. */
+
 import { useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
 import { currentPath } from '../address.ts';
 import { messageOf } from '../api/client.ts';
 import { ConfirmationDialog } from '../components/dialog.tsx';
 import { type Link, Tabs } from '../components/page.tsx';
 import { Toasts } from '../components/toast.tsx';
-import { hasTag } from '../state/user.ts';
+import { shellWord } from '../format.ts';
+import { hasNoVhost } from '../state/preferences.ts';
+import { currentUser, hasTag } from '../state/user.ts';
 import { Footer } from './footer.tsx';
 import { Header } from './header.tsx';
 import { matchRoute, type RouteMatch } from './route.ts';
@@ -49,7 +52,19 @@ function Content({ match }: { readonly match: RouteMatch | null }) {
   if (match === null) return <Notice title="Page not found" text="No page has this address." />;
   const { tag = 'management', render } = match.route;
   if (!hasTag(tag)) return <Notice title="Not authorised" text={`This page needs a user with the tag "${tag}".`} />;
+  if (hasNoVhost.value && !hasTag('monitoring')) return <NoAccess />;
   return <>{render(match.params)}</>;
+}
+
+function NoAccess() {
+  const user = shellWord(currentUser.value?.name ?? '');
+  return (
+    <div class="empty">
+      <h1>You have no access to any virtual host</h1>
+      <p>An administrator can grant it under Admin, or with this command:</p>
+      <code>{`warrenctl set_permissions -p VHOST ${user} '.*' '.*' '.*'`}</code>
+    </div>
+  );
 }
 
 function Notice({ title, text }: { readonly title: string; readonly text: string }) {

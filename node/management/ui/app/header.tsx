@@ -7,7 +7,7 @@ import { ActionButton, Button } from '../components/buttons.tsx';
 import { Select } from '../components/form.tsx';
 import { formatDuration, formatTime } from '../format.ts';
 import { logOut } from '../login/session.ts';
-import { refreshSeconds, selectedVhost, vhostNames } from '../state/preferences.ts';
+import { hasNoVhost, refreshSeconds, selectedVhost, vhostNames } from '../state/preferences.ts';
 import { FindButton } from './find.tsx';
 import { SECTIONS } from './route.ts';
 
@@ -77,6 +77,7 @@ function VhostSelect() {
   const { data } = useApi<readonly { readonly name: string }[]>('vhosts?columns=name&disable_stats=true');
   useLayoutEffect(() => {
     vhostNames.value = data?.map(({ name }) => name) ?? [];
+    hasNoVhost.value = data?.length === 0;
     if (data !== null && !vhostNames.value.includes(selectedVhost.value)) selectedVhost.value = '';
   }, [data]);
   return (

@@ -9,18 +9,21 @@ export interface ButtonProps {
   /** The name for screen readers, if the text is ambiguous: `Delete policy ttl`. */
   readonly label?: string;
   readonly isDisabled?: boolean;
+  /** Unless it is '', the button is disabled, and shows this reason as its tooltip and when it is pressed. */
+  readonly refusal?: string;
   readonly children: ComponentChildren;
 }
 
 /** A button that keeps the keyboard focus while it is disabled. */
-export function Button({ kind, label, isDisabled, onClick, children }: ButtonProps & { onClick(): unknown }) {
+export function Button({ kind, label, isDisabled, refusal, onClick, children }: ButtonProps & { onClick(): unknown }) {
   return (
     <button
       type="button"
       class={kind}
       aria-label={label}
-      aria-disabled={isDisabled}
-      onClick={() => isDisabled || onClick()}
+      aria-disabled={Boolean(refusal) || isDisabled}
+      title={refusal || undefined}
+      onClick={() => (refusal ? toast(refusal) : isDisabled || onClick())}
     >
       {children}
     </button>

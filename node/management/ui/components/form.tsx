@@ -22,19 +22,21 @@ interface FormProps {
   /** The toast after success. */
   readonly done?: string | undefined;
   readonly isDisabled?: boolean;
+  /** Unless it is '', the form shows this reason and cannot be submitted. */
+  readonly refusal?: string;
   /** More buttons. */
   readonly actions?: ComponentChildren;
   readonly children?: ComponentChildren;
 }
 
-export function Form({ submit, kind = 'primary', onSubmit, done, isDisabled, actions, children }: FormProps) {
+export function Form({ submit, kind = 'primary', onSubmit, done, isDisabled, refusal, actions, children }: FormProps) {
   const close = useContext(CloseDialog);
   const isBusy = useSignal(false);
   const failure = useSignal<unknown>(null);
   const send = async (event: Event): Promise<void> => {
     event.preventDefault();
     event.stopPropagation();
-    if (isBusy.value || isDisabled) return;
+    if (isBusy.value || isDisabled || refusal) return;
     isBusy.value = true;
     failure.value = null;
     try {
@@ -50,6 +52,7 @@ export function Form({ submit, kind = 'primary', onSubmit, done, isDisabled, act
   return (
     <form class="form" onSubmit={send}>
       {children}
+      {refusal && <p role="status">{refusal}</p>}
       <ErrorText error={failure.value} />
       <div class="bar buttons">
         {close !== null && (
@@ -57,7 +60,7 @@ export function Form({ submit, kind = 'primary', onSubmit, done, isDisabled, act
             Cancel
           </button>
         )}
-        <button type="submit" class={kind} aria-disabled={isBusy.value || isDisabled}>
+        <button type="submit" class={kind} aria-disabled={isBusy.value || Boolean(refusal) || isDisabled}>
           {submit}
         </button>
         {actions}

@@ -9,10 +9,28 @@ export type Tone = 'bad' | 'warn' | null;
 export function Name({ text, href }: { readonly text: string; readonly href?: string | null | undefined }) {
   const name = (
     <bdi class="name" title={text}>
-      {text}
+      <Spaced text={text} />
     </bdi>
   );
   return href ? <a href={href}>{name}</a> : name;
+}
+
+/** Marks the white space that a reader would miss: all except one plain space between two words. */
+export function Spaced({ text }: { readonly text: string }) {
+  const parts = text.split(/(^ | $|(?<=\s) | (?=\s)|[^\S ])/);
+  return (
+    <>
+      {parts.map((part, i) =>
+        i % 2 === 0 ? (
+          part
+        ) : (
+          <span class="space" key={i}>
+            {part}
+          </span>
+        ),
+      )}
+    </>
+  );
 }
 
 export function Count({ value }: { readonly value: Figure }) {

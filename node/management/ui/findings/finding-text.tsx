@@ -1,6 +1,6 @@
 /** The label and the sentences of a finding. */
 import type { Finding } from '../../explain/finding-types.ts';
-import { Badge } from '../components/text.tsx';
+import { Badge, Spaced } from '../components/text.tsx';
 
 const TONES = { problem: 'bad', warning: 'warn', note: null } as const;
 const NAME_LENGTH_MAX = 60;
@@ -18,7 +18,12 @@ export function Sentence({ text }: { readonly text: string }) {
 /** A name that wraps with the text around it. The middle of a long name is left out. */
 export function InlineName({ text }: { readonly text: string }) {
   const letters = [...text];
-  if (letters.length <= NAME_LENGTH_MAX) return <bdi>{text}</bdi>;
+  if (letters.length <= NAME_LENGTH_MAX)
+    return (
+      <bdi>
+        <Spaced text={text} />
+      </bdi>
+    );
   const kept = NAME_LENGTH_MAX / 3;
   return <bdi title={text}>{`${letters.slice(0, kept).join('')}…${letters.slice(-kept).join('')}`}</bdi>;
 }

@@ -1,4 +1,5 @@
 /** Buttons for the fixes that the user may apply. Each one shows its consequences before it sends its requests. */
+
 import type { Fix, FixRequest } from '../../explain/finding-types.ts';
 import { navigate } from '../address.ts';
 import { refresh, request } from '../api/client.ts';
@@ -6,6 +7,7 @@ import { useApi } from '../api/use-api.ts';
 import { Button } from '../components/buttons.tsx';
 import { confirmAction } from '../components/dialog.tsx';
 import { Loaded } from '../components/page.tsx';
+import { bindingRefusal } from '../state/permissions.ts';
 import { currentUser, hasTag } from '../state/user.ts';
 import { CloseLoss, type ClosePreview } from './close-loss.tsx';
 import { Sentence } from './finding-text.tsx';
@@ -24,6 +26,7 @@ export function FixButtons({ fixes, isFirst }: { readonly fixes: readonly Fix[];
         <Button
           key={fix.action}
           kind={isFirst && fix === fixes[0] ? 'primary' : 'plain'}
+          refusal={fixRefusal(fix)}
           onClick={() => confirmFix(fix)}
         >
           {fix.label}…
@@ -31,6 +34,14 @@ export function FixButtons({ fixes, isFirst }: { readonly fixes: readonly Fix[];
       ))}
     </div>
   );
+}
+
+/** Only fixes that change a binding need permissions besides a tag. */
+function fixRefusal({ requests }: Fix): string {
+  const [list, vhost = '', , source = '', kind, destination = ''] = belowApi(requests[0]!.path)
+    .split('/')
+    .map(decodeURIComponent);
+  return list === 'bindings' ? bindingRefusal(vhost, source, kind === 'q' ? 'queue' : 'exchange', destination) : '';
 }
 
 function confirmFix(fix: Fix): void {

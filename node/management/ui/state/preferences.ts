@@ -1,5 +1,7 @@
 /** Choices of the user that the browser remembers: virtual host, refresh interval and theme. */
+
 import { computed, type Signal, signal } from '@preact/signals';
+import { shellWord } from '../format.ts';
 
 /** Returns a signal whose value is kept in the local storage of the browser. */
 export function stored<T>(name: string, initial: T): Signal<T> {
@@ -26,6 +28,8 @@ export function stored<T>(name: string, initial: T): Signal<T> {
 export const selectedVhost = stored<string>('vhost', '');
 /** The virtual hosts that the user can select. */
 export const vhostNames = signal<readonly string[]>([]);
+/** True if the node has answered that the user can select none. */
+export const hasNoVhost = signal(false);
 /** 0 pauses the refresh. */
 export const refreshSeconds = stored<number>('refresh', 5);
 export const theme = stored<'system' | 'light' | 'dark'>('theme', 'system');
@@ -37,6 +41,11 @@ theme.subscribe((name) => document.documentElement.setAttribute('data-theme', na
 
 /** Whether the theme is dark. Drawings on a canvas need this, because they do not follow the style sheet. */
 export const isDark = computed(() => (theme.value === 'system' ? isSystemDark.value : theme.value === 'dark'));
+
+/** Returns the option of warrenctl for the selected virtual host. Its lists cover only one, so "all" is a placeholder. */
+export function vhostOption(): string {
+  return `-p ${shellWord(selectedVhost.value || 'VHOST')}`;
+}
 
 /** Restricts the path of a list to the selected virtual host: `queues` or `queues/%2F`. */
 export function inVhost(list: string): string {

@@ -10,7 +10,7 @@ import { type Column, Table } from '../../components/table.tsx';
 import { Facts, Name, Pairs } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
 import { shellWord } from '../../format.ts';
-import { inVhost, selectedVhost } from '../../state/preferences.ts';
+import { inVhost, selectedVhost, vhostOption } from '../../state/preferences.ts';
 import { hasTag } from '../../state/user.ts';
 import { OwnerLink, Pattern } from './parts.tsx';
 import {
@@ -28,7 +28,7 @@ type PolicyName = Pick<Policy, 'vhost' | 'name'>;
 export function PoliciesPage() {
   const option = `-p ${shellWord(selectedVhost.value || '/')}`;
   return (
-    <Page title="Policies" api={inVhost('policies')} command={`list_policies ${option}`}>
+    <Page title="Policies" api={inVhost('policies')} command={`list_policies ${vhostOption()}`}>
       <div class="bar">
         <Filter label="Filter policies" />
       </div>

@@ -10,15 +10,16 @@ import { formatCount } from '../../format.ts';
 import { modeOf } from './channels-page.tsx';
 import { ClientState, ownerFacts, throttleText, WhileOpen } from './client-parts.tsx';
 import { ConsumersTable, formatPrefetch } from './consumers-table.tsx';
-import { ConnectionLink, shortName } from './links.tsx';
+import { ConnectionLink, clientTitle, useApplication } from './links.tsx';
 import type { Channel, Connection } from './types.ts';
 
 export function ChannelPage({ name }: { readonly name: string }) {
+  const application = useApplication(name);
   const call = path`channels/${name}`;
   const resource = useApi<Channel>(withQuery(call, historyQuery('msg_rates')));
   return (
     <Page
-      title={<Name text={shortName(name)} />}
+      title={<Name text={clientTitle(name, application)} />}
       parent={['Channels', '#/channels']}
       note={<ClientState state={resource.data?.state} />}
       api={call}

@@ -9,7 +9,7 @@ import { Count, Rate } from '../../components/text.tsx';
 import { formatCount, formatRate } from '../../format.ts';
 import { ClientState, listPath, OWNER_COLUMNS } from './client-parts.tsx';
 import { formatPrefetch } from './consumers-table.tsx';
-import { ChannelLink } from './links.tsx';
+import { ClientLink } from './links.tsx';
 import type { Channel, ChannelCount } from './types.ts';
 import './clients.css';
 
@@ -18,7 +18,7 @@ type Visibility = Pick<Column<Channel>, 'priority' | 'isOptional'>;
 const OPTIONAL: Visibility = { isOptional: true };
 
 const COLUMNS: readonly Column<Channel>[] = [
-  { title: 'Channel', sort: 'name', cell: ({ name }) => <ChannelLink name={name} /> },
+  { title: 'Channel', sort: 'name', cell: ({ name }) => <ClientLink kind="channels" name={name} /> },
   { title: 'State', sort: 'state', cell: ({ state }) => <ClientState state={state} /> },
   ...OWNER_COLUMNS,
   { title: 'Mode', sort: 'confirm', fields: ['confirm', 'transactional'], priority: 3, cell: modeOf },

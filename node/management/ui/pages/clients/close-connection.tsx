@@ -1,4 +1,5 @@
 /** Closes a connection with a reason. The dialog first says how many messages return and how many are lost. */
+
 import { useSignal } from '@preact/signals';
 import { navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
@@ -7,8 +8,10 @@ import { DialogButton } from '../../components/dialog.tsx';
 import { Form, TextField } from '../../components/form.tsx';
 import { Loaded } from '../../components/page.tsx';
 import { CloseLoss, type ClosePreview } from '../../findings/close-loss.tsx';
+import { InlineName } from '../../findings/finding-text.tsx';
 import { plural } from '../../format.ts';
 import { currentUser, hasTag } from '../../state/user.ts';
+import { clientTitle } from './links.tsx';
 import type { Connection } from './types.ts';
 
 interface Props {
@@ -35,6 +38,12 @@ function CloseForm({ connection }: Props) {
   };
   return (
     <Form submit="Close connection" kind="danger" onSubmit={close} done="Connection closed">
+      <p>
+        <b>
+          <InlineName text={clientTitle(connection.name, connection.user_provided_name)} />
+        </b>{' '}
+        of user <InlineName text={connection.user} />
+      </p>
       <Loaded from={preview} what="connection">
         {consequences}
       </Loaded>

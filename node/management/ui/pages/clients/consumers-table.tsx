@@ -6,7 +6,7 @@ import { type Column, Table } from '../../components/table.tsx';
 import { Count, Name, Pairs } from '../../components/text.tsx';
 import { formatCount, formatDuration, plural } from '../../format.ts';
 import { currentUser, hasTag } from '../../state/user.ts';
-import { ChannelLink, ConnectionLink, shortName } from './links.tsx';
+import { ClientLink, shortName } from './links.tsx';
 import type { Consumer } from './types.ts';
 
 interface ConsumersTableProps {
@@ -75,5 +75,9 @@ function heldMinutes({ oldest_unacknowledged_ms: ms = 0 }: Consumer): number {
 /** Links to the channel of a consumer. Channels are numbered from 1; a consumer without one links to its connection. */
 function clientLink({ channel_details: { name, connection_name, number, user } }: Consumer) {
   if (!hasTag('monitoring') && user !== currentUser.value?.name) return shortName(name);
-  return number > 0 ? <ChannelLink name={name} /> : <ConnectionLink name={connection_name} />;
+  return number > 0 ? (
+    <ClientLink kind="channels" name={name} />
+  ) : (
+    <ClientLink kind="connections" name={connection_name} />
+  );
 }

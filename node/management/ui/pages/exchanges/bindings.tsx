@@ -1,4 +1,5 @@
 /** Lists, adds and removes the bindings that lead to a queue or an exchange, or those that start at an exchange. */
+
 import { useSignal } from '@preact/signals';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
@@ -10,6 +11,7 @@ import { Loaded } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Facts, Name, Pairs } from '../../components/text.tsx';
 import { formatCount, plural } from '../../format.ts';
+import { bindingRefusal, refusalOf } from '../../state/permissions.ts';
 import { KINDS, type Kind, type Named, NameField, NameLink, pathOf } from './names.tsx';
 
 interface Ends {
@@ -64,12 +66,7 @@ const DETAILS: readonly Column<Binding>[] = [
   {
     title: 'Actions',
     isTitleHidden: true,
-    cell: (binding) =>
-      binding.source !== '' && (
-        <Button kind="quiet" onClick={() => unbind(binding)}>
-          Unbind…
-        </Button>
-      ),
+    cell: (binding) => binding.source !== '' && <UnbindButton binding={binding} />,
   },
 ];
 
@@ -110,7 +107,11 @@ export function Bindings(props: BindingsProps) {
         )}
       </Loaded>
       <div class="bar pager">
-        <DialogButton text="Add binding" title={`Add a binding ${isSource ? 'from' : 'to'} this ${kind}`}>
+        <DialogButton
+          text="Add binding"
+          refusal={refusalOf(isSource ? 'read' : 'write', props.vhost, kind, props.name)}
+          title={`Add a binding ${isSource ? 'from' : 'to'} this ${kind}`}
+        >
           <BindForm {...props} />
         </DialogButton>
         {found.length > rowsMax.value && (
@@ -120,6 +121,15 @@ export function Bindings(props: BindingsProps) {
         )}
       </div>
     </div>
+  );
+}
+
+function UnbindButton({ binding }: { readonly binding: Binding }) {
+  const refusal = bindingRefusal(binding.vhost, binding.source, binding.destination_type, binding.destination);
+  return (
+    <Button kind="quiet" refusal={refusal} onClick={() => unbind(binding)}>
+      Unbind…
+    </Button>
   );
 }
 
@@ -135,7 +145,12 @@ function BindForm({ vhost, kind, name, isSource }: BindingsProps) {
     return api.post(endsPath(ends), { routing_key: routingKey.value, arguments: values.read() });
   };
   return (
-    <Form submit="Bind" onSubmit={bind} done="Binding added">
+    <Form
+      submit="Bind"
+      refusal={other.value && refusalOf(isSource ? 'write' : 'read', vhost, otherKind.value, other.value)}
+      onSubmit={bind}
+      done="Binding added"
+    >
       <div class="fields">
         {isSource && <SelectField label="Destination type" value={otherKind} options={KINDS} />}
         <NameField

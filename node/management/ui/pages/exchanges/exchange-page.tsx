@@ -12,6 +12,7 @@ import { Loaded, Page, Section } from '../../components/page.tsx';
 import { Badge, Facts, Name, Pairs } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
 import { plural, shellWord } from '../../format.ts';
+import { refusalOf } from '../../state/permissions.ts';
 import { type Binding, Bindings } from './bindings.tsx';
 import { featuresOf, policyLink } from './labels.tsx';
 import { NameLink, titleOf } from './names.tsx';
@@ -61,11 +62,23 @@ function Actions({ vhost, name, internal }: Exchange) {
         Where would this message go?
       </a>
       {!internal && (
-        <DialogButton text="Publish" title="Publish a message" isWide>
+        <DialogButton
+          text="Publish"
+          title="Publish a message"
+          isWide
+          refusal={refusalOf('write', vhost, 'exchange', name)}
+        >
           <PublishForm vhost={vhost} exchange={name} />
         </DialogButton>
       )}
-      {!isBuiltIn && <ActionButton run={() => confirmDeletion(vhost, name)}>Delete…</ActionButton>}
+      {!isBuiltIn && (
+        <ActionButton
+          refusal={refusalOf('configure', vhost, 'exchange', name)}
+          run={() => confirmDeletion(vhost, name)}
+        >
+          Delete…
+        </ActionButton>
+      )}
     </>
   );
 }

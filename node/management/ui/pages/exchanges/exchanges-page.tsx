@@ -1,5 +1,7 @@
 /** The list of exchanges, and the form that adds one. */
+
 import { useSignal } from '@preact/signals';
+import type { Finding } from '../../../explain/finding-types.ts';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { sparklineQuery } from '../../charts/range.ts';
@@ -12,8 +14,11 @@ import { List } from '../../components/list.tsx';
 import { Empty, Page } from '../../components/page.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Name, Pairs, Rate } from '../../components/text.tsx';
-import { formatRate, shellWord } from '../../format.ts';
-import { inVhost, selectedVhost, vhostNames } from '../../state/preferences.ts';
+import { FindingBadge } from '../../findings/finding-text.tsx';
+import { formatRate } from '../../format.ts';
+import { declarationRefusal, refusalOf } from '../../state/permissions.ts';
+import { inVhost, selectedVhost, vhostNames, vhostOption } from '../../state/preferences.ts';
+import type { ClusterHealth } from '../overview/health.tsx';
 import { featuresOf, policyLink } from './labels.tsx';
 import { NameLink } from './names.tsx';
 import type { Exchange } from './types.ts';
@@ -24,7 +29,6 @@ const PRESETS: readonly Preset[] = [
 
 const VHOST: Column<Exchange> = { title: 'Virtual host', sort: 'vhost', cell: ({ vhost }) => <Name text={vhost} /> };
 const COLUMNS: readonly Column<Exchange>[] = [
-  { title: 'Name', sort: 'name', cell: ({ vhost, name }) => <NameLink vhost={vhost} kind="exchange" name={name} /> },
   VHOST,
   { title: 'Type', sort: 'type', priority: 2, cell: ({ type }) => type },
   { title: 'Features', priority: 3, cell: (exchange) => <span class="dim">{featuresOf(exchange).join(', ')}</span> },
@@ -40,30 +44,26 @@ const COLUMNS: readonly Column<Exchange>[] = [
 ];
 
 export function ExchangesPage() {
+  const findings = useApi<ClusterHealth>(inVhost('explain/cluster')).data?.findings ?? [];
   const hasSeveralVhosts = selectedVhost.value === '' && vhostNames.value.length > 1;
   const actions = (
     <>
       <a class="button" href="#/route">
         Where would this message go?
       </a>
-      <DialogButton text="Add exchange" kind="primary">
+      <DialogButton text="Add exchange" kind="primary" refusal={declarationRefusal()}>
         <ExchangeForm />
       </DialogButton>
     </>
   );
   return (
-    <Page
-      title="Exchanges"
-      actions={actions}
-      api={inVhost('exchanges')}
-      command={`list_exchanges -p ${shellWord(selectedVhost.value || '/')}`}
-    >
+    <Page title="Exchanges" actions={actions} api={inVhost('exchanges')} command={`list_exchanges ${vhostOption()}`}>
       <List
         label="Exchanges"
         noun="exchange"
         path={inVhost('exchanges')}
         query={sparklineQuery('msg_rates')}
-        columns={COLUMNS.filter((column) => column !== VHOST || hasSeveralVhosts)}
+        columns={[nameColumn(findings), ...COLUMNS.filter((column) => column !== VHOST || hasSeveralVhosts)]}
         keyOf={({ vhost, name }) => path`${vhost}/${name}`}
         empty={
           <Empty title="No exchanges" command="warrenctl set_permissions -p VHOST USER '.*' '.*' '.*'">
@@ -73,6 +73,21 @@ export function ExchangesPage() {
       />
     </Page>
   );
+}
+
+/** The name of an exchange, with the label of its most serious finding. */
+function nameColumn(findings: readonly Finding[]): Column<Exchange> {
+  const cell = ({ vhost, name }: Exchange) => {
+    const worst = findings.find(
+      ({ object }) => object?.kind === 'exchange' && object.vhost === vhost && object.name === name,
+    );
+    return (
+      <>
+        <NameLink vhost={vhost} kind="exchange" name={name} /> {worst && <FindingBadge finding={worst} />}
+      </>
+    );
+  };
+  return { title: 'Name', sort: 'name', cell };
 }
 
 function rateColumn(title: string, key: keyof NonNullable<Exchange['message_stats']>): Column<Exchange> {
@@ -106,7 +121,12 @@ function ExchangeForm() {
       arguments: values.read(),
     });
   return (
-    <Form submit="Add exchange" onSubmit={add} done="Exchange added">
+    <Form
+      submit="Add exchange"
+      refusal={name.value && refusalOf('configure', vhost.value, 'exchange', name.value)}
+      onSubmit={add}
+      done="Exchange added"
+    >
       <TextField label="Name" value={name} isRequired />
       <div class="fields">
         <VhostField value={vhost} />

@@ -1,9 +1,11 @@
 /** Takes messages from the head of a queue as a consumer would, and shows them. */
+
 import { useSignal } from '@preact/signals';
 import { api, path } from '../../api/client.ts';
 import { confirmAction } from '../../components/dialog.tsx';
 import { Form, SelectField, TextField } from '../../components/form.tsx';
 import { plural } from '../../format.ts';
+import { refusalOf } from '../../state/permissions.ts';
 import { MessageView } from './message-view.tsx';
 import type { Message, QueueProps } from './types.ts';
 
@@ -42,7 +44,12 @@ export function GetMessages({ vhost, queue }: QueueProps) {
   };
   return (
     <>
-      <Form submit={loss === undefined ? 'Get messages' : 'Get messages…'} kind="plain" onSubmit={submit}>
+      <Form
+        submit={loss === undefined ? 'Get messages' : 'Get messages…'}
+        kind="plain"
+        refusal={refusalOf('read', vhost, 'queue', queue)}
+        onSubmit={submit}
+      >
         <p class="dim">
           Takes messages from the head of the queue, as a consumer does.{' '}
           {loss ?? 'They will be marked as redelivered, which counts for a delivery limit.'}

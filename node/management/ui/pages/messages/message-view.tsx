@@ -1,9 +1,9 @@
 /** One message in full: its body as JSON, text, hex or Base64, its properties, and its history as a dead letter. */
 
 import { useSignal } from '@preact/signals';
-import { useMemo } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { saveFile } from '../../api/save-file.ts';
-import { base64Of, bytesOf, hexDump, indentedJson } from '../../body-formats.ts';
+import { base64Of, bytesOf, gunzip, hexDump, indentedJson, isGzip, textOf, type Unpacked } from '../../body-formats.ts';
 import { ActionButton, Choice, CopyButton } from '../../components/buttons.tsx';
 import { type Fact, Facts, Name, Pairs } from '../../components/text.tsx';
 import { formatBytes, formatTime, plural } from '../../format.ts';
@@ -14,6 +14,13 @@ import './messages.css';
 
 /** Longer bodies are shown in part, and can be downloaded. */
 export const SHOWN_BYTES_MAX = 64 * 1024;
+
+const UNPACKED = 'Unpacked';
+
+interface Format {
+  readonly name: string;
+  render(): string;
+}
 
 interface MessageViewProps {
   readonly vhost: string;
@@ -27,7 +34,8 @@ interface MessageViewProps {
 
 export function MessageView(props: MessageViewProps) {
   const { vhost, message, facts = [] } = props;
-  const { headers = {}, ...properties } = message.properties;
+  const { headers: plain, ...properties } = message.properties;
+  const headers = { ...plain, ...message.binary_headers };
   const { 'x-death': _history, ...otherHeaders } = headers;
   const deaths = deathsOf(message);
   const pairs = (values: object) => Object.keys(values).length > 0 && <Pairs of={values} />;
@@ -52,7 +60,11 @@ export function MessageView(props: MessageViewProps) {
 function Body({ message, fileName, readBody }: MessageViewProps) {
   const bytes = useMemo(() => bytesOf(message), [message]);
   const shown = bytes.subarray(0, SHOWN_BYTES_MAX);
-  const formats = useMemo(() => formatsOf(shown, message.payload_encoding === 'string'), [message]);
+  const unpacked = useUnpacked(bytes);
+  const formats = useMemo(
+    () => [...(unpacked ? [unpackedFormat(unpacked)] : []), ...formatsOf(shown, message.payload_encoding === 'string')],
+    [message, unpacked],
+  );
   const chosen = useSignal('');
   if (message.payload_bytes === 0) return <p class="dim">The body is empty.</p>;
 
@@ -73,10 +85,13 @@ function Body({ message, fileName, readBody }: MessageViewProps) {
           onChange={(next) => (chosen.value = next)}
         />
         <span class="dim end">
+          {unpacked &&
+            name === UNPACKED &&
+            `${unpacked.isComplete ? '' : 'First '}${formatBytes(unpacked.bytes.length)} from gzip. `}
           {isPartial && `First ${formatBytes(shown.length)} of `}
           {formatBytes(message.payload_bytes)}
         </span>
-        {!isPartial && <CopyButton text={text}>Copy text</CopyButton>}
+        {(name === UNPACKED ? unpacked?.isComplete : !isPartial) && <CopyButton text={text}>Copy text</CopyButton>}
         <ActionButton kind="quiet" run={download}>
           Download
         </ActionButton>
@@ -89,8 +104,21 @@ function Body({ message, fileName, readBody }: MessageViewProps) {
   );
 }
 
+/** Returns null while the bytes are unpacked, and if they are not gzip. */
+function useUnpacked(bytes: Uint8Array<ArrayBuffer>): Unpacked | null {
+  const [last, setLast] = useState<(Unpacked & { readonly of: Uint8Array }) | null>(null);
+  useEffect(() => {
+    if (isGzip(bytes)) void gunzip(bytes, SHOWN_BYTES_MAX).then((unpacked) => setLast({ ...unpacked, of: bytes }));
+  }, [bytes]);
+  return last?.of === bytes && last.bytes.length > 0 ? last : null;
+}
+
+function unpackedFormat({ bytes }: Unpacked): Format {
+  return { ...formatsOf(bytes, textOf(bytes) !== null)[0]!, name: UNPACKED };
+}
+
 /** Returns the formats that suit the bytes, the most readable first. */
-function formatsOf(bytes: Uint8Array, isText: boolean): readonly { readonly name: string; render(): string }[] {
+function formatsOf(bytes: Uint8Array, isText: boolean): readonly Format[] {
   const formats = [
     { name: 'Hex', render: () => hexDump(bytes) },
     { name: 'Base64', render: () => base64Of(bytes) },

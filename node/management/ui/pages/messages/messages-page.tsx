@@ -1,4 +1,5 @@
 /** The message browser: shows the ready messages of a queue without changing them, and starts transfers. */
+
 import { type Signal, useSignal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
 import { queryValue, setQuery } from '../../address.ts';
@@ -7,6 +8,7 @@ import { Button } from '../../components/buttons.tsx';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Empty, ErrorText, Section } from '../../components/page.tsx';
 import { formatCount, plural, shellWord } from '../../format.ts';
+import { refusalOf } from '../../state/permissions.ts';
 import { QueueFrame } from '../queues/queue-frame.tsx';
 import type { QueueDetails } from '../queues/types.ts';
 import { deathsOf } from './deaths.ts';
@@ -70,6 +72,7 @@ function Browser({ call, filter, counts, ...source }: BrowserProps) {
       title={`${verb} ${words}`}
       kind={verb === 'Return' ? 'primary' : 'plain'}
       isDisabled={peek.items.length === 0}
+      refusal={refusalOf('read', source.vhost, 'queue', source.queue)}
     >
       <TransferForm {...source} verb={verb} scope={scope} hasConsumers={Boolean(counts.consumers)} onStart={onStart} />
     </DialogButton>

@@ -8,6 +8,8 @@ export interface Message {
   readonly routing_key: string;
   readonly redelivered: boolean;
   readonly properties: Values & { readonly headers?: Values };
+  /** The headers that contain bytes, in hex. */
+  readonly binary_headers?: Values;
   /** The size of the whole body. `payload` may be shorter. */
   readonly payload_bytes: number;
   readonly payload: string;

@@ -33,12 +33,21 @@ interface Overview {
   readonly listeners?: readonly Listener[];
 }
 
-const LISTENER_COLUMNS: readonly Column<Listener>[] = [
-  { title: 'Node', cell: ({ node }) => <Name text={node} /> },
-  { title: 'Protocol', cell: ({ protocol }) => protocol },
-  { title: 'Bound to', cell: ({ ip_address }) => ip_address, priority: 2 },
-  { title: 'Port', cell: ({ port }) => port, isNumber: true },
+/** A row has all listeners of one protocol. The page of a node lists its own. */
+const LISTENER_COLUMNS: readonly Column<readonly Listener[]>[] = [
+  { title: 'Protocol', cell: (row) => row[0]?.protocol },
+  { title: 'Ports', isWrapped: true, cell: (row) => distinct(row, 'port').join(', ') },
+  { title: 'Bound to', priority: 2, isWrapped: true, cell: (row) => distinct(row, 'ip_address').join(', ') },
+  { title: 'Nodes', isNumber: true, cell: (row) => distinct(row, 'node').length },
 ];
+
+function distinct(listeners: readonly Listener[], key: keyof Listener): readonly (string | number)[] {
+  return [...new Set(listeners.map((listener) => listener[key]))];
+}
+
+function byProtocol(listeners: readonly Listener[]): readonly (readonly Listener[])[] {
+  return distinct(listeners, 'protocol').map((name) => listeners.filter(({ protocol }) => protocol === name));
+}
 
 const showsChurn = stored<boolean>('overview.churn', false);
 
@@ -139,7 +148,12 @@ function About({ cluster_name, node, warren_version, rabbitmq_version, listeners
       </Section>
       {listeners && (
         <Section title="Listeners">
-          <Table label="Listeners" columns={LISTENER_COLUMNS} rows={listeners} keyOf={(row) => JSON.stringify(row)} />
+          <Table
+            label="Listeners"
+            columns={LISTENER_COLUMNS}
+            rows={byProtocol(listeners)}
+            keyOf={(row) => row[0]!.protocol}
+          />
         </Section>
       )}
     </div>

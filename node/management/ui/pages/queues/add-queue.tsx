@@ -1,10 +1,12 @@
 /** The form that declares a queue, and then opens its page. */
+
 import { useSignal } from '@preact/signals';
 import { href, navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { ArgumentsField, type Preset, useArguments } from '../../components/arguments.tsx';
 import { CheckField, Form, SelectField, TextField, VhostField } from '../../components/form.tsx';
+import { refusalOf } from '../../state/permissions.ts';
 import { useRunningNodes } from './replicas.tsx';
 import type { Queue } from './types.ts';
 
@@ -62,7 +64,12 @@ export function AddQueue() {
     navigate(href`queues/${vhost.value}/${name.value}`);
   };
   return (
-    <Form submit="Add queue" onSubmit={declare} done="Queue added">
+    <Form
+      submit="Add queue"
+      refusal={name.value && refusalOf('configure', vhost.value, 'queue', name.value)}
+      onSubmit={declare}
+      done="Queue added"
+    >
       <TextField label="Name" value={name} isRequired />
       <div class="fields">
         <VhostField value={vhost} />

@@ -7,6 +7,7 @@ import { useApi } from '../../api/use-api.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Loaded, Page, Tabs } from '../../components/page.tsx';
 import { Badge, Name } from '../../components/text.tsx';
+import { refusalOf } from '../../state/permissions.ts';
 import { PublishForm } from '../exchanges/publish-form.tsx';
 import { flagsOf } from './labels.tsx';
 import { RemovalButtons } from './removal.tsx';
@@ -41,7 +42,7 @@ export function QueueFrame({ vhost, name, api, command, fields = [], query, chil
   );
   const actions = queue.data && (
     <>
-      <DialogButton text="Publish" title="Publish a message" isWide>
+      <DialogButton text="Publish" title="Publish a message" isWide refusal={refusalOf('write', vhost, 'exchange', '')}>
         <PublishForm vhost={vhost} queue={name} />
       </DialogButton>
       <RemovalButtons queues={[queue.data]} onDeleted={() => navigate('#/queues')} />

@@ -1,11 +1,13 @@
 /** The list of queues. The longest ones come first. */
+
 import { apiUrl, path } from '../../api/client.ts';
 import { sparklineQuery } from '../../charts/range.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { List } from '../../components/list.tsx';
 import { Empty, Page } from '../../components/page.tsx';
 import { shellWord } from '../../format.ts';
-import { inVhost, selectedVhost } from '../../state/preferences.ts';
+import { declarationRefusal } from '../../state/permissions.ts';
+import { inVhost, selectedVhost, vhostOption } from '../../state/preferences.ts';
 import { currentUser } from '../../state/user.ts';
 import { AddQueue } from './add-queue.tsx';
 import { queueColumns } from './columns.tsx';
@@ -15,9 +17,9 @@ export function QueuesPage() {
   const vhost = selectedVhost.value || '/';
   const user = shellWord(currentUser.value?.name ?? '');
   const declare = `curl -u ${user} -X PUT --json '{}' ${shellWord(apiUrl(path`queues/${vhost}/orders`))}`;
-  const command = `list_queues -p ${shellWord(vhost)} name condition messages_ready consumers`;
+  const command = `list_queues ${vhostOption()} name condition messages_ready consumers`;
   const add = (
-    <DialogButton text="Add queue" kind="primary" isWide>
+    <DialogButton text="Add queue" kind="primary" isWide refusal={declarationRefusal()}>
       <AddQueue />
     </DialogButton>
   );

@@ -2,11 +2,13 @@
  * The buttons that purge and delete one or several queues. They read the counts again before they ask, because the
  * data on the page can be old.
  */
+
 import { api, messageOf, path, refresh, request } from '../../api/client.ts';
 import { ActionButton } from '../../components/buttons.tsx';
 import { confirmAction } from '../../components/dialog.tsx';
 import { Name } from '../../components/text.tsx';
 import { plural } from '../../format.ts';
+import { refusalOf } from '../../state/permissions.ts';
 import type { Queue, QueueName } from './types.ts';
 
 const COUNTS = ['messages', 'messages_ready', 'messages_unacknowledged', 'consumers'] as const;
@@ -21,10 +23,16 @@ interface Counts {
 }
 
 export function RemovalButtons({ queues, onDeleted }: { readonly queues: readonly QueueName[]; onDeleted(): void }) {
+  const refusal = (permission: 'read' | 'configure'): string =>
+    queues.map(({ vhost, name }) => refusalOf(permission, vhost, 'queue', name)).find(Boolean) ?? '';
   return (
     <>
-      <ActionButton run={() => confirmPurge(queues)}>Purge…</ActionButton>
-      <ActionButton run={() => confirmDeletion(queues, onDeleted)}>Delete…</ActionButton>
+      <ActionButton refusal={refusal('read')} run={() => confirmPurge(queues)}>
+        Purge…
+      </ActionButton>
+      <ActionButton refusal={refusal('configure')} run={() => confirmDeletion(queues, onDeleted)}>
+        Delete…
+      </ActionButton>
     </>
   );
 }
