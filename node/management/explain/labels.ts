@@ -28,6 +28,8 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'consumer-timeout': 'Near timeout',
     full: 'Nearly full',
     held: 'Throttled',
+    'no-consumers': 'No consumers',
+    'node-down': 'Down',
     'node-silent': 'No answer',
     'not-examined': 'Incomplete',
     prefetch: 'Slow',

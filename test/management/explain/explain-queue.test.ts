@@ -90,6 +90,13 @@ const situations: readonly (readonly [
     '100 messages wait, and the queue has no consumers.',
   ],
   [
+    'nobody has consumed for a few seconds',
+    { consumers: [], numbers: numbers({ ready: 1, oldestReadyMs: 4000 }) },
+    'warning',
+    'no-consumers',
+    '1 message waits, and the queue has no consumers.',
+  ],
+  [
     'nobody consumes an empty queue',
     { consumers: [], numbers: numbers({ ready: 0 }) },
     'note',

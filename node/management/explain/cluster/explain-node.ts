@@ -59,14 +59,13 @@ function down({ member, members, copyCount, dependent, startCommand }: NodeState
   }
   if (spare < 0) return problem('node-down', text, evidence, 'Start the node.', [start]);
   const remaining = members.filter(({ name, kind }) => kind === 'disc' && name !== member.name);
-  const finding = warning(
+  return warning(
     'node-down',
     `${text} No queue depends on it.`,
     [...evidence, `it has replicas of ${count(copyCount, 'queue')}`],
     'Start the node. If it will not return, remove it from the cluster.',
     [start, removeNode(member.name, copyCount, remaining.length)],
   );
-  return { ...finding, label: 'Down' };
 }
 
 /**

@@ -23,6 +23,7 @@ const URGENT_CODES: readonly string[] = [
   'dead-letter-exchange-missing',
   'dead-letters-unroutable',
   'full',
+  'unroutable',
   'prefetch',
 ];
 
@@ -75,6 +76,8 @@ export class FindingGroups {
 }
 
 function rankOf({ shown }: FindingGroup): number {
-  const rank = URGENT_CODES.indexOf(shown[0]!.finding.code);
+  const { severity, code } = shown[0]!.finding;
+  // A node that is down is a warning if nothing depends on it, so it is not the cause of other findings.
+  const rank = severity === 'warning' && code === 'node-down' ? -1 : URGENT_CODES.indexOf(code);
   return rank < 0 ? URGENT_CODES.length : rank;
 }
