@@ -57,11 +57,11 @@ test('the list marks an exchange with a wrong binding', async () => {
 });
 
 test('buttons name the permission that is missing, and a user without a virtual host is told so', async () => {
-  await addUser(api, 'reader', '^orders$', '');
+  await addUser(api, 'reader', 'orders|topic', '');
   const own = await newPage({ user: 'reader', password: 'secret' });
   for (const [address, name, reason] of [
     ['queues', 'Add queue…', 'You need the configure permission.'],
-    ['exchanges/%2F/amq.topic', 'Add binding…', "You need the read permission for exchange 'amq.topic'."],
+    ['exchanges/%2F/amq.topic', 'Add binding…', "You need the write permission for exchange 'amq.topic'."],
     ['exchanges/%2F/amq.topic', 'Correct the binding…', "You need the write permission for queue 'orders'."],
     ['queues/%2F/orders', 'Unbind…', "You need the write permission for queue 'orders'."],
     ['queues/%2F/orders', 'Publish…', "You need the write permission for exchange 'amq.default'."],
