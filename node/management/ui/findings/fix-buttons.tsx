@@ -7,10 +7,10 @@ import { useApi } from '../api/use-api.ts';
 import { Button } from '../components/buttons.tsx';
 import { confirmAction } from '../components/dialog.tsx';
 import { Loaded } from '../components/page.tsx';
-import { bindingRefusal } from '../state/permissions.ts';
 import { currentUser, hasTag } from '../state/user.ts';
 import { CloseLoss, type ClosePreview } from './close-loss.tsx';
 import { Sentence } from './finding-text.tsx';
+import { bindingRefusal } from './permissions.ts';
 
 const DESTRUCTIVE: readonly Fix['action'][] = ['close-connection', 'correct-binding', 'remove-node'];
 

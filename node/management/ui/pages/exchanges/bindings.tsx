@@ -10,8 +10,8 @@ import { Form, SelectField, TextField } from '../../components/form.tsx';
 import { Loaded } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Facts, Name, Pairs } from '../../components/text.tsx';
+import { bindingRefusal, refusalOf } from '../../findings/permissions.ts';
 import { formatCount, plural } from '../../format.ts';
-import { bindingRefusal, refusalOf } from '../../state/permissions.ts';
 import { KINDS, type Kind, type Named, NameField, NameLink, pathOf } from './names.tsx';
 
 interface Ends {

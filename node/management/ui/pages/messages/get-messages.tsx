@@ -4,8 +4,8 @@ import { useSignal } from '@preact/signals';
 import { api, path } from '../../api/client.ts';
 import { confirmAction } from '../../components/dialog.tsx';
 import { Form, SelectField, TextField } from '../../components/form.tsx';
+import { refusalOf } from '../../findings/permissions.ts';
 import { plural } from '../../format.ts';
-import { refusalOf } from '../../state/permissions.ts';
 import { MessageView } from './message-view.tsx';
 import type { Message, QueueProps } from './types.ts';
 

@@ -6,7 +6,7 @@ import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { ArgumentsField, type Preset, useArguments } from '../../components/arguments.tsx';
 import { CheckField, Form, SelectField, TextField, VhostField } from '../../components/form.tsx';
-import { refusalOf } from '../../state/permissions.ts';
+import { refusalOf } from '../../findings/permissions.ts';
 import { useRunningNodes } from './replicas.tsx';
 import type { Queue } from './types.ts';
 

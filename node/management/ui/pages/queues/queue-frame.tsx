@@ -7,7 +7,7 @@ import { useApi } from '../../api/use-api.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Loaded, Page, Tabs } from '../../components/page.tsx';
 import { Badge, Name } from '../../components/text.tsx';
-import { refusalOf } from '../../state/permissions.ts';
+import { refusalOf } from '../../findings/permissions.ts';
 import { PublishForm } from '../exchanges/publish-form.tsx';
 import { flagsOf } from './labels.tsx';
 import { RemovalButtons } from './removal.tsx';

@@ -7,8 +7,8 @@ import { api, messageOf, path, refresh, request } from '../../api/client.ts';
 import { ActionButton } from '../../components/buttons.tsx';
 import { confirmAction } from '../../components/dialog.tsx';
 import { Name } from '../../components/text.tsx';
+import { refusalOf } from '../../findings/permissions.ts';
 import { plural } from '../../format.ts';
-import { refusalOf } from '../../state/permissions.ts';
 import type { Queue, QueueName } from './types.ts';
 
 const COUNTS = ['messages', 'messages_ready', 'messages_unacknowledged', 'consumers'] as const;
@@ -23,8 +23,11 @@ interface Counts {
 }
 
 export function RemovalButtons({ queues, onDeleted }: { readonly queues: readonly QueueName[]; onDeleted(): void }) {
-  const refusal = (permission: 'read' | 'configure'): string =>
-    queues.map(({ vhost, name }) => refusalOf(permission, vhost, 'queue', name)).find(Boolean) ?? '';
+  // A selection is refused only if all its queues are. Otherwise, the result names those that failed.
+  const refusal = (permission: 'read' | 'configure'): string => {
+    const reasons = queues.map(({ vhost, name }) => refusalOf(permission, vhost, 'queue', name));
+    return reasons.includes('') ? '' : (reasons[0] ?? '');
+  };
   return (
     <>
       <ActionButton refusal={refusal('read')} run={() => confirmPurge(queues)}>

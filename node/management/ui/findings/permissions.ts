@@ -5,8 +5,8 @@
 import { computed, type Signal, signal } from '@preact/signals';
 import { currentPath } from '../address.ts';
 import { api, withQuery } from '../api/client.ts';
-import { selectedVhost } from './preferences.ts';
-import { currentUser } from './user.ts';
+import { selectedVhost } from '../state/preferences.ts';
+import { currentUser } from '../state/user.ts';
 
 type Permission = 'configure' | 'write' | 'read';
 type Kind = 'queue' | 'exchange';
