@@ -5,7 +5,12 @@
 import { createHash } from 'node:crypto';
 import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import { type BindingDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
-import { FILTER_ARGUMENT, MEMBER_ARGUMENT, memberOf } from '../../../../cluster/metadata/subscription-queue.ts';
+import {
+  FILTER_ARGUMENT,
+  MEMBER_ARGUMENT,
+  memberOf,
+  QOS_ARGUMENT,
+} from '../../../../cluster/metadata/subscription-queue.ts';
 import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
 import { checkPermission } from '../../../broker/declare/permissions.ts';
@@ -13,7 +18,6 @@ import { Refusal } from '../../../broker/refusal.ts';
 import type { MessageSource, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import type { SessionsContext } from './context.ts';
 
-const QOS = 'x-mqtt-qos';
 const NO_LOCAL = 'x-mqtt-no-local';
 const RETAIN_AS_PUBLISHED = 'x-mqtt-retain-as-published';
 const IDENTIFIER = 'x-mqtt-subscription-id';
@@ -46,7 +50,7 @@ export function newSubscription(
   }
   const table: FieldTable[number][] = [
     [FILTER_ARGUMENT, { t: 'S', v: request.filter }],
-    [QOS, { t: 'I', v: request.qos }],
+    [QOS_ARGUMENT, { t: 'I', v: request.qos }],
   ];
   if (request.isNoLocal) table.push([NO_LOCAL, { t: 't', v: true }]);
   if (request.isRetainAsPublished) table.push([RETAIN_AS_PUBLISHED, { t: 't', v: true }]);
@@ -101,7 +105,7 @@ function subscriptionOf(binding: BindingDefinition, kind: Subscription['kind']):
     const field = findField(binding.arguments, name);
     return field !== null && 'v' in field ? field.v : null;
   };
-  const [filter, qos, identifier] = [FILTER_ARGUMENT, QOS, IDENTIFIER].map(argument);
+  const [filter, qos, identifier] = [FILTER_ARGUMENT, QOS_ARGUMENT, IDENTIFIER].map(argument);
   return {
     filter: typeof filter === 'string' ? filter : binding.routingKey.replaceAll('.', '/').replaceAll('*', '+'),
     qos: kind === 'qos0' || qos === 0 ? 0 : qos === 2 ? 2 : 1,
