@@ -86,7 +86,7 @@ test('an ERROR arrives before the WebSocket is closed normally', async () => {
   const closing = once(webSocket, 'close');
   const client = await RawStompClient.open(stream);
   client.send('CONNECT', { login: 'guest', passcode: 'wrong' });
-  assert.match(await client.error(), /access refused/);
+  assert.match(await client.error(), /^Bad CONNECT: Access refused for user .guest.$/);
   assert.equal((await closing)[0], 1000);
 });
 
