@@ -41,10 +41,10 @@ const all = {
   'many-headers': refused('sends 10,000 headers', open, /too many headers/, () =>
     Buffer.from(`${sendStart}${'a:b\n'.repeat(10_000)}\n\0`),
   ),
-  'flood-without-login': refused('sends 1 MB of messages without CONNECT', dial, /expected CONNECT/, () =>
+  'flood-without-login': refused('sends 1 MB of messages without CONNECT', dial, /CONNECT first/, () =>
     repeat(send(), 1000),
   ),
-  'flood-during-login': refused('sends a wrong password, followed by 1 MB of messages', dial, /access refused/, () =>
+  'flood-during-login': refused('sends a wrong password, followed by 1 MB of messages', dial, /Access refused/, () =>
     Buffer.concat([connectFrame({ password: 'wrong' }), repeat(send(), 1000)]),
   ),
   'heart-beats': flooding('sends heart-beats without end', Buffer.alloc(65_536, '\n'), { told: /^$/ }),
