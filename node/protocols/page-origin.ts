@@ -24,7 +24,7 @@ export function pageOriginOf(headers: IncomingHttpHeaders, origin: string | unde
   if (page === null) return 'other';
   let result: PageOrigin = 'other';
   for (const host of requestedHosts(headers)) {
-    const requested = urlOf(`${page.protocol}//${host}`);
+    const requested = urlOf(`${page.protocol === 'https:' ? 'https' : 'http'}://${host}`);
     if (requested === null || canonicalName(requested) !== canonicalName(page)) continue;
     // nginx's variable $host has no port.
     const isSamePort = requested.port === page.port || !/:\d+$/.test(host);

@@ -97,7 +97,7 @@ export const webSocketRequests: Target = {
     assert.match(url, /^\/ws\/?(\?|$)/);
     assert.match(offered, /(^|,)\s*mqtt\s*(,|$)/);
     if (origin !== undefined && origin.toLowerCase() !== ENDPOINT.origins[0]) {
-      assert.equal(new URL(origin).hostname, new URL(`http://${host ?? ''}`).hostname);
+      assert.equal(new URL(origin).hostname, new URL(`http://${host?.trim()}`).hostname);
     }
     return url.length;
   },
