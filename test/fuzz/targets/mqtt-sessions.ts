@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { MqttError } from '../../../proto/mqtt/errors.ts';
+import { PACKET_BYTES_MAX } from '../../../proto/mqtt/packets.ts';
 import { RawMqttClient } from '../../mqtt/support/client.ts';
 import { RecordingParser, randomSession, VERSIONS } from '../../proto/mqtt/samples.ts';
 import { changed } from '../core/mutate.ts';
@@ -44,7 +45,7 @@ function generate(random: Random): Buffer {
 
 /** Finds the ends of the valid packets, and whether the node must close the connection by itself. */
 function analyse(input: Buffer) {
-  const recording = new RecordingParser();
+  const recording = new RecordingParser(PACKET_BYTES_MAX, false); // the node's default is not strict
   const { parser, found } = recording;
   const ends: number[] = [];
   recording.afterPacket = () => ends.push(input.length - parser.bufferedBytes);

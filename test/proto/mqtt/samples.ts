@@ -20,7 +20,7 @@ export class RecordingParser {
   readonly parser: PacketParser;
   afterPacket = (): void => {};
 
-  constructor(packetBytesMax = PACKET_BYTES_MAX) {
+  constructor(packetBytesMax = PACKET_BYTES_MAX, isStrict = true) {
     const record = (packet: object) => {
       this.found.push(packet);
       this.afterPacket();
@@ -30,11 +30,12 @@ export class RecordingParser {
         onPacket: record,
         onAck: (type, packetId, reasonCode) => record({ type, packetId, reasonCode }),
         onPublish: ({ bytes, topicStart, topicEnd, payloadStart, payloadEnd, ...fields }) => {
-          const topic = topicStart === topicEnd ? '' : readTopic(bytes, topicStart, topicEnd);
+          const topic = topicStart === topicEnd ? '' : readTopic(bytes, topicStart, topicEnd, isStrict);
           record({ ...fields, topic, payload: bytes.subarray(payloadStart, payloadEnd) });
         },
       },
       packetBytesMax,
+      isStrict,
     );
   }
 }
