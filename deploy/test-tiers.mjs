@@ -1,4 +1,4 @@
-// The test files of `npm test -- --long`. They are listed here so that `npm test` takes less than six minutes on two
+// The test files of `npm test -- --long`. They are listed here so that `npm test` takes six to eight minutes on two
 // cores. `.ci/run` runs both commands. Each feature of the broker must keep a test in `npm test`.
 //
 // An entry is a path below test/ without `.test.ts`. deploy/test.mjs fails if an entry has no file.
