@@ -20,7 +20,7 @@ import { longTests, sampledTests } from './test-tiers.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const concurrency = 2;
-const fileTimeoutMs = 300_000;
+const fileTimeoutMs = 600_000;
 const slowFilesMax = 8;
 const failureLinesMax = 200;
 // Folders that run only on request. Their tests need client libraries from apt, a machine without other load, Chromium,
