@@ -20,7 +20,6 @@ import { longTests, sampledTests } from './test-tiers.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const concurrency = 2;
-const fileTimeoutMs = 600_000;
 const slowFilesMax = 8;
 const failureLinesMax = 200;
 // Folders that run only on request. Their tests need client libraries from apt, a machine without other load, Chromium,
@@ -30,6 +29,8 @@ const [longFiles, sampledFiles] = [longTests, sampledTests].map((tests) => tests
 const isWindows = process.platform === 'win32';
 
 const { only, folder, isLong, isListing } = readArguments();
+// The upgrade test builds two former releases before it begins.
+const fileTimeoutMs = folder === 'upgrade' ? 600_000 : 300_000;
 const testsFolder = join(root, 'dist/test');
 const names = existsSync(testsFolder) ? findTests() : [];
 // The sampled files take longest. They are started first, so that none of them runs alone at the end.
