@@ -1,5 +1,5 @@
 /**
- * The files of a directory, and what was last parsed from each. Only new and changed files are read again, and one
+ * Parses the files of a directory, and caches the results. Only new and changed files are read again, and one
  * unusable file does not affect the others. The path may also be that of a single file.
  */
 import { readdir, readFile, stat } from 'node:fs/promises';

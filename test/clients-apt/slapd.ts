@@ -32,7 +32,7 @@ export class Slapd {
       'database mdb',
       'suffix o=test',
       `directory ${this.authority.folder}`,
-      // Nobody may read the group `hidden`, or the members of `veiled`.
+      // The group `hidden` is unreadable, and so is the member list of `veiled`.
       'access to dn.exact=cn=hidden,o=test by * none',
       'access to dn.exact=cn=veiled,o=test attrs=member by * none',
       'access to * by users read by anonymous auth',

@@ -56,7 +56,7 @@ export const nodeSettings = {
     type: boolean,
     default: false,
     flag: '--accept-damage',
-    doc: 'Starts although persistent data is damaged or missing, and drops what is lost. Use it for a single start, by hand. See [durability.md](../operating/durability.md).',
+    doc: 'Lets the node start although persistent data is damaged or missing. The affected data is dropped. Use it for a single start, by hand. See [durability.md](../operating/durability.md).',
   }),
   scrubIntervalHours: scalar({
     key: 'warren.scrub.interval',

@@ -1,4 +1,4 @@
-/** Tells users what they may do, whichever backend decides it. The web UI disables its buttons with the answers. */
+/** Returns the permissions of the logged-in user, from any backend. The web UI uses them to disable buttons. */
 import { whenDecided } from '../../access/access.ts';
 import type { BrokerOperations } from '../../admin/operations.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
