@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { availablePlugins } from '../dist/node/plugins/catalogue.js';
+import { availablePlugins } from '../dist/node/plugin-host/catalogue.js';
 import { WarrenNode } from './support/broker-node.mjs';
 import { makeCertificate } from './support/certificate.mjs';
 import { markdownTable, number } from './support/figures.mjs';

@@ -15,7 +15,7 @@ const [vite, { bundle }] = await Promise.all([import('vite'), import('./bundle.m
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const dist = join(root, 'dist');
-const uiSources = join(root, 'node/management/ui');
+const uiSources = join(root, 'node/plugins/management/ui');
 
 const startedAt = new Date();
 rmSync(dist, { recursive: true, force: true });
@@ -24,7 +24,7 @@ copyProto();
 const bundled = packagesOf([...(await bundle(root)), ...(await bundleUi()), ...(await bundleExamples())]);
 noteLicences(bundled);
 writeSbom(bundled);
-cpSync(join(root, 'node/index.cjs'), join(dist, 'lib/index.cjs'));
+cpSync(join(root, 'node/host/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
 await writeDoc('docs/reference/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
 await writeDoc('docs/reference/commands.md', 'node/cli/commands-doc.js', 'commandsDoc');
@@ -53,7 +53,7 @@ function copyProto() {
   }
 }
 
-// Writes the files that node/management/routes/ui.ts serves. Returns the paths of the sources.
+// Writes the files that node/plugins/management/routes/ui.ts serves. Returns the paths of the sources.
 async function bundleUi() {
   const outDir = join(dist, 'lib/ui');
   const sources = await bundlePage(uiSources, outDir);
@@ -64,7 +64,7 @@ async function bundleUi() {
   return sources;
 }
 
-// Writes the files that node/protocols/websocket/example-page.ts serves. Returns the paths of the sources.
+// Writes the files that node/network/websocket/example-page.ts serves. Returns the paths of the sources.
 function bundleExamples() {
   return bundlePage(join(uiSources, 'examples'), join(dist, 'lib/examples'));
 }

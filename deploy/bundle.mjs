@@ -9,7 +9,7 @@ import { build } from 'esbuild';
 
 const entryPoints = { index: 'dist/node/index.js', main: 'dist/node/main.js', warrenctl: 'dist/node/cli/warrenctl.js' };
 /** Every node loads this module and its imports. */
-const core = 'dist/node/node.js';
+const core = 'dist/node/wiring/node.js';
 
 // The raft library imports one constant from a file that would load a whole framework, and `debug` for a logger that
 // Warren replaces.

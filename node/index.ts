@@ -14,16 +14,16 @@ import { resolveConfig } from './config/config.ts';
 import { type Entry, Layer } from './config/setting.ts';
 import type { LogLevel } from './config/settings/log.ts';
 import { NodeHost } from './host/node-host.ts';
-import { createLog, type Log } from './log.ts';
+import { createLog, type Log } from './logging/log.ts';
 import type { LogOutput } from './logging/node-log.ts';
 import { openLog } from './logging/open-log.ts';
-import { type NodePorts, type NodeTesting, type RunningNode, StartError } from './node-options.ts';
-import { pluginsOfSettings } from './plugins/catalogue.ts';
-import { Plugins } from './plugins/plugins.ts';
+import { pluginsOfSettings } from './plugin-host/catalogue.ts';
+import { Plugins } from './plugin-host/plugins.ts';
+import { type NodePorts, type NodeTesting, type RunningNode, StartError } from './wiring/node-options.ts';
 
 export { ConfigError } from './config/config.ts';
-export type { Log } from './log.ts';
-export { type NodePorts, StartError } from './node-options.ts';
+export type { Log } from './logging/log.ts';
+export { type NodePorts, StartError } from './wiring/node-options.ts';
 
 export interface StartNodeOptions {
   /** The data directory. By default, the node stores nothing on disk. */

@@ -4,7 +4,7 @@
  * yielding to the event loop. Run the built file: `node dist/bench/micro/statistics.js`.
  */
 import { performance } from 'node:perf_hooks';
-import { Sampler } from '../../node/management/statistics/sampler.ts';
+import { Sampler } from '../../node/admin/statistics/sampler.ts';
 import { FakeBroker, type FakeQueue } from '../../test/management/statistics/fake-broker.ts';
 import { answerHelp } from './usage.ts';
 

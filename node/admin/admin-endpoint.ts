@@ -7,8 +7,8 @@
  */
 import type { Socket } from 'node:net';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
-import type { NodeOptions } from '../node-options.ts';
-import type { NodeTls } from '../tls/node-tls.ts';
+import type { NodeTls } from '../network/tls/node-tls.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
 import { AdminListener } from './admin-listener.ts';
 import { CurrentOperations } from './current-operations.ts';
 import type { BrokerOperations, ProcessOperations } from './operations.ts';

@@ -3,7 +3,7 @@
  * kind.
  */
 import { Metadata, status } from '@grpc/grpc-js';
-import type { Log } from '../log.ts';
+import type { Log } from '../logging/log.ts';
 import { AdminRefusal } from './operations.ts';
 
 export const refusalKey = 'warren-refusal';

@@ -14,7 +14,7 @@ import { status } from '@grpc/grpc-js';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
 import { addressOf, cut, isCompressed, type StreamGate } from '../../cluster/drivers/peer/stream-gate.ts';
 import { type Credentials, parseAuthorization } from '../access/authorization.ts';
-import type { Log } from '../log.ts';
+import type { Log } from '../logging/log.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
 import type { AdminAuth } from './admin-auth.ts';
 import { failureOf, NotAdmitted } from './admin-failures.ts';

@@ -12,10 +12,10 @@ import { join } from 'node:path';
 import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
 import { readPem } from '../../cluster/drivers/peer/pem.ts';
 import type { NodeConfig } from '../config/config.ts';
-import type { NodeOptions } from '../node-options.ts';
-import { StartError } from '../node-options.ts';
-import type { GrpcTls } from '../tls/grpc-tls.ts';
-import type { WatchedTls } from '../tls/node-tls.ts';
+import type { GrpcTls } from '../network/tls/grpc-tls.ts';
+import type { WatchedTls } from '../network/tls/node-tls.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
+import { StartError } from '../wiring/node-options.ts';
 import type { AdminServer, AdminTls } from './admin-server.ts';
 import type { AdminOperations, ListenerStatus } from './operations.ts';
 
@@ -151,7 +151,7 @@ async function loadAdminTls(config: NodeConfig): Promise<GrpcTls<AdminTls>> {
   if (certFile === null || keyFile === null) {
     throw new Error('warren.admin_tls.port needs warren.admin_tls.certfile and warren.admin_tls.keyfile');
   }
-  const { GrpcTls } = await import('../tls/grpc-tls.ts');
+  const { GrpcTls } = await import('../network/tls/grpc-tls.ts');
   const read = async (): Promise<AdminTls> => ({ cert: await readPem(certFile), key: await readPem(keyFile) });
   return GrpcTls.load({ prefix: 'warren.admin_tls', certFile, keyFile, caFile: null, read });
 }

@@ -17,7 +17,7 @@ import { GuardedListener, type StrangerBounds } from '../../cluster/drivers/peer
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { gateStreams } from '../../cluster/drivers/peer/stream-gate.ts';
 import { ListenerCredentials } from '../../cluster/drivers/peer/tls.ts';
-import type { Log } from '../log.ts';
+import type { Log } from '../logging/log.ts';
 import { describeCall, resultOf } from './admin-audit.ts';
 import type { AdminAuth } from './admin-auth.ts';
 import { type AdminMethodDefinition, AdminProto, bytesOf, cellToMessage, type Fields } from './admin-codec.ts';

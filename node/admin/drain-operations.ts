@@ -15,7 +15,7 @@ import type { NodeDefinition, QueueDefinition } from '../../cluster/metadata/def
 import { membersOf } from '../../cluster/metadata/members.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { Clock } from '../../proto/base/clock.ts';
-import type { Log } from '../log.ts';
+import type { Log } from '../logging/log.ts';
 import { propose } from './metadata-proposer.ts';
 import { AdminRefusal, type DrainOperations, type DrainRequest } from './operations.ts';
 import type { ClusterPeers } from './peers/cluster-operations.ts';

@@ -1,6 +1,6 @@
 /** The methods of the admin service for plugins. They also work while the broker is stopped. */
 
-import type { PluginAction } from '../plugins/plugins.ts';
+import type { PluginAction } from '../plugin-host/plugins.ts';
 import { textOf, textsOf } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
 import { AdminRefusal } from './operations.ts';

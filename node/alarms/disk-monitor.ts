@@ -4,7 +4,7 @@
  */
 import { statfs } from 'node:fs/promises';
 import type { Watermark } from '../config/settings/limits.ts';
-import type { Log } from '../log.ts';
+import type { Log } from '../logging/log.ts';
 import type { AlarmSetter, Repeater } from './alarm-setter.ts';
 
 export interface DiskReader {

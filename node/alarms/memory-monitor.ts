@@ -13,8 +13,8 @@
  * the clients are refused.
  */
 import type { Watermark } from '../config/settings/limits.ts';
-import type { Log } from '../log.ts';
-import type { UnfinishedContents } from '../protocols/unfinished-contents.ts';
+import type { Log } from '../logging/log.ts';
+import type { UnfinishedContents } from '../network/unfinished-contents.ts';
 import type { AlarmSetter, Repeater } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 

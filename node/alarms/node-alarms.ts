@@ -3,9 +3,9 @@
  * about alarms.
  */
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
-import type { NodeOptions } from '../node-options.ts';
-import type { UnfinishedContents } from '../protocols/unfinished-contents.ts';
-import type { NodeStores } from '../stores.ts';
+import type { UnfinishedContents } from '../network/unfinished-contents.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
+import type { NodeStores } from '../wiring/stores.ts';
 import { type AlarmSetter, systemRepeater } from './alarm-setter.ts';
 import { DiskMonitor, diskLimit, systemDiskReader } from './disk-monitor.ts';
 import { MemoryMonitor, memoryLimits } from './memory-monitor.ts';

@@ -4,7 +4,7 @@
  */
 import { closeSync, openSync, readdirSync, statSync } from 'node:fs';
 import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
-import type { ConnectionRoom, Shortage } from '../protocols/connection-room.ts';
+import type { ConnectionRoom, Shortage } from '../network/connection-room.ts';
 import type { Repeater } from './alarm-setter.ts';
 import type { Warnings } from './warnings.ts';
 

@@ -4,9 +4,11 @@
  */
 
 import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.ts';
+import { withoutSecrets } from '../base/process-title.ts';
 import { rabbitmqVersion, warrenVersion } from '../base/version.ts';
 import { nearest } from '../config/did-you-mean.ts';
-import { withoutSecrets } from '../process-title.ts';
+import { retainedCommands } from '../plugins/mqtt/commands.ts';
+import { traceCommands } from '../plugins/tracing/commands.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
 import type { CliCommand, CliWorld, CommandContext } from './command.ts';
 import { accessCommands } from './commands/access.ts';
@@ -42,8 +44,6 @@ import {
 } from './options.ts';
 import { connectionCommands } from './plugins/commands-connections.ts';
 import { pluginCommands } from './plugins/commands-plugins.ts';
-import { retainedCommands } from './plugins/commands-retained.ts';
-import { traceCommands } from './plugins/commands-traces.ts';
 import { type ConnectedNode, connect, connectUnlessOffline } from './reach/connect.ts';
 import { guessedName } from './reach/find-node.ts';
 import { waitCommands } from './reach/wait-commands.ts';

@@ -6,6 +6,13 @@
  * every mistake with its place. Reads no files itself: see `node/config/load-config.ts`.
  */
 
+import { httpConsumeSettings } from '../plugins/http-consume/settings.ts';
+import { httpPublishSettings } from '../plugins/http-publish/settings.ts';
+import { managementSettings } from '../plugins/management/settings.ts';
+import { mqttSettings } from '../plugins/mqtt/settings.ts';
+import { telemetrySettings } from '../plugins/opentelemetry/settings.ts';
+import { prometheusSettings } from '../plugins/prometheus/settings.ts';
+import { stompSettings } from '../plugins/stomp/settings.ts';
 import { nearest } from './did-you-mean.ts';
 import { knownKeys, reasonForIgnoring } from './known-keys.ts';
 import { type Entry, type Environment, Layer, type Problem, type Setting } from './setting.ts';
@@ -13,18 +20,11 @@ import { authSettings } from './settings/auth.ts';
 import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
 import { eventSettings } from './settings/events.ts';
-import { httpConsumeSettings } from './settings/http-consume.ts';
-import { httpPublishSettings } from './settings/http-publish.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
-import { managementSettings } from './settings/management.ts';
-import { mqttSettings } from './settings/mqtt.ts';
 import { networkSettings } from './settings/network.ts';
 import { nodeSettings } from './settings/node.ts';
-import { prometheusSettings } from './settings/prometheus.ts';
 import { statisticsSettings } from './settings/statistics.ts';
-import { stompSettings } from './settings/stomp.ts';
-import { telemetrySettings } from './settings/telemetry.ts';
 import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
 import { vhostDefaultSettings } from './settings/vhost-defaults.ts';

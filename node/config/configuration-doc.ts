@@ -2,19 +2,20 @@
  * Generates docs/reference/configuration.md from the declarations of the settings, so that the page always matches the
  * program. Returns Markdown.
  */
+
+import { httpPublishSettings } from '../plugins/http-publish/settings.ts';
+import { mqttSettings } from '../plugins/mqtt/settings.ts';
+import { stompSettings } from '../plugins/stomp/settings.ts';
 import { type SettingName, settingNames, settings } from './config.ts';
 import { ignoredKeysByReason } from './reference/ignored-keys.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
-import { httpPublishSettings } from './settings/http-publish.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
-import { mqttSettings } from './settings/mqtt.ts';
 import { networkSettings } from './settings/network.ts';
 import { nodeSettings } from './settings/node.ts';
 import { statisticsSettings } from './settings/statistics.ts';
-import { stompSettings } from './settings/stomp.ts';
 import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
 import { vhostDefaultSettings } from './settings/vhost-defaults.ts';

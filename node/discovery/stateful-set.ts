@@ -8,7 +8,7 @@
  * hostname.
  */
 import type { NodeConfig } from '../config/config.ts';
-import { StartError } from '../node-options.ts';
+import { StartError } from '../wiring/node-options.ts';
 
 const POD = /^([^@]+@)(.+?)-(\d+)((?:\..+)?)$/;
 

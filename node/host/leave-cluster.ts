@@ -11,11 +11,11 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { AdminRefusal } from '../admin/operations.ts';
 import { Warnings } from '../alarms/warnings.ts';
 import { warrenVersion } from '../base/version.ts';
-import { ClusterNode } from '../cluster-node.ts';
-import { clusterSettingsOf } from '../cluster-settings.ts';
-import { foundingOf } from '../founding.ts';
-import type { NodeOptions } from '../node-options.ts';
-import type { NodeStores } from '../stores.ts';
+import { ClusterNode } from '../wiring/cluster-node.ts';
+import { clusterSettingsOf } from '../wiring/cluster-settings.ts';
+import { foundingOf } from '../wiring/founding.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
+import type { NodeStores } from '../wiring/stores.ts';
 
 const PATIENCE_MS = 10_000;
 const RESETTING_ONLY_DISC_NODE =

@@ -9,8 +9,8 @@ import type { PeerIdentity } from '../../cluster/peer-network.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { AdminRefusal } from '../admin/operations.ts';
 import { warrenVersion } from '../base/version.ts';
-import { readLinkFiles } from '../link-files.ts';
-import type { NodeOptions } from '../node-options.ts';
+import { readLinkFiles } from '../wiring/link-files.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
 import { requestLinks } from './first-join.ts';
 
 const PATIENCE_MS = 5000;

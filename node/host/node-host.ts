@@ -13,8 +13,8 @@ import { type AdminContact, AdminEndpoint } from '../admin/admin-endpoint.ts';
 import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
 import { AdminRefusal, type AppState, type ProcessOperations } from '../admin/operations.ts';
 import type { NodeLog } from '../logging/node-log.ts';
-import { WarrenNode } from '../node.ts';
-import type { NodeOptions, RunningNode } from '../node-options.ts';
+import { WarrenNode } from '../wiring/node.ts';
+import type { NodeOptions, RunningNode } from '../wiring/node-options.ts';
 
 export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp' | 'recentLog' | 'logFiles'> {
   readonly log: NodeLog;

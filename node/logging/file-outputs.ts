@@ -2,13 +2,13 @@
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Clock } from '../../proto/base/clock.ts';
+import { resolveNodeName } from '../base/node-name.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { wantedName } from '../discovery/stateful-set.ts';
-import { createLog } from '../log.ts';
-import { resolveNodeName } from '../node-name.ts';
 import { LOG_CATEGORIES } from './category.ts';
 import { isFileName } from './file-names.ts';
 import { layoutOf } from './layout.ts';
+import { createLog } from './log.ts';
 import { LogFile } from './log-file.ts';
 import type { FileOutput } from './node-log.ts';
 

@@ -4,7 +4,7 @@
  * Source: the formatter settings of RabbitMQ 3.13.
  */
 import type { FormatterSettings } from '../config/settings/log.ts';
-import { plainText, printable } from '../log.ts';
+import { plainText, printable } from './log.ts';
 
 interface Line {
   readonly time: number;

@@ -5,8 +5,8 @@
 import type { Clock } from '../../proto/base/clock.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { LogLevel } from '../config/settings/log.ts';
-import type { Log, LogFields } from '../log.ts';
 import { categoryOf, type LogCategory } from './category.ts';
+import type { Log, LogFields } from './log.ts';
 import type { LogFile } from './log-file.ts';
 import { RecentLog } from './recent-log.ts';
 

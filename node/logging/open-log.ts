@@ -2,9 +2,9 @@
 import type { Clock } from '../../proto/base/clock.ts';
 import { writeText } from '../base/standard-output.ts';
 import type { NodeConfig } from '../config/config.ts';
-import { createLog } from '../log.ts';
 import { LOG_CATEGORIES } from './category.ts';
 import { isConsoleName } from './file-names.ts';
+import { createLog } from './log.ts';
 import { type LogOutput, NodeLog } from './node-log.ts';
 
 export async function openLog(config: NodeConfig, clock: Clock, console: LogOutput | null): Promise<NodeLog> {

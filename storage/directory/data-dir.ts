@@ -5,7 +5,7 @@
  *                  cluster's feature level (cluster/metadata/features.ts), so that older releases refuse the directory
  *   disk-id        128 random bits. Both databases contain them too, so that mixed-up directories are noticed
  *   incarnation    number of starts. Synced before anything else happens
- *   node-name      the node's name, written by node/node-name. Members are identified by disk id, so a name may change
+ *   node-name      the node's name, written by node/base/node-name. Members are identified by disk id, so a name may change
  *   membership     the cluster that the node joins at its next start, see reset-data-dir.ts. Not part of the data
  *   message-time   message time and wall clock of the same moment, see time-notes.ts
  *   unfinished-runs  the latest starts without a stop, see unfinished-runs.ts. Not part of the data

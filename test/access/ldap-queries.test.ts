@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
-import { WAITING_MAX } from '../../node/access/backends/ldap/pool.ts';
-import { compileQuery, type Directory } from '../../node/access/backends/ldap/queries.ts';
-import { fillDn, userVariables } from '../../node/access/backends/ldap/templates.ts';
 import { parseErlangTerm } from '../../node/config/classic/erlang-terms.ts';
+import { WAITING_MAX } from '../../node/plugins/ldap/pool.ts';
+import { compileQuery, type Directory } from '../../node/plugins/ldap/queries.ts';
+import { fillDn, userVariables } from '../../node/plugins/ldap/templates.ts';
 import { openTestAccess } from './support/test-access.ts';
 import { TestView } from './support/test-view.ts';
 

@@ -8,7 +8,7 @@ import { ChannelCredentials, Client, Metadata, status } from '@grpc/grpc-js';
 import { AdminAuth } from '../../node/admin/admin-auth.ts';
 import { type Fields, loadAdminMethods, textOf } from '../../node/admin/admin-codec.ts';
 import { AdminServer, type AdminTls, adminStrangers } from '../../node/admin/admin-server.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 import { createFakeOperations } from '../cli/support/fake-operations.ts';
 import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
 

@@ -21,7 +21,7 @@ import { AdminServer, adminStrangers, servedMethods, usualAdminPort } from '../.
 import { AdminRefusal } from '../../node/admin/operations.ts';
 import { LinkFault, NodeRefusal } from '../../node/cli/admin-link.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 import { createFakeOperations } from '../cli/support/fake-operations.ts';
 
 const cookie = 'a cookie for this test';

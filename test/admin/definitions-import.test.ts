@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Cell } from '../../node/admin/operations.ts';
 import { startNode } from '../../node/index.ts';
-import type { Operable } from '../../node/node-options.ts';
+import type { Operable } from '../../node/wiring/node-options.ts';
 
 const EXPORTED = {
   rabbit_version: '3.10.8',

@@ -7,7 +7,7 @@ import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { MetadataUnavailable } from '../../cluster/metadata-client.ts';
 import { statusOf } from '../../cluster/replicas/replicas-status.ts';
 import { NodeDrain } from '../../node/admin/drain-operations.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 import { HeldMetadata } from '../cluster/replicas/support.ts';
 
 /** Nodes A, B and C; time passes only as the test says. */

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { startNode } from '../../node/index.ts';
-import type { Operable } from '../../node/node-options.ts';
+import type { Operable } from '../../node/wiring/node-options.ts';
 
 const QUEUE = { name: 'q', vhost: '/', durable: true, auto_delete: false };
 const LENA = { name: 'lena', tags: 'administrator' };

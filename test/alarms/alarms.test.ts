@@ -8,8 +8,8 @@ import { DiskMonitor, diskLimit } from '../../node/alarms/disk-monitor.ts';
 import { MemoryMonitor, memoryLimits, STUCK_CHECKS_MAX } from '../../node/alarms/memory-monitor.ts';
 import { SystemMemoryReaders } from '../../node/alarms/process-memory.ts';
 import { totalMemoryBytes } from '../../node/alarms/total-memory.ts';
-import { silentLog } from '../../node/log.ts';
-import { UnfinishedContents, UnfinishedShare } from '../../node/protocols/unfinished-contents.ts';
+import { silentLog } from '../../node/logging/log.ts';
+import { UnfinishedContents, UnfinishedShare } from '../../node/network/unfinished-contents.ts';
 
 class ManualRepeater implements Repeater {
   private run: (() => void) | null = null;

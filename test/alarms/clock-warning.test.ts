@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClockWarning } from '../../node/alarms/clock-warning.ts';
 import { Warnings } from '../../node/alarms/warnings.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 
 test('nodes with wrong clocks are named in a warning until their clocks are right', () => {
   const logged: string[] = [];

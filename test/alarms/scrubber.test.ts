@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Scrubber, type ScrubberParts } from '../../node/alarms/scrubber.ts';
 import { Warnings } from '../../node/alarms/warnings.ts';
-import { silentLog as log } from '../../node/log.ts';
+import { silentLog as log } from '../../node/logging/log.ts';
 import { WriteBatch } from '../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../storage/database/level-database.ts';
 import { KeySpace, Prefix } from '../../storage/database/message-keys.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Warnings } from '../../node/alarms/warnings.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 
 test('a warning is shown until it is cleared, and logged once when it appears and once when it is over', () => {
   const lines: string[] = [];

@@ -20,7 +20,7 @@ import { MetadataWarnings } from '../../node/alarms/metadata-warnings.ts';
 import { Warnings } from '../../node/alarms/warnings.ts';
 import { PublishOutcome } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { binding, exchange, node, policy, queue, user } from '../cluster/builders.ts';
 import { Client } from './support/client.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_HASHING_ALGORITHM, isPasswordOf } from '../../node/access/password-hash.ts';
 import { startNode } from '../../node/index.ts';
-import type { Operable } from '../../node/node-options.ts';
+import type { Operable } from '../../node/wiring/node-options.ts';
 import { createFakeOperations } from './support/fake-operations.ts';
 import { run } from './support/run-line.ts';
 

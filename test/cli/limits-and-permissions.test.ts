@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test';
 import { loadAdminMethods } from '../../node/admin/admin-codec.ts';
 import type { AdminOperations } from '../../node/admin/operations.ts';
 import { startNode } from '../../node/index.ts';
-import type { Operable } from '../../node/node-options.ts';
+import type { Operable } from '../../node/wiring/node-options.ts';
 import { createFakeOperations } from './support/fake-operations.ts';
 import { run } from './support/run-line.ts';
 

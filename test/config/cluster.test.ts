@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
-import { clusterSettingsOf } from '../../node/cluster-settings.ts';
 import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
 import { findNodes } from '../../node/discovery/dns-search.ts';
 import { wantedName } from '../../node/discovery/stateful-set.ts';
-import { peerTlsFilesOf } from '../../node/link-files.ts';
-import { clusterOfNote, clusterOfRows, NO_CLUSTER } from '../../node/membership-note.ts';
+import { clusterSettingsOf } from '../../node/wiring/cluster-settings.ts';
+import { peerTlsFilesOf } from '../../node/wiring/link-files.ts';
+import { clusterOfNote, clusterOfRows, NO_CLUSTER } from '../../node/wiring/membership-note.ts';
 
 function configOf(...lines: readonly string[]) {
   return resolveConfig(lines.map((line) => entryOfSet(line)!)).values;

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
 import amqplib from 'amqplib';
 import { startNode } from '../../node/index.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 import { connect } from '../support/raw-client/connect.ts';
 
 const node = await startNode({ config: { channel_max: 0, frame_max: 0 } });

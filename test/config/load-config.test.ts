@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { resolveNodeName } from '../../node/base/node-name.ts';
 import { withEnvFile } from '../../node/config/environment/env-file.ts';
 import { loadConfig } from '../../node/config/load-config.ts';
 import type { Environment } from '../../node/config/setting.ts';
-import { resolveNodeName } from '../../node/node-name.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const folder = temporaryFolder('config');

@@ -1,8 +1,8 @@
 /** The settings of MQTT, in both formats, and the ports that follow from them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mqttSettingsOf } from '../../node/config/settings/mqtt.ts';
-import { pluginsOfSettings } from '../../node/plugins/catalogue.ts';
+import { pluginsOfSettings } from '../../node/plugin-host/catalogue.ts';
+import { mqttSettingsOf } from '../../node/plugins/mqtt/settings.ts';
 import { classic, configOf, portsOf } from './plugin-settings.ts';
 
 test('a classic file is read without warnings and asks for the plugin', () => {

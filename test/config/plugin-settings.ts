@@ -1,7 +1,7 @@
 /** Reads settings in both formats, and describes the ports that they give to the plugins of a protocol. */
 import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { entryOfSet, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
-import { pluginProtocols } from '../../node/protocols/ports/registry.ts';
+import { pluginProtocols } from '../../node/plugin-host/protocol-registry.ts';
 
 export const configOf = (...lines: readonly string[]) => resolveConfig(lines.map((line) => entryOfSet(line)!));
 

@@ -5,7 +5,7 @@ import { format, inspect } from 'node:util';
 import { resolveConfig } from '../../node/config/config.ts';
 import { hideCredentials, Secret } from '../../node/config/secret.ts';
 import { Layer } from '../../node/config/setting.ts';
-import { redact } from '../../node/log.ts';
+import { redact } from '../../node/logging/log.ts';
 
 test('a secret prints as *** wherever a value can be printed', () => {
   const secret = new Secret('hunter2');

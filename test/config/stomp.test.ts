@@ -1,8 +1,8 @@
 /** The settings of STOMP, in both formats, and the ports that follow from them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { stompPorts, stompSettingsOf, webStompPorts } from '../../node/config/settings/stomp.ts';
-import { effectivePlugins, pluginsOfSettings } from '../../node/plugins/catalogue.ts';
+import { effectivePlugins, pluginsOfSettings } from '../../node/plugin-host/catalogue.ts';
+import { stompPorts, stompSettingsOf, webStompPorts } from '../../node/plugins/stomp/settings.ts';
 import { classic, configOf, portsOf } from './plugin-settings.ts';
 
 /** Each row has a key, a value that is not the default, and the same setting in the classic format. */

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { parseLine } from '../../node/cli/options.ts';
 import { cliCommands } from '../../node/cli/run.ts';
 import { entriesOfEnvironment, resolveConfig } from '../../node/config/config.ts';
-import { parseWarrenLine } from '../../node/main-options.ts';
+import { parseWarrenLine } from '../../node/host/main-options.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { readYaml } from './support/manifests.ts';
 

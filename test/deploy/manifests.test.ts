@@ -17,7 +17,7 @@ import { cliCommands } from '../../node/cli/run.ts';
 import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
 import { podsOf, wantedName } from '../../node/discovery/stateful-set.ts';
-import { parseWarrenLine } from '../../node/main-options.ts';
+import { parseWarrenLine } from '../../node/host/main-options.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { kustomizedFiles, manifestFolder, readPod, readResources, resourceOf } from './support/manifests.ts';
 

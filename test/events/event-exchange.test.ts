@@ -9,7 +9,7 @@ import { type Channel, type ChannelModel, type ConsumeMessage, connect } from 'a
 import type { BrokerOperations } from '../../node/admin/operations.ts';
 import { WAITING_MAX } from '../../node/broker/announcer.ts';
 import { type StartNodeOptions, startNode } from '../../node/index.ts';
-import { silentLog } from '../../node/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
 import { TABLE_VALUES_MAX } from '../../proto/amqp091/field-table-codec.ts';
 import { startApiNode } from '../management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';

@@ -4,11 +4,11 @@ import { readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
-import { TRACES_MAX } from '../../node/events/traces/local-traces.ts';
-import { PAYLOAD_BYTES_MAX } from '../../node/events/traces/trace.ts';
-import { FILES_MAX, TraceDirectory, UNWRITTEN_BYTES_MAX } from '../../node/events/traces/trace-directory.ts';
-import { matchesTopic } from '../../node/events/traces/trace-record.ts';
-import { traceRoutes } from '../../node/management/routes/traces.ts';
+import { TRACES_MAX } from '../../node/plugins/tracing/local-traces.ts';
+import { traceRoutes } from '../../node/plugins/tracing/routes.ts';
+import { PAYLOAD_BYTES_MAX } from '../../node/plugins/tracing/trace.ts';
+import { FILES_MAX, TraceDirectory, UNWRITTEN_BYTES_MAX } from '../../node/plugins/tracing/trace-directory.ts';
+import { matchesTopic } from '../../node/plugins/tracing/trace-record.ts';
 import { startApiNode } from '../management/support/api.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 

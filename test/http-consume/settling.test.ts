@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Report } from '../../node/admin/peers/peer-questions.ts';
-import { Settling } from '../../node/protocols/http-consume/settling.ts';
-import { newConsumerId, tokenText } from '../../node/protocols/http-consume/tokens.ts';
+import { Settling } from '../../node/plugins/http-consume/settling.ts';
+import { newConsumerId, tokenText } from '../../node/plugins/http-consume/tokens.ts';
 import { FakeTimers } from '../protocols/support/fakes.ts';
 
 const OWNER = { user: 'ann', vhost: '/', queue: 'q' };

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Arrivals, HOLD_MS_MAX } from '../../node/protocols/http-publish/arrivals.ts';
+import { Arrivals, HOLD_MS_MAX } from '../../node/plugins/http-publish/arrivals.ts';
 
 test('a request waits for the first turn without a new connection, or for the time limit', async () => {
   for (const [connections, turns] of [

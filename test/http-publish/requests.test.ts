@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
-import { WAITING_MAX } from '../../node/protocols/http-publish/connection.ts';
+import { WAITING_MAX } from '../../node/plugins/http-publish/connection.ts';
 import { type Headers, headOf, pathOf, RawHttp } from './support/client.ts';
 import { startHttpNode, takeAll } from './support/node.ts';
 

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { LocalQueue } from '../../node/broker/queue/local-queue.ts';
 import { PublishOutcome, type PublishSink } from '../../node/broker/queue/queue.ts';
 import { startNode } from '../../node/index.ts';
-import { PENDING_BYTES_MAX } from '../../node/protocols/http-publish/client.ts';
+import { PENDING_BYTES_MAX } from '../../node/plugins/http-publish/client.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
 import { HttpPublisher, headOf, RawHttp } from './support/client.ts';

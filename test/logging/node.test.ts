@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import amqp from 'amqplib';
 import { connectAsync } from 'mqtt';
-import { type LogFields, plainText, silentLog } from '../../node/log.ts';
+import { type LogFields, plainText, silentLog } from '../../node/logging/log.ts';
 import { startApiNode } from '../management/support/api.ts';
 
 test('a refused login is logged with user, address and reason, and without the password', async (t) => {

@@ -1,8 +1,8 @@
 /** The reduction and the layout of the diagrams of the web UI. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Box, boundedGraph } from '../../node/management/ui/diagram/graph.ts';
-import { layoutOf } from '../../node/management/ui/diagram/layout.ts';
+import { type Box, boundedGraph } from '../../node/plugins/management/ui/diagram/graph.ts';
+import { layoutOf } from '../../node/plugins/management/ui/diagram/layout.ts';
 
 /** The digit of an id is its column. */
 const box = (id: string): Box => ({ id, column: Number(id[1]), title: id });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { apiRoutes } from '../../node/management/routes/all.ts';
+import { apiRoutes } from '../../node/plugins/management/routes/all.ts';
 import { startApiNode } from './support/api.ts';
 
 test('the document and the page describe every route, and the page needs no script or other file', async (t) => {

@@ -1,7 +1,7 @@
 /** How long identical requests share an answer, and how many answers are kept. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SharedAnswers } from '../../node/management/shared-answers.ts';
+import { SharedAnswers } from '../../node/http/shared-answers.ts';
 
 class Dashboard {
   nowMs = 0;

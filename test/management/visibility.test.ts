@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { connect } from 'amqplib';
-import { textFilter } from '../../node/management/objects/node-texts.ts';
+import { textFilter } from '../../node/plugins/management/objects/node-texts.ts';
 import { ALL_PERMISSIONS, runSteps } from './administration/steps.ts';
 import { startWithChannel } from './messages/support.ts';
 import { startApiNode } from './support/api.ts';

@@ -1,8 +1,8 @@
 /** The metrics that are calculated from the status of a queue's replicas. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaMetrics } from '../../node/metrics/families/queues.ts';
-import type { QueueRow } from '../../node/metrics/rows.ts';
+import { replicaMetrics } from '../../node/plugins/prometheus/families/queues.ts';
+import type { QueueRow } from '../../node/plugins/prometheus/rows.ts';
 
 test('the lag is the distance from the leader to the slowest replica whose position is known', () => {
   const lag = replicaMetrics.find(({ name }) => name === 'warren_queue_replication_lag_entries')!;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { PIECE_CHARACTERS, Slicer } from '../../node/metrics/slicer.ts';
+import { PIECE_CHARACTERS, Slicer } from '../../node/plugins/prometheus/slicer.ts';
 
 test('twenty scrapes together work for one slice per turn of the event loop', async () => {
   let nowMs = 0;

@@ -8,8 +8,8 @@ import { Churn } from '../../node/broker/churn.ts';
 import { BrokerConnectionRegistry } from '../../node/broker/connection-registry.ts';
 import { ChannelCounters, type ClientConnection, ConnectionCounters } from '../../node/broker/front-end.ts';
 import { BrokerMeters } from '../../node/broker/meters/broker-meters.ts';
-import type { MetricSources } from '../../node/metrics/sources.ts';
-import { TotalsReader } from '../../node/metrics/totals.ts';
+import type { MetricSources } from '../../node/plugins/prometheus/sources.ts';
+import { TotalsReader } from '../../node/plugins/prometheus/totals.ts';
 
 /** Returns a connection that has received 100 bytes, and 10 messages on its only channel. */
 function fakeConnection(): ClientConnection {

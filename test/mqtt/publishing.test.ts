@@ -1,8 +1,8 @@
 /** Messages from MQTT clients: acknowledgements, topic aliases, limits, alarms and back-pressure. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { BACKLOG_BYTES_MAX } from '../../node/protocols/mqtt/connection/requests.ts';
-import { RECEIVE_MAXIMUM } from '../../node/protocols/mqtt/context.ts';
+import { BACKLOG_BYTES_MAX } from '../../node/plugins/mqtt/connection/requests.ts';
+import { RECEIVE_MAXIMUM } from '../../node/plugins/mqtt/context.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import type { Qos } from '../../proto/mqtt/packets.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';

@@ -4,12 +4,12 @@ import { test } from 'node:test';
 import type { PeerQuestions } from '../../node/admin/peers/peer-questions.ts';
 import type { Queue } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
-import { Compaction } from '../../node/protocols/mqtt/retained/compaction.ts';
-import { Quota } from '../../node/protocols/mqtt/retained/quota.ts';
-import { encodeDeletion, summaryOf } from '../../node/protocols/mqtt/retained/record.ts';
-import { PENDING_BYTES_MAX, RecordWriter } from '../../node/protocols/mqtt/retained/record-writer.ts';
-import { RemotePages } from '../../node/protocols/mqtt/retained/remote-pages.ts';
-import { TopicIndex } from '../../node/protocols/mqtt/retained/topic-index.ts';
+import { Compaction } from '../../node/plugins/mqtt/retained/compaction.ts';
+import { Quota } from '../../node/plugins/mqtt/retained/quota.ts';
+import { encodeDeletion, summaryOf } from '../../node/plugins/mqtt/retained/record.ts';
+import { PENDING_BYTES_MAX, RecordWriter } from '../../node/plugins/mqtt/retained/record-writer.ts';
+import { RemotePages } from '../../node/plugins/mqtt/retained/remote-pages.ts';
+import { TopicIndex } from '../../node/plugins/mqtt/retained/topic-index.ts';
 import { matchesFilter } from '../../proto/mqtt/topics.ts';
 import { eventually } from '../support/wait-for.ts';
 

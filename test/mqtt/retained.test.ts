@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Channel, connect } from 'amqplib';
 import type { StartNodeOptions } from '../../node/index.ts';
-import { RECORD_BYTES_MAX } from '../../node/protocols/mqtt/retained/record-writer.ts';
+import { RECORD_BYTES_MAX } from '../../node/plugins/mqtt/retained/record-writer.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
 import { RawMqttClient } from './support/client.ts';

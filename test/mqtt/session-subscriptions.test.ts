@@ -1,7 +1,7 @@
 /** SUBSCRIBE and UNSUBSCRIBE on one node. To show that a message does not arrive, a test receives a later one first. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { SHARED_SUBSCRIPTIONS_MAX, SUBSCRIPTIONS_MAX } from '../../node/protocols/mqtt/session/subscriber.ts';
+import { SHARED_SUBSCRIPTIONS_MAX, SUBSCRIPTIONS_MAX } from '../../node/plugins/mqtt/session/subscriber.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startMqttNode } from './support/node.ts';

@@ -10,8 +10,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type StartedNode, startNode } from '../../node/index.ts';
-import { silentLog } from '../../node/log.ts';
-import type { Operable } from '../../node/node-options.ts';
+import { silentLog } from '../../node/logging/log.ts';
+import type { Operable } from '../../node/wiring/node-options.ts';
 import { TestAuthority } from '../support/certificates.ts';
 
 const PERMISSIONS = [{ user: 'lena', vhost: '/', configure: '.*', write: '.*', read: '.*' }];

@@ -1,7 +1,7 @@
 /** The format of log lines, and the values that they hide. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createLog, plainLine, redact } from '../../node/log.ts';
+import { createLog, plainLine, redact } from '../../node/logging/log.ts';
 
 test('passwords, secrets and bytes never get into a log, at any depth', () => {
   const hidden = redact({

@@ -1,7 +1,7 @@
 /** The log when its output fails or is not read. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createLog } from '../../node/log.ts';
+import { createLog } from '../../node/logging/log.ts';
 
 /** A stream that completes each write immediately. */
 class Disk {

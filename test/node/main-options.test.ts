@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Layer } from '../../node/config/setting.ts';
-import { parseWarrenLine, usageText } from '../../node/main-options.ts';
+import { parseWarrenLine, usageText } from '../../node/host/main-options.ts';
 
 test('flags become entries of the highest layer', () => {
   const line = parseWarrenLine([

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { resolveNodeName, shortHostName } from '../../node/node-name.ts';
+import { resolveNodeName, shortHostName } from '../../node/base/node-name.ts';
 
 test('the default name is rabbit@ and the short host name, and it is kept with a warning if the host is renamed', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'warren-name-'));

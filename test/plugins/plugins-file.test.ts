@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { LinkFault } from '../../node/cli/admin-link.ts';
-import { loadPlugins } from '../../node/plugins/plugins-file.ts';
+import { loadPlugins } from '../../node/plugin-host/plugins-file.ts';
 import { run } from '../cli/support/run-line.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KEPT_BYTES_MAX } from '../../node/protocols/amqp091/waiting.ts';
+import { KEPT_BYTES_MAX } from '../../node/amqp091/waiting.ts';
 import { EMPTY_TABLE } from '../../proto/amqp091/field-table.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { descriptorLimits, parseDescriptorsMax } from '../../cluster/drivers/peer/descriptors.ts';
 import { type DescriptorReaders, RoomWatch } from '../../node/alarms/room-watch.ts';
-import { ConnectionRoom, type Shortage } from '../../node/protocols/connection-room.ts';
+import { ConnectionRoom, type Shortage } from '../../node/network/connection-room.ts';
 
 /** A fake table of file descriptors, with silent connections of which the oldest can be closed. */
 class Sockets {

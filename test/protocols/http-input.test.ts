@@ -9,8 +9,8 @@ import { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { HttpInput, SLICE_BYTES } from '../../node/protocols/input/http-input.ts';
-import { INPUT_MS_OF_ALL_PER_TURN } from '../../node/protocols/input/input-turn.ts';
+import { HttpInput, SLICE_BYTES } from '../../node/network/input/http-input.ts';
+import { INPUT_MS_OF_ALL_PER_TURN } from '../../node/network/input/input-turn.ts';
 
 const BODY = Buffer.from(Array.from({ length: 50 * SLICE_BYTES }, (_, i) => i % 251));
 

@@ -6,9 +6,9 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { ListenFault } from '../../node/base/listen-fault.ts';
-import { protocolAcceptor } from '../../node/protocols/first-bytes.ts';
-import { Listener } from '../../node/protocols/listener.ts';
-import { protocols } from '../../node/protocols/registry.ts';
+import { protocolAcceptor } from '../../node/network/first-bytes.ts';
+import { Listener } from '../../node/network/listener.ts';
+import { protocols } from '../../node/wiring/protocols.ts';
 import { TestClient } from './support/client.ts';
 
 const options = { backlog: 16, tls: null, proxy: null };

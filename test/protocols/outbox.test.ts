@@ -10,8 +10,8 @@ import {
   PART_BUFFER_BYTES,
   PARTS_KEPT_MS,
   SMALL_BUFFER_BYTES,
-} from '../../node/protocols/buffer-pool.ts';
-import { BORROWED_PIECE_BYTES_MIN, CONTROL_BYTES_MAX, HIGH_WATER_BYTES, Outbox } from '../../node/protocols/outbox.ts';
+} from '../../node/network/buffer-pool.ts';
+import { BORROWED_PIECE_BYTES_MIN, CONTROL_BYTES_MAX, HIGH_WATER_BYTES, Outbox } from '../../node/network/outbox.ts';
 import { FakeSocket, FakeTimers, FakeTurns } from './support/fakes.ts';
 
 function outboxWith() {

@@ -1,14 +1,14 @@
 /** The route cache stays effective when more keys are used than fit, within the limits of channel and connection. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DeliverTemplates } from '../../node/amqp091/deliver-templates.ts';
 import type { Route } from '../../node/broker/session.ts';
-import { DeliverTemplates } from '../../node/protocols/amqp091/deliver-templates.ts';
 import {
   CachedRoute,
   ROUTES_PER_CONNECTION_MAX,
   type RouteBudget,
   RouteCache,
-} from '../../node/protocols/input/route-cache.ts';
+} from '../../node/network/input/route-cache.ts';
 import { Address } from '../../proto/entry/address.ts';
 
 const ROUTE: Route = { generation: 1, address: new Address('', '') };

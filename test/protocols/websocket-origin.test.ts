@@ -1,7 +1,7 @@
 /** The origin check of WebSocket requests, which runs before the login. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { refusalOf, type WebSocketEndpoint } from '../../node/protocols/websocket/endpoint.ts';
+import { refusalOf, type WebSocketEndpoint } from '../../node/network/websocket/endpoint.ts';
 
 const ENDPOINT = { prefix: 'web_mqtt', path: '/ws', subProtocols: ['mqtt'], origins: [] };
 

@@ -4,13 +4,13 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { type ClientOptions, WebSocket } from 'ws';
-import type { ClientSocket } from '../../node/protocols/client-socket.ts';
-import { ConnectionRoom } from '../../node/protocols/connection-room.ts';
-import { Handshakes } from '../../node/protocols/handshakes.ts';
-import { Listener } from '../../node/protocols/listener.ts';
-import { SystemTimers } from '../../node/protocols/timers.ts';
-import type { WebSocketEndpoint } from '../../node/protocols/websocket/endpoint.ts';
-import { WebSocketAcceptor } from '../../node/protocols/websocket/websocket-acceptor.ts';
+import { SystemTimers } from '../../node/base/timers.ts';
+import type { ClientSocket } from '../../node/network/client-socket.ts';
+import { ConnectionRoom } from '../../node/network/connection-room.ts';
+import { Handshakes } from '../../node/network/handshakes.ts';
+import { Listener } from '../../node/network/listener.ts';
+import type { WebSocketEndpoint } from '../../node/network/websocket/endpoint.ts';
+import { WebSocketAcceptor } from '../../node/network/websocket/websocket-acceptor.ts';
 import { WAIT_MS_MAX, waitFor } from '../support/wait-for.ts';
 
 const ENDPOINT: WebSocketEndpoint = {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
-import { TRANSACTION_OPERATIONS_MAX } from '../../node/protocols/amqp091/transaction.ts';
-import { TRANSACTIONS_MAX } from '../../node/protocols/stomp/publishing/transactions.ts';
+import { TRANSACTION_OPERATIONS_MAX } from '../../node/amqp091/transaction.ts';
+import { TRANSACTIONS_MAX } from '../../node/plugins/stomp/publishing/transactions.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { frameBytes, type Headers, RawStompClient } from './support/client.ts';

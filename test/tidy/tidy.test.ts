@@ -147,7 +147,7 @@ test('nothing clears an immediate', () => {
 
 test('the web UI never turns text into markup', () => {
   const markup = /innerHTML|outerHTML|insertAdjacentHTML|document\.write/i;
-  const ui = production.filter(({ path }) => path.startsWith('node/management/ui/'));
+  const ui = production.filter(({ path }) => path.startsWith('node/plugins/management/ui/'));
   check(ui, (file) => markup.exec(file.code)?.[0] ?? null);
 });
 
@@ -163,7 +163,7 @@ test('no text is run as code', () => {
 test('the node builds no regular expression from the input of a client', () => {
   const fromOwnInput = ['node/alarms/heap-limit.ts', 'node/config/load-files.ts', 'node/index.ts'];
   const checked = production.filter(
-    ({ path }) => !path.startsWith('node/management/ui/') && !fromOwnInput.includes(path),
+    ({ path }) => !path.startsWith('node/plugins/management/ui/') && !fromOwnInput.includes(path),
   );
   check(checked, (file) => /\bRegExp\(/.exec(file.code)?.[0] ?? null);
 });

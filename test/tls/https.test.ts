@@ -5,7 +5,7 @@ import { get as getSecure, type RequestOptions } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
-import { managementPorts, prometheusPorts } from '../../node/management/http/ports.ts';
+import { managementPorts, prometheusPorts } from '../../node/http/ports.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { version1 } from '../support/proxy-headers.ts';
 import { startRelay } from './support/relay.ts';

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readPem } from '../../cluster/drivers/peer/pem.ts';
-import { GrpcTls } from '../../node/tls/grpc-tls.ts';
+import { GrpcTls } from '../../node/network/tls/grpc-tls.ts';
 import { openssl } from '../support/certificates.ts';
 import { authority, server } from './support/tls-node.ts';
 import { startTlsServer } from './support/tls-server.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { proxiedEnds } from '../../node/protocols/accept/proxy-acceptor.ts';
+import { proxiedEnds } from '../../node/network/accept/proxy-acceptor.ts';
 import { version1, version2 } from '../support/proxy-headers.ts';
 import { startRelay } from './support/relay.ts';
 import { clientOptions, listedAs, startTlsNode, type TlsNode } from './support/tls-node.ts';

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'node:tls';
-import { CrlSources, DOWNLOAD_EVERY_MS, DOWNLOADS_MAX, LIST_BYTES_MAX } from '../../node/tls/crl-sources.ts';
+import { CrlSources, DOWNLOAD_EVERY_MS, DOWNLOADS_MAX, LIST_BYTES_MAX } from '../../node/network/tls/crl-sources.ts';
 import { pemBlocks } from '../../proto/x509/pem.ts';
 import { openssl, TestAuthority, type TestCertificate } from '../support/certificates.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';

@@ -1,7 +1,7 @@
 /** The methods of the admin service for the log of this node. */
 
 import { severity } from '../../config/settings/log.ts';
-import { printable } from '../../log.ts';
+import { printable } from '../../logging/log.ts';
 import { LINES_MAX, type LogLine } from '../../logging/recent-log.ts';
 import { numberOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';

@@ -1,5 +1,5 @@
 /** Starts to record the timeline of a node. The code that reads it is loaded on first use. */
-import type { NodeParts } from '../../node-operations.ts';
+import type { NodeParts } from '../../wiring/node-operations.ts';
 import type { Inspection } from './inspection.ts';
 import { Timeline } from './timeline.ts';
 

@@ -4,7 +4,7 @@ import { type PolicyDefinition, type QueueDefinition, rowKey } from '../../../cl
 import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
 import { findNodes, systemResolver } from '../../discovery/dns-search.ts';
 import { podsOf } from '../../discovery/stateful-set.ts';
-import type { NodeParts } from '../../node-operations.ts';
+import type { NodeParts } from '../../wiring/node-operations.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import { AdminRefusal, noVhost } from '../operations.ts';
 import { criticalQueues } from './critical-queues.ts';

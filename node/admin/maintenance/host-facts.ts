@@ -2,8 +2,8 @@
 import { getDefaultResultOrder, getServers } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
+import { withoutSecrets } from '../../base/process-title.ts';
 import { HIDDEN, hideUrlSecrets, isSecretName } from '../../config/secret.ts';
-import { withoutSecrets } from '../../process-title.ts';
 import { AdminRefusal } from '../operations.ts';
 
 export type HostFacts = Readonly<Record<'commandLine' | 'variables' | 'interfaces' | 'resolver', readonly string[]>>;

@@ -5,7 +5,6 @@
  * Source: RabbitMQ's guides on alarms and upgrades.
  */
 import { hasFeature } from '../../../cluster/metadata/features.ts';
-import { parseKey } from '../../access/backends/oauth2/static-keys.ts';
 import { diskLimit } from '../../alarms/disk-monitor.ts';
 import { memoryLimits } from '../../alarms/memory-monitor.ts';
 import type { ScrubStatus } from '../../alarms/scrubber.ts';
@@ -14,7 +13,8 @@ import { ListenFault } from '../../base/listen-fault.ts';
 import { Slices } from '../../base/slices.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
 import { byteSize, type ValueType } from '../../config/values.ts';
-import type { NodeParts } from '../../node-operations.ts';
+import { parseKey } from '../../plugins/oauth2/static-keys.ts';
+import type { NodeParts } from '../../wiring/node-operations.ts';
 import { propose } from '../metadata-proposer.ts';
 import { AdminRefusal } from '../operations.ts';
 

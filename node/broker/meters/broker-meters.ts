@@ -1,7 +1,7 @@
 /**
  * Measurements of a whole broker since its start: histograms, and counters that outlive their queues.
  *
- * The data plane calls these methods for each message, so they only add to numbers. `node/metrics` reads the numbers.
+ * The data plane calls these methods for each message, so they only add to numbers. `node/plugins/prometheus` reads the numbers.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';

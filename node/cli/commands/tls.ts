@@ -5,7 +5,7 @@
  */
 import { messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
 import { TLS_VERSIONS } from '../../config/settings/tls.ts';
-import { expiryText, MS_BY_UNIT } from '../../tls/certificate-expiry.ts';
+import { expiryText, MS_BY_UNIT } from '../../network/tls/certificate-expiry.ts';
 import { type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
@@ -50,7 +50,8 @@ export const tlsCommands = [
       if (format !== 'openssl') throw new UsageMistake(`--format ${format}: expected openssl`);
     },
     banner: () => 'Listing available cipher suites in OpenSSL format',
-    run: async (context) => printList(context, (await import('../../tls/cipher-names.ts')).cipherNames(), String),
+    run: async (context) =>
+      printList(context, (await import('../../network/tls/cipher-names.ts')).cipherNames(), String),
   }),
   command({
     name: 'tls_versions',

@@ -4,9 +4,9 @@
  */
 import { AdminRefusal } from '../../admin/operations.ts';
 import { PLUGIN_ACTIONS } from '../../admin/plugin-methods.ts';
-import { availablePlugins, isKnownPlugin, pluginWarnings } from '../../plugins/catalogue.ts';
-import type { PluginAction } from '../../plugins/plugins.ts';
-import { PluginsFile } from '../../plugins/plugins-file.ts';
+import { availablePlugins, isKnownPlugin, pluginWarnings } from '../../plugin-host/catalogue.ts';
+import type { PluginAction } from '../../plugin-host/plugins.ts';
+import { PluginsFile } from '../../plugin-host/plugins-file.ts';
 import { type CliCommand, command, type OfflineContext } from '../command.ts';
 import { printResult } from '../commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';

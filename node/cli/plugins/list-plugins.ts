@@ -1,7 +1,7 @@
 /** `plugins list` and `plugins is_enabled`, with the output of rabbitmq-plugins 3.13. */
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { rabbitmqVersion } from '../../base/version.ts';
-import { availablePlugins, effectivePlugins, type PluginEntry } from '../../plugins/catalogue.ts';
+import { availablePlugins, effectivePlugins, type PluginEntry } from '../../plugin-host/catalogue.ts';
 import type { OfflineContext } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { UsageMistake } from '../options.ts';

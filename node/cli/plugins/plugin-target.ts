@@ -1,7 +1,7 @@
 /** The target of the plugin commands: a running node, or the plugins file of a node that is not contacted. */
 import { flagOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { type PluginAction, Plugins } from '../../plugins/plugins.ts';
-import type { PluginsFile } from '../../plugins/plugins-file.ts';
+import { type PluginAction, Plugins } from '../../plugin-host/plugins.ts';
+import type { PluginsFile } from '../../plugin-host/plugins-file.ts';
 import type { AdminLink } from '../admin-link.ts';
 
 export interface PluginState {

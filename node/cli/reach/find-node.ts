@@ -10,7 +10,7 @@
 import { resolve } from 'node:path';
 import { addressText, parsePeerAddress, USUAL_PEER_PORT } from '../../../cluster/drivers/peer/address.ts';
 import { type NodeRecord, parseRecord, RECORD_FILE_NAME } from '../../admin/reach/node-records.ts';
-import { shortHostName } from '../../node-name.ts';
+import { shortHostName } from '../../base/node-name.ts';
 import { LinkFault } from '../admin-link.ts';
 import type { CliWorld } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';

@@ -3,7 +3,7 @@
  * that can't be used must never result in a user with a well-known password.
  */
 import { randomUUID } from 'node:crypto';
-import { hasStoredName } from '../../node-name.ts';
+import { hasStoredName } from '../../base/node-name.ts';
 import { ConfigError, type ResolvedConfig } from '../config.ts';
 import { Secret } from '../secret.ts';
 import { type Entry, type Environment, Layer, type Problem, type Source } from '../setting.ts';

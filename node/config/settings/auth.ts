@@ -2,10 +2,11 @@
  * Declares the settings of authentication and authorisation: the list of backends, and the options of the HTTP and
  * cache backends. OAuth 2 and LDAP have files of their own.
  */
+
+import { ldapSettings } from '../../plugins/ldap/settings.ts';
+import { oauth2Settings } from '../../plugins/oauth2/settings.ts';
 import { family, scalar } from '../setting.ts';
 import { boolean, integer, oneOf, type ValueType } from '../values.ts';
-import { ldapSettings } from './ldap.ts';
-import { oauth2Settings } from './oauth2.ts';
 import { tlsClientSetting } from './tls-client.ts';
 
 const backendNames = ['internal', 'http', 'ldap', 'oauth2', 'cache'] as const;

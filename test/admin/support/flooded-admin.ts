@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { AdminAuth } from '../../../node/admin/admin-auth.ts';
 import { AdminServer, adminStrangers } from '../../../node/admin/admin-server.ts';
-import { silentLog } from '../../../node/log.ts';
+import { silentLog } from '../../../node/logging/log.ts';
 import { SystemClock } from '../../../proto/base/clock.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';
 import { reportTo } from '../../cluster/drivers/support/flooded.ts';

@@ -1,8 +1,8 @@
 /** Replies of another node, which may run a later release. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { refusalError } from '../../../node/amqp091/reply-codes.ts';
 import { decodeReply } from '../../../node/broker/remote/questions.ts';
-import { refusalError } from '../../../node/protocols/amqp091/reply-codes.ts';
 
 test('a refusal of an unknown kind closes only the channel, and keeps its reason', () => {
   const cases = [

@@ -10,7 +10,7 @@ import { ConfigError, entriesOfEnvironment, entryOfSet, resolveConfig } from '..
 import { configurationDoc } from '../../../node/config/configuration-doc.ts';
 import { parseRabbitmqConf } from '../../../node/config/rabbitmq-conf.ts';
 import type { Entry, Problem } from '../../../node/config/setting.ts';
-import { parseWarrenLine } from '../../../node/main-options.ts';
+import { parseWarrenLine } from '../../../node/host/main-options.ts';
 import type { Random } from '../core/random.ts';
 import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';
 

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { type Log, type StartedNode, startNode } from '../../../node/index.ts';
-import type { Operable } from '../../../node/node-options.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 import { RawMqttClient } from '../../mqtt/support/client.ts';
 import { RawStompClient } from '../../stomp/support/client.ts';
 import { connect } from '../../support/raw-client/connect.ts';

@@ -1,6 +1,6 @@
 /** Fuzzes the tokens with which HTTP consumers acknowledge messages. */
 import assert from 'node:assert/strict';
-import { nodeOfConsumer, parseToken, tokenText } from '../../../node/protocols/http-consume/tokens.ts';
+import { nodeOfConsumer, parseToken, tokenText } from '../../../node/plugins/http-consume/tokens.ts';
 import { REFUSED, type Target, words } from '../core/target.ts';
 
 const CONSUMER_ID = `${'0f'.repeat(16)}.${'Ab-_9'.repeat(4)}xy`;

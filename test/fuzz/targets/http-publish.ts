@@ -1,11 +1,11 @@
 /** Fuzzes the parsers of HTTP publishing: the URL, forms, and the fields of every body format. */
 import assert from 'node:assert/strict';
 import { isAscii } from 'node:buffer';
-import { HttpRefusal } from '../../../node/protocols/http-publish/http-refusal.ts';
-import { contentOf } from '../../../node/protocols/http-publish/request/content.ts';
-import { type Fields, readForm } from '../../../node/protocols/http-publish/request/form.ts';
-import { fieldsOf } from '../../../node/protocols/http-publish/request/formats.ts';
-import { targetOf } from '../../../node/protocols/http-publish/request/target.ts';
+import { HttpRefusal } from '../../../node/plugins/http-publish/http-refusal.ts';
+import { contentOf } from '../../../node/plugins/http-publish/request/content.ts';
+import { type Fields, readForm } from '../../../node/plugins/http-publish/request/form.ts';
+import { fieldsOf } from '../../../node/plugins/http-publish/request/formats.ts';
+import { targetOf } from '../../../node/plugins/http-publish/request/target.ts';
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import { isTaken, REFUSED, refusedOr, type Target, words } from '../core/target.ts';
 

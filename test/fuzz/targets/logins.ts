@@ -1,11 +1,11 @@
 /** Fuzzes the parsers of logins: the header Authorization, session cookies, OAuth 2 claims, WebSocket requests. */
 import assert from 'node:assert/strict';
 import { parseAuthorization } from '../../../node/access/authorization.ts';
-import { scopesOf } from '../../../node/access/backends/oauth2/claims.ts';
-import { Scopes } from '../../../node/access/backends/oauth2/scopes.ts';
-import { SessionCookie } from '../../../node/management/sessions/session-cookie.ts';
-import { SessionKey } from '../../../node/management/sessions/session-key.ts';
-import { refusalOf, type WebSocketEndpoint } from '../../../node/protocols/websocket/endpoint.ts';
+import { refusalOf, type WebSocketEndpoint } from '../../../node/network/websocket/endpoint.ts';
+import { SessionCookie } from '../../../node/plugins/management/sessions/session-cookie.ts';
+import { SessionKey } from '../../../node/plugins/management/sessions/session-key.ts';
+import { scopesOf } from '../../../node/plugins/oauth2/claims.ts';
+import { Scopes } from '../../../node/plugins/oauth2/scopes.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';
 

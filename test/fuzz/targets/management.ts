@@ -1,11 +1,11 @@
 /** The parsers of the management API: JSON bodies, properties of messages, uploads, and the parameters of lists. */
 import assert from 'node:assert/strict';
-import { parseBody } from '../../../node/management/json-input.ts';
-import { objectList } from '../../../node/management/list-query.ts';
-import { type AnswerBody, ApiError } from '../../../node/management/route.ts';
-import { uploadedText } from '../../../node/management/routes/administration/upload.ts';
-import { propertiesFrom } from '../../../node/management/routes/messages/properties.ts';
-import { BadValue } from '../../../node/management/routes/messages/requests.ts';
+import { parseBody } from '../../../node/http/json-input.ts';
+import { objectList } from '../../../node/http/list-query.ts';
+import { type AnswerBody, ApiError } from '../../../node/http/route.ts';
+import { uploadedText } from '../../../node/plugins/management/routes/administration/upload.ts';
+import { propertiesFrom } from '../../../node/plugins/management/routes/messages/properties.ts';
+import { BadValue } from '../../../node/plugins/management/routes/messages/requests.ts';
 import { decodeProperties, encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { JSON_DEPTH_MAX, type JsonValue } from '../../../proto/base/json.ts';
 import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { MessageValidator } from '../../../node/broker/message-validator.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
-import { plainQosOf, publicationOf } from '../../../node/protocols/mqtt/mapping/from-message.ts';
-import { messageOf } from '../../../node/protocols/mqtt/mapping/to-message.ts';
-import { TopicMapping } from '../../../node/protocols/mqtt/mapping/topic-mapping.ts';
+import { plainQosOf, publicationOf } from '../../../node/plugins/mqtt/mapping/from-message.ts';
+import { messageOf } from '../../../node/plugins/mqtt/mapping/to-message.ts';
+import { TopicMapping } from '../../../node/plugins/mqtt/mapping/topic-mapping.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { MqttError } from '../../../proto/mqtt/errors.ts';

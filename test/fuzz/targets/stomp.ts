@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { MessageValidator } from '../../../node/broker/message-validator.ts';
 import { Refusal } from '../../../node/broker/refusal.ts';
-import { parseDestination } from '../../../node/protocols/stomp/mapping/destination.ts';
-import { headerLinesOf } from '../../../node/protocols/stomp/mapping/properties.ts';
+import { parseDestination } from '../../../node/plugins/stomp/mapping/destination.ts';
+import { headerLinesOf } from '../../../node/plugins/stomp/mapping/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { StompError } from '../../../proto/stomp/errors.ts';

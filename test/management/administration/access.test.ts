@@ -1,7 +1,7 @@
 /** Users, virtual hosts and permissions over HTTP. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ITEMS_MAX, TEXT_CHARS_MAX } from '../../../node/management/routes/administration/fields.ts';
+import { ITEMS_MAX, TEXT_CHARS_MAX } from '../../../node/plugins/management/routes/administration/fields.ts';
 import { startApiNode } from '../support/api.ts';
 import { ALL_PERMISSIONS, runSteps } from './steps.ts';
 

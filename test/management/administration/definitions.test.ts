@@ -1,8 +1,8 @@
 /** Export, import and dry runs of definitions over HTTP. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PARTS_MAX } from '../../../node/management/routes/administration/upload.ts';
-import type { Operable } from '../../../node/node-options.ts';
+import { PARTS_MAX } from '../../../node/plugins/management/routes/administration/upload.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 import { startApiNode } from '../support/api.ts';
 import { SAMPLE_DEFINITIONS, SECRET } from './sample-definitions.ts';
 import { ALL_PERMISSIONS, runSteps } from './steps.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from 'amqplib';
-import { apiRoutes } from '../../../node/management/routes/all.ts';
+import { apiRoutes } from '../../../node/plugins/management/routes/all.ts';
 import { startApiNode } from '../support/api.ts';
 import { assertShape } from '../support/shapes.ts';
 import { RECORDED } from './recorded.ts';

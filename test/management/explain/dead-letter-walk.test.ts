@@ -1,7 +1,7 @@
 /** The dead-letter paths in the explanation of a route, compared with messages that are really rejected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DEAD_LETTER_WALKS_MAX } from '../../../node/management/explain/route/dead-letter-walk.ts';
+import { DEAD_LETTER_WALKS_MAX } from '../../../node/admin/explain/route/dead-letter-walk.ts';
 import { startWithChannel } from '../messages/support.ts';
 
 test('explain route names the queues that the message reaches when it is rejected', async (context) => {

@@ -5,7 +5,7 @@ import {
   type ChannelState,
   type ConnectionState,
   explainConnection,
-} from '../../../node/management/explain/connection/explain-connection.ts';
+} from '../../../node/admin/explain/connection/explain-connection.ts';
 
 function channel(change: Partial<ChannelState>): Pick<ConnectionState, 'channels'> {
   const idle = { number: 3, consumers: 1, unsettled: 0, unconfirmed: 0, uncommitted: 0, globalPrefetch: 0 };

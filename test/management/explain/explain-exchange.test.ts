@@ -1,8 +1,8 @@
 /** Unroutable keys: which ones an exchange remembers, which binding nearly matches, and which users may see them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { correctKey } from '../../../node/admin/explain/route/near-binding.ts';
 import { UNROUTABLE_RECENT_MS, UnroutableKeys } from '../../../node/broker/exchange/unroutable-keys.ts';
-import { correctKey } from '../../../node/management/explain/route/near-binding.ts';
 import { addUser, startWithChannel } from '../messages/support.ts';
 import { applyFix, findingsOf, outline } from './support.ts';
 

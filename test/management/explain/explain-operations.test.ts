@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Channel, connect } from 'amqplib';
+import type { Explanation } from '../../../node/admin/explain/finding.ts';
 import type { BrokerOperations } from '../../../node/admin/operations.ts';
 import { startNode } from '../../../node/index.ts';
-import type { Explanation } from '../../../node/management/explain/finding.ts';
 
 interface Setting {
   readonly channel: Channel;

@@ -1,8 +1,8 @@
 /** Situations of a policy, and what `explain policy` finds. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { explanationOf } from '../../../node/management/explain/finding.ts';
-import { explainPolicy, type PolicyState } from '../../../node/management/explain/policy/explain-policy.ts';
+import { explanationOf } from '../../../node/admin/explain/finding.ts';
+import { explainPolicy, type PolicyState } from '../../../node/admin/explain/policy/explain-policy.ts';
 
 const none = { names: [], count: 0 };
 const one = { names: ['a'], count: 1 };

@@ -1,15 +1,15 @@
 /** The first finding of `explain queue`, or the finding with a given code, in each situation of a queue. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
-import type { Severity } from '../../../node/management/explain/finding.ts';
-import { explainQueue } from '../../../node/management/explain/queue/explain-queue.ts';
+import type { Severity } from '../../../node/admin/explain/finding.ts';
+import { explainQueue } from '../../../node/admin/explain/queue/explain-queue.ts';
 import type {
   ConsumerState,
   DeadLetterTarget,
   QueueNumbers,
   QueueState,
-} from '../../../node/management/explain/queue/queue-state.ts';
+} from '../../../node/admin/explain/queue/queue-state.ts';
+import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
 
 const MINUTE = 60_000;
 const noSettings = effectiveSettings({ arguments: [] } as never, null); // only the arguments are read

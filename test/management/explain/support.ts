@@ -1,6 +1,6 @@
 /** Reads findings over HTTP, and applies their fixes as the web UI does. */
 import assert from 'node:assert/strict';
-import type { Finding, Fix } from '../../../node/management/explain/finding-types.ts';
+import type { Finding, Fix } from '../../../node/admin/explain/finding-types.ts';
 import type { ApiClient } from '../support/api.ts';
 
 export async function findingsOf(api: ApiClient, subject: string): Promise<readonly Finding[]> {

@@ -1,7 +1,7 @@
 /** Security headers, CORS, and cross-site requests that try to change something. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkOrigin, DEFAULT_POLICY } from '../../../node/management/http/browser-policy.ts';
+import { checkOrigin, DEFAULT_POLICY } from '../../../node/http/browser-policy.ts';
 import { type ApiResponse, startApiNode } from '../support/api.ts';
 import { startServer } from './support.ts';
 

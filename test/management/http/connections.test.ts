@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { descriptorLimits } from '../../../cluster/drivers/peer/descriptors.ts';
-import { FIRST_REQUEST_MS, LINGER_MS, PIPELINED_MAX } from '../../../node/management/http/connection.ts';
-import { HttpRoom } from '../../../node/management/http/room.ts';
-import { type Answer, json } from '../../../node/management/route.ts';
+import { FIRST_REQUEST_MS, LINGER_MS, PIPELINED_MAX } from '../../../node/http/connection.ts';
+import { HttpRoom } from '../../../node/http/room.ts';
+import { type Answer, json } from '../../../node/http/route.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { CONNECTIONS_MAX, GET, put, startServer } from './support.ts';
 

@@ -5,11 +5,11 @@ import type { TestContext } from 'node:test';
 import { descriptorLimits } from '../../../cluster/drivers/peer/descriptors.ts';
 import type { BrokerOperations } from '../../../node/admin/operations.ts';
 import { defaultHttpOptions, type HttpOptions } from '../../../node/config/settings/http.ts';
-import { DEFAULT_POLICY } from '../../../node/management/http/browser-policy.ts';
-import { HttpListener } from '../../../node/management/http-listener.ts';
-import { createRequestHandler } from '../../../node/management/http-server.ts';
-import { MissingCredentials } from '../../../node/management/login.ts';
-import { json, NOBODY, type Route } from '../../../node/management/route.ts';
+import { DEFAULT_POLICY } from '../../../node/http/browser-policy.ts';
+import { HttpListener } from '../../../node/http/http-listener.ts';
+import { createRequestHandler } from '../../../node/http/http-server.ts';
+import { MissingCredentials } from '../../../node/http/login.ts';
+import { json, NOBODY, type Route } from '../../../node/http/route.ts';
 import { FakeTimers } from '../../protocols/support/fakes.ts';
 import { ApiClient } from '../support/api.ts';
 

@@ -6,7 +6,7 @@ import { request } from 'node:http';
 import { test } from 'node:test';
 import { GET_BYTES_MAX, GET_COUNT_MAX } from '../../../node/admin/messages/getter.ts';
 import { IN_FLIGHT_BYTES_MAX } from '../../../node/admin/messages/message-service.ts';
-import { HEADERS_BYTES_MAX } from '../../../node/management/routes/messages/properties.ts';
+import { HEADERS_BYTES_MAX } from '../../../node/plugins/management/routes/messages/properties.ts';
 import { addUser, drain, drainTexts, fill, numbers, startWithChannel } from './support.ts';
 
 const PUBLISH = '/api/exchanges/%2F/amq.default/publish';

@@ -3,7 +3,7 @@ import type { TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ConfirmChannel, type ConsumeMessage, connect, type Options } from 'amqplib';
 import type { StartNodeOptions } from '../../../node/index.ts';
-import type { Operable } from '../../../node/node-options.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 import { type ApiClient, type ApiNode, type ApiResponse, startApiNode } from '../support/api.ts';
 
 const POLL_MS = 10;

@@ -1,7 +1,7 @@
 /** Paging, sorting, filters and columns, on more queues than are read in one batch. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { listAnswer } from '../../../node/management/list-query.ts';
+import { listAnswer } from '../../../node/http/list-query.ts';
 import { amqpClient, PASSWORD, startWithUsers, valuesOf } from './support.ts';
 
 test('lists of queues', async (context) => {

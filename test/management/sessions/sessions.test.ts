@@ -4,11 +4,11 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SESSIONS_MAX, SESSIONS_PER_USER_MAX } from '../../../cluster/metadata/apply-session.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
-import { NOBODY } from '../../../node/management/route.ts';
-import { SessionCookie } from '../../../node/management/sessions/session-cookie.ts';
-import type { SessionSecrets } from '../../../node/management/sessions/session-key.ts';
-import { SessionStore } from '../../../node/management/sessions/session-store.ts';
-import { type SessionParts, Sessions } from '../../../node/management/sessions/sessions.ts';
+import { NOBODY } from '../../../node/http/route.ts';
+import { SessionCookie } from '../../../node/plugins/management/sessions/session-cookie.ts';
+import type { SessionSecrets } from '../../../node/plugins/management/sessions/session-key.ts';
+import { SessionStore } from '../../../node/plugins/management/sessions/session-store.ts';
+import { type SessionParts, Sessions } from '../../../node/plugins/management/sessions/sessions.ts';
 import { FakeClock, FakeMetadata } from '../../broker/support/world.ts';
 
 const IDLE_MS = 600_000;

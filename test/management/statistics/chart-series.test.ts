@@ -1,7 +1,7 @@
 /** The lines that the web UI computes from samples. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { levelLine, rateLine } from '../../../node/management/ui/charts/series.ts';
+import { levelLine, rateLine } from '../../../node/plugins/management/ui/charts/series.ts';
 
 const STYLE = { label: 'Published', color: 'in' } as const;
 

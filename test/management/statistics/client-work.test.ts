@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from 'amqplib';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
-import type { Counters } from '../../../node/admin/statistics-operations.ts';
+import type { Counters } from '../../../node/admin/statistics/operations.ts';
 import { startNode } from '../../../node/index.ts';
-import type { Operable } from '../../../node/node-options.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 
 const valuesOf = (counters: Counters | null | undefined): Record<string, number> =>
   Object.fromEntries(Object.entries(counters ?? {}).map(([name, { value }]) => [name, value]));

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Report } from '../../../node/admin/peers/peer-questions.ts';
-import { ClusterStatistics } from '../../../node/management/statistics/cluster-statistics.ts';
-import { layouts } from '../../../node/management/statistics/layouts.ts';
-import type { StatisticsAnswer, StatisticsQuestion } from '../../../node/management/statistics/statistics-answers.ts';
+import { ClusterStatistics } from '../../../node/admin/statistics/cluster-statistics.ts';
+import { layouts } from '../../../node/admin/statistics/layouts.ts';
+import type { StatisticsAnswer, StatisticsQuestion } from '../../../node/admin/statistics/statistics-answers.ts';
 
 const EXCHANGE = '["/","amq.direct"]';
 const QUEUES: Readonly<Record<string, string>> = { q1: 'a', q2: 'b', q3: 'down' };

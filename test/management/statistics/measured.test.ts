@@ -1,8 +1,8 @@
 /** Sums of the histories of several nodes. Samples are listed newest first. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { columnOf, layouts } from '../../../node/management/statistics/layouts.ts';
-import { addMeasured, nothingMeasured } from '../../../node/management/statistics/measured.ts';
+import { columnOf, layouts } from '../../../node/admin/statistics/layouts.ts';
+import { addMeasured, nothingMeasured } from '../../../node/admin/statistics/measured.ts';
 
 const LONG = { value: 30, samples: [30, 20, 10, null] };
 const SHORT = { value: 905, samples: [905, 900, null, null] };

@@ -1,9 +1,9 @@
 /** Statistics that can't be started, for example because no file descriptor is left to load their code. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { OnDemandStatistics } from '../../../node/management/statistics/on-demand.ts';
-import type { RunningStatisticsParts } from '../../../node/management/statistics/running-statistics.ts';
-import { Plugins } from '../../../node/plugins/plugins.ts';
+import { OnDemandStatistics } from '../../../node/admin/statistics/on-demand.ts';
+import type { RunningStatisticsParts } from '../../../node/admin/statistics/running-statistics.ts';
+import { Plugins } from '../../../node/plugin-host/plugins.ts';
 
 test('a failed start of the statistics is reported and fails their questions, but not the process or its stop', async () => {
   const fault = new Error('EMFILE');

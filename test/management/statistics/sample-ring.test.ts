@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { SampleRing } from '../../../node/management/statistics/sample-ring.ts';
-import { SampleStore } from '../../../node/management/statistics/sample-store.ts';
+import { SampleRing } from '../../../node/admin/statistics/sample-ring.ts';
+import { SampleStore } from '../../../node/admin/statistics/sample-store.ts';
 
 const WIDTH = 2;
 const STEP_MS = 1000;

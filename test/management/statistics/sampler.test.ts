@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import { historyTimes, noTimes } from '../../../node/management/statistics/history-times.ts';
-import { layouts } from '../../../node/management/statistics/layouts.ts';
-import { LocalStatistics } from '../../../node/management/statistics/local-statistics.ts';
-import { type Measured, statisticsOf } from '../../../node/management/statistics/measured.ts';
-import { Sampler } from '../../../node/management/statistics/sampler.ts';
+import { historyTimes, noTimes } from '../../../node/admin/statistics/history-times.ts';
+import { layouts } from '../../../node/admin/statistics/layouts.ts';
+import { LocalStatistics } from '../../../node/admin/statistics/local-statistics.ts';
+import { type Measured, statisticsOf } from '../../../node/admin/statistics/measured.ts';
+import { Sampler } from '../../../node/admin/statistics/sampler.ts';
 import { FakeBroker } from './fake-broker.ts';
 
 const INTERVAL_MS = 5000;

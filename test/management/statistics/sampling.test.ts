@@ -1,9 +1,9 @@
 /** When samples are taken, and how far back they reach. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { layouts } from '../../../node/management/statistics/layouts.ts';
-import { Sampling } from '../../../node/management/statistics/sampling.ts';
-import { TieredSamples, tiersOf } from '../../../node/management/statistics/tiered-samples.ts';
+import { layouts } from '../../../node/admin/statistics/layouts.ts';
+import { Sampling } from '../../../node/admin/statistics/sampling.ts';
+import { TieredSamples, tiersOf } from '../../../node/admin/statistics/tiered-samples.ts';
 
 test('a timer that fires early does not cause a second sample a moment later', (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { type ChannelModel, type ConfirmChannel, connect, type GetMessage } from 'amqplib';
 import { type StartedNode, type StartNodeOptions, startNode } from '../../../node/index.ts';
-import type { Operable } from '../../../node/node-options.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 
 export interface MetricsNode extends Operable {
   readonly node: StartedNode;

@@ -9,7 +9,7 @@ import {
   Incoming,
   UNANSWERED_MAX,
   WAITING_BYTES_MAX,
-} from '../../../node/protocols/mqtt/exactly-once/incoming.ts';
+} from '../../../node/plugins/mqtt/exactly-once/incoming.ts';
 import { LastSequences } from '../../../proto/entry/last-sequences.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { ReasonCode } from '../../../proto/mqtt/errors.ts';

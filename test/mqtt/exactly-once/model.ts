@@ -3,8 +3,8 @@
  * channel. Each channel keeps its order, and the seed decides which channel runs next and where a crash cuts it off.
  */
 import assert from 'node:assert/strict';
-import type { Journal, JournalRow } from '../../../node/protocols/mqtt/exactly-once/journal.ts';
-import type { ExactlyOnceClient } from '../../../node/protocols/mqtt/interfaces/exactly-once.ts';
+import type { Journal, JournalRow } from '../../../node/plugins/mqtt/exactly-once/journal.ts';
+import type { ExactlyOnceClient } from '../../../node/plugins/mqtt/interfaces/exactly-once.ts';
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 
 export type Channel = (() => void)[];

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Queue } from '../../../node/broker/queue/queue.ts';
-import { Outgoing } from '../../../node/protocols/mqtt/exactly-once/outgoing.ts';
-import { SETTLED_MAX, SourceHistory } from '../../../node/protocols/mqtt/exactly-once/source-history.ts';
-import type { QueuedDelivery } from '../../../node/protocols/mqtt/interfaces/exactly-once.ts';
+import { Outgoing } from '../../../node/plugins/mqtt/exactly-once/outgoing.ts';
+import { SETTLED_MAX, SourceHistory } from '../../../node/plugins/mqtt/exactly-once/source-history.ts';
+import type { QueuedDelivery } from '../../../node/plugins/mqtt/interfaces/exactly-once.ts';
 import { FakeQueue } from '../../broker/support/fake-queue.ts';
 import { queueDefinition } from '../../broker/support/world.ts';
 import { connectionWith, Model, numbersBelow } from './model.ts';

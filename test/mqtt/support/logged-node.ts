@@ -1,6 +1,6 @@
 /** An MQTT node whose warnings a test can read, with short forms for connecting clients. */
 import type { StartNodeOptions } from '../../../node/index.ts';
-import { silentLog } from '../../../node/log.ts';
+import { silentLog } from '../../../node/logging/log.ts';
 import { type ConnectFields, RawMqttClient } from './client.ts';
 import { startMqttNode } from './node.ts';
 

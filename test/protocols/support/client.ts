@@ -1,16 +1,16 @@
 /** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
-import { ChannelPace } from '../../../node/protocols/amqp091/channel-pace.ts';
-import { StartFrame } from '../../../node/protocols/amqp091/start-frame.ts';
-import { BufferPool } from '../../../node/protocols/buffer-pool.ts';
-import { ConnectionRoom } from '../../../node/protocols/connection-room.ts';
-import { Endings } from '../../../node/protocols/endings.ts';
-import { FirstBytes } from '../../../node/protocols/first-bytes.ts';
-import type { FrontEndContext, FrontEndSettings } from '../../../node/protocols/front-end-context.ts';
-import { HANDSHAKES_MAX, Handshakes } from '../../../node/protocols/handshakes.ts';
-import { InputTurn } from '../../../node/protocols/input/input-turn.ts';
-import { protocols } from '../../../node/protocols/registry.ts';
-import { UnfinishedContents, unfinishedLimits } from '../../../node/protocols/unfinished-contents.ts';
+import { ChannelPace } from '../../../node/amqp091/channel-pace.ts';
+import { StartFrame } from '../../../node/amqp091/start-frame.ts';
+import { BufferPool } from '../../../node/network/buffer-pool.ts';
+import { ConnectionRoom } from '../../../node/network/connection-room.ts';
+import { Endings } from '../../../node/network/endings.ts';
+import { FirstBytes } from '../../../node/network/first-bytes.ts';
+import type { FrontEndContext, FrontEndSettings } from '../../../node/network/front-end-context.ts';
+import { HANDSHAKES_MAX, Handshakes } from '../../../node/network/handshakes.ts';
+import { InputTurn } from '../../../node/network/input/input-turn.ts';
+import { UnfinishedContents, unfinishedLimits } from '../../../node/network/unfinished-contents.ts';
+import { protocols } from '../../../node/wiring/protocols.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../../proto/amqp091/frame-writer.ts';

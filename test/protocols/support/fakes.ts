@@ -1,6 +1,7 @@
 /** A fake broker, socket and clock, with which a test drives a connection frame by frame and controls the time. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Access, AuthResult, Rights } from '../../../node/access/access.ts';
+import type { TimerHandle, Timers } from '../../../node/base/timers.ts';
 import { ClientEvents } from '../../../node/broker/client-events.ts';
 import type {
   AlarmBoard,
@@ -31,8 +32,7 @@ import {
   type Route,
   type Session,
 } from '../../../node/broker/session.ts';
-import type { ClientSocket, SocketListener } from '../../../node/protocols/client-socket.ts';
-import type { TimerHandle, Timers } from '../../../node/protocols/timers.ts';
+import type { ClientSocket, SocketListener } from '../../../node/network/client-socket.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';

@@ -1,6 +1,6 @@
 /**
  * The broker of a simulated node with its replicas. It has the same classes in the same order as in
- * `node/node.ts` and `node/cluster-node.ts`. Only clock, disk, network and random numbers belong to the
+ * `node/wiring/node.ts` and `node/wiring/cluster-node.ts`. Only clock, disk, network and random numbers belong to the
  * simulated world.
  */
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';

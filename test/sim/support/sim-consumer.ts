@@ -3,8 +3,9 @@
  * front-end, or get one message at a time. They accept, requeue or reject each message after a random delay, and
  * reconnect when their node dies.
  */
+
+import { Consumer, type ConsumerOwner } from '../../../node/amqp091/consumer.ts';
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { Consumer, type ConsumerOwner } from '../../../node/protocols/amqp091/consumer.ts';
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
 import { createQueue, type QueueFactory } from '../../../node/broker/queue/registry.ts';
-import { RECEIPT_BYTES_MAX } from '../../../node/protocols/stomp/connection/receipts.ts';
+import { RECEIPT_BYTES_MAX } from '../../../node/plugins/stomp/connection/receipts.ts';
 import { RawStompClient } from '../support/client.ts';
 import { startStompNode } from '../support/node.ts';
 

@@ -2,7 +2,7 @@
  * Administers a Warren in this process through its admin operations, with the interface that tests use for
  * all brokers.
  */
-import type { Operable } from '../../../node/node-options.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 import { ALL_PERMISSIONS, type BrokerAdmin, type PermissionPatterns } from './admin.ts';
 
 export class WarrenAdmin implements BrokerAdmin {

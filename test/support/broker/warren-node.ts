@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { NodeTesting, Operable } from '../../../node/node-options.ts';
+import type { NodeTesting, Operable } from '../../../node/wiring/node-options.ts';
 import { lateQueues } from '../queues/late-queue.ts';
 import { movedQueues } from '../queues/moved-queue.ts';
 import type { BrokerAddress } from '../raw-client/connection.ts';

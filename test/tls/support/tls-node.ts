@@ -1,7 +1,7 @@
 /** A node with TLS inside the test process, and its certificates. */
 import { connect } from 'amqplib';
 import { startNode } from '../../../node/index.ts';
-import type { Operable } from '../../../node/node-options.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 
 export const authority = TestAuthority.create();

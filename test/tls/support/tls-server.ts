@@ -5,8 +5,8 @@ import type { TestContext } from 'node:test';
 import { type ConnectionOptions, connect, createServer } from 'node:tls';
 import { Warnings } from '../../../node/alarms/warnings.ts';
 import { entryOfSet, resolveConfig } from '../../../node/config/config.ts';
-import { silentLog } from '../../../node/log.ts';
-import { ServerTls } from '../../../node/tls/server-tls.ts';
+import { silentLog } from '../../../node/logging/log.ts';
+import { ServerTls } from '../../../node/network/tls/server-tls.ts';
 
 /** @param values the keys of `ssl_options`, without that prefix */
 export async function startTlsServer(context: TestContext, values: Readonly<Record<string, string>>) {

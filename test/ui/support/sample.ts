@@ -18,7 +18,7 @@ export const ARABIC_NAME = `${'طلبات.'.repeat(23)}eu`;
 
 /** Reads the route tables, so that a new page is tested without an entry here. */
 export function routePatterns(): readonly string[] {
-  const folder = join(repositoryRoot, 'node/management/ui/pages');
+  const folder = join(repositoryRoot, 'node/plugins/management/ui/pages');
   const patterns = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((file) => /\broutes\.tsx?$/.test(file))
     .flatMap((file) => readFileSync(join(folder, file), 'utf8').match(/(?<=\broute\(\s*')[^']+/g) ?? []);

@@ -1,0 +1,173 @@
+/**
+ * Explains the cluster, a node or an exchange. These need the answers of all running nodes:
+ *
+ *   {about: 'findings', vhosts}            -> a `Survey`
+ *   {about: 'findings', vhosts, exchange}  -> {keys}: the unroutable keys of this exchange
+ *
+ * A node of an older release answers null. The findings then say that it was not examined.
+ */
+import { rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { Slices } from '../../../base/slices.ts';
+import { count, duration, names } from '../../../base/words.ts';
+import type { Exchange } from '../../../broker/exchange/exchange.ts';
+import type { Vhost } from '../../../broker/vhost.ts';
+import type { MemberStatus } from '../../operations.ts';
+import { holdingsOf } from '../../peers/node-removal.ts';
+import type { Report } from '../../peers/peer-questions.ts';
+import type { ExplainParts } from '../explain-operations.ts';
+import {
+  type ClusterExplanation,
+  type Explanation,
+  explanationOf,
+  type Finding,
+  type Viewer,
+  warning,
+} from '../finding.ts';
+import { availability } from '../queue/explain-queue.ts';
+import { leaderNameOf } from '../queue/queue-facts.ts';
+import { exchangeStateOf, unroutableKeysOf } from '../route/exchange-facts.ts';
+import { explainExchange, messageCountOf } from '../route/explain-exchange.ts';
+import { explainMajority, explainNode, explainRunning } from './explain-node.ts';
+import { FindingGroups } from './finding-groups.ts';
+import { type ExchangeKeys, runningIds, type Survey, surveyNode } from './local-survey.ts';
+
+type Keys = Pick<ExchangeKeys, 'keys'>;
+
+export class ClusterExplainer {
+  private readonly parts: ExplainParts;
+
+  constructor(parts: ExplainParts) {
+    this.parts = parts;
+  }
+
+  async cluster(viewer: Viewer | null): Promise<ClusterExplanation> {
+    const vhostNames = viewer?.vhosts ?? [...this.parts.topology.vhosts.keys()];
+    const [{ answers, incomplete }, status] = await Promise.all([
+      this.askAll<Survey>({ vhosts: vhostNames }),
+      viewer === null || viewer.seesNodes ? this.parts.cluster.status() : null,
+    ]);
+    const vhosts = this.vhostsOf(vhostNames);
+    const groups = new FindingGroups();
+    await this.addNodes(groups, status?.members ?? []);
+    await this.addUnavailableQueues(groups, vhosts);
+    await this.addExchanges(groups, answers, viewer);
+    for (const group of answers.flatMap((survey) => survey.groups)) groups.merge(group);
+    const majority = status === null ? null : explainMajority(status.members);
+    const explanation = explanationOf('the cluster', [majority, ...groups.findings(), incomplete]);
+    const facts = {
+      ...explanation,
+      isHealthy: explanation.findings.every(({ severity }) => severity === 'note'),
+      nodeCount: status?.members.length ?? null,
+      queueCount: vhosts.reduce((sum, { queues }) => sum + queues.size, 0),
+      longestWaitMs: Math.max(0, ...answers.map((survey) => survey.longestWaitMs)),
+    };
+    return { ...facts, summary: summaryOf(facts) };
+  }
+
+  async node(name: string): Promise<Explanation> {
+    const { members } = await this.parts.cluster.status();
+    return explanationOf(`node '${name}'`, [...(await this.nodeFindings(name, members)), explainMajority(members)]);
+  }
+
+  async exchange(vhost: Vhost, exchange: Exchange, viewer: Viewer | null): Promise<Explanation> {
+    const { name } = exchange.definition;
+    const { answers, incomplete } = await this.askAll<Keys>({ vhosts: [vhost.name], exchange: name });
+    const keys = answers.flatMap((answer) => answer.keys);
+    const state = await exchangeStateOf(vhost, exchange, keys, viewer, new Slices());
+    return explanationOf(`exchange '${name}' in vhost '${vhost.name}'`, [...explainExchange(state), incomplete]);
+  }
+
+  async answer({ vhosts: asked, exchange: name }: Report): Promise<Survey | Keys> {
+    const vhosts = this.vhostsOf(Array.isArray(asked) ? asked : []);
+    if (typeof name !== 'string') return surveyNode(this.parts, vhosts);
+    const keys = vhosts.flatMap((vhost) => {
+      const exchange = vhost.exchanges.get(name);
+      return exchange === undefined ? [] : unroutableKeysOf(vhost, exchange, this.parts.clock.monotonicMs());
+    });
+    return { keys };
+  }
+
+  private async askAll<T extends Survey | Keys>(
+    question: Report,
+  ): Promise<{ answers: T[]; incomplete: Finding | null }> {
+    const { nodeId, peers, view } = this.parts;
+    const ids = [...runningIds(this.parts)];
+    const replies = await Promise.all(
+      ids.map((id) =>
+        id === nodeId ? this.answer(question) : (peers?.ask(id, { about: 'findings', ...question }) ?? null),
+      ),
+    );
+    const answers = replies.filter((reply) => reply !== null) as T[]; // each node has called `answer`
+    const silent = ids.filter((_id, at) => replies[at] === null).map((id) => view.get('nodes', id)?.name ?? id);
+    if (silent.length === 0) return { answers, incomplete: null };
+    const text = `The queues and publishers on ${names(silent)} were not examined.`;
+    const advice = 'This is expected for a node of an older release. Otherwise, check its load and its log.';
+    return { answers, incomplete: warning('not-examined', text, [], advice) };
+  }
+
+  private async nodeFindings(name: string, members: readonly MemberStatus[]): Promise<Finding[]> {
+    const { view, startCommand } = this.parts;
+    const running = members.filter(({ isRunning }) => isRunning).map((member) => member.name);
+    const holdings = await holdingsOf(view, name, running);
+    const member = members.find((one) => one.name === name);
+    return member === undefined ? [] : explainNode({ ...holdings, member, members, startCommand });
+  }
+
+  private async addNodes(groups: FindingGroups, members: readonly MemberStatus[]): Promise<void> {
+    for (const member of members) {
+      const { name } = member;
+      if (![...this.parts.view.rows('nodes')].some((node) => node.name === name)) continue; // removed meanwhile
+      const findings = member.isRunning ? explainRunning(member) : await this.nodeFindings(name, members);
+      for (const finding of findings) groups.add(finding, { kind: 'node', vhost: '', name });
+    }
+  }
+
+  /** Adds the queues without a running leader, which are in no survey. */
+  private async addUnavailableQueues(groups: FindingGroups, vhosts: readonly Vhost[]): Promise<void> {
+    const { view, replicas } = this.parts;
+    const running = runningIds(this.parts);
+    const slices = new Slices();
+    for (const { name: vhost, internalQueues } of vhosts) {
+      const internal = Array.from(internalQueues.values(), ({ queue }) => queue.definition);
+      for await (const batch of slices.batches([...view.queuesOf(vhost), ...internal])) {
+        for (const queue of batch.filter(({ leader }) => !running.has(leader))) {
+          const rows = replicas?.of(queue)?.rows ?? [];
+          const { name } = queue;
+          const finding = availability({ name, leader: leaderNameOf(view, queue), numbers: null, replicas: rows });
+          if (finding !== null) groups.add(finding, { kind: 'queue', vhost, name });
+        }
+      }
+    }
+  }
+
+  private async addExchanges(groups: FindingGroups, surveys: readonly Survey[], viewer: Viewer | null): Promise<void> {
+    const merged = new Map<string, ExchangeKeys>();
+    for (const { vhost, name, keys } of surveys.flatMap((survey) => survey.exchanges)) {
+      const id = rowKey(vhost, name);
+      merged.set(id, { vhost, name, keys: [...(merged.get(id)?.keys ?? []), ...keys] });
+    }
+    const slices = new Slices();
+    for (const { vhost: vhostName, name, keys } of merged.values()) {
+      const vhost = this.parts.topology.vhosts.get(vhostName);
+      const exchange = vhost?.exchanges.get(name);
+      if (vhost === undefined || exchange === undefined) continue;
+      for (const finding of explainExchange(await exchangeStateOf(vhost, exchange, keys, viewer, slices))) {
+        groups.add(finding, { kind: 'exchange', vhost: vhostName, name }, messageCountOf(keys));
+      }
+    }
+  }
+
+  private vhostsOf(vhostNames: readonly string[]): readonly Vhost[] {
+    return vhostNames.flatMap((name) => this.parts.topology.vhosts.get(name) ?? []);
+  }
+}
+
+function summaryOf({ isHealthy, nodeCount, queueCount, longestWaitMs }: Omit<ClusterExplanation, 'summary'>): string {
+  const size = `${nodeCount === null ? '' : `${count(nodeCount, 'node')}, `}${count(queueCount, 'queue')}`;
+  if (!isHealthy) return `Needs attention: ${size}.`;
+  if (queueCount === 0) return `Healthy: ${size}.`;
+  // `duration` rounds down from two minutes on, so only shorter waits can be stated as an upper bound.
+  const boundMs = Math.max(1, Math.ceil(longestWaitMs / 1000)) * 1000;
+  const wait = boundMs <= 120_000 ? 'no message waits longer than' : 'the oldest message has waited for';
+  return `Healthy: ${size}, ${wait} ${duration(boundMs)}.`;
+}

@@ -1,0 +1,83 @@
+/** Explains a node: whether it runs, what its failure means for the queues, and its alarms and warnings. Pure. */
+
+import { count, names } from '../../../base/words.ts';
+import type { MemberStatus } from '../../operations.ts';
+import type { NodeHoldings } from '../../peers/node-removal.ts';
+import { explainAlarms } from '../explain-alarms.ts';
+import { type Finding, note, problem, warning } from '../finding.ts';
+import { removeNode, startNode } from '../fixes.ts';
+
+export interface NodeState extends NodeHoldings {
+  readonly member: MemberStatus;
+  /** Includes `member`. */
+  readonly members: readonly MemberStatus[];
+  readonly startCommand: string;
+}
+
+export function explainNode(node: NodeState): Finding[] {
+  const { member, leaderCount, copyCount } = node;
+  if (!member.isRunning) return [down(node)];
+  const text = `The node is running. It leads ${count(leaderCount, 'queue')} and has replicas of ${copyCount - leaderCount} more.`;
+  return [...explainRunning(member), note('node-running', text)];
+}
+
+/** Returns the problems and warnings of a running node. */
+export function explainRunning({ name, report, isDrained }: MemberStatus): Finding[] {
+  if (report === null) {
+    const advice = 'Check the load of its host, and its log.';
+    return [warning('node-silent', 'The node is connected, but does not answer.', [], advice)];
+  }
+  const alarm = explainAlarms([{ nodeName: name, alarms: report.alarms }]);
+  const drained = 'The node is drained: it does not become the leader of any queue.';
+  return [
+    ...(alarm === null ? [] : [problem(alarm.code, alarm.sentence, alarm.evidence, alarm.advice)]),
+    ...(isDrained ? [warning('node-drained', drained, [], 'Restart it when the maintenance is complete.')] : []),
+    ...report.warnings.map((text) => warning('node-warning', `The node warns: ${text.replace(/\.$/, '')}.`, [], '')),
+  ];
+}
+
+export function explainMajority(members: readonly MemberStatus[]): Finding | null {
+  const { spare, tally } = votesOf(members);
+  const missing = members.filter(({ isRunning }) => !isRunning).map(({ name }) => name);
+  if (spare >= 0 || missing.length === 0) return null; // an ephemeral node has no disc node at all
+  const text = `The cluster has no majority (${tally}): declarations are refused, and queues cannot fail over.`;
+  return problem('no-majority', text, [], `Start ${names(missing)}, or repair the network.`);
+}
+
+function down({ member, members, copyCount, dependent, startCommand }: NodeState): Finding {
+  const { spare, tally } = votesOf(members);
+  const start = startNode(member.name, startCommand);
+  const evidence = [spare === 0 ? `${tally}: another failure would end the majority` : tally];
+  const text = 'The node is down or unreachable.';
+  if (dependent.length > 0) {
+    return problem(
+      'node-down',
+      `${text} It may have the only complete copy of ${count(dependent.length, 'queue')}.`,
+      [...evidence, ...dependent.slice(0, 5).map(({ name, vhost }) => `queue '${name}' in vhost '${vhost}'`)],
+      'Start the node. Removing it with forget_cluster_node would lose the messages that only this node has.',
+      [start],
+    );
+  }
+  if (spare < 0) return problem('node-down', text, evidence, 'Start the node.', [start]);
+  const remaining = members.filter(({ name, kind }) => kind === 'disc' && name !== member.name);
+  return warning(
+    'node-down',
+    `${text} No queue depends on it.`,
+    [...evidence, `it has replicas of ${count(copyCount, 'queue')}`],
+    'Start the node. If it will not return, remove it from the cluster.',
+    [start, removeNode(member.name, copyCount, remaining.length)],
+  );
+}
+
+/**
+ * Counts the votes of the members. `spare` is the number of further failures that the majority survives. It is negative
+ * without a majority.
+ */
+function votesOf(members: readonly MemberStatus[]): { readonly spare: number; readonly tally: string } {
+  const voters = members.filter(({ kind }) => kind === 'disc');
+  const running = voters.filter(({ isRunning }) => isRunning).length;
+  return {
+    spare: running - Math.floor(voters.length / 2) - 1,
+    tally: `${running} of ${count(voters.length, 'disc node')} running`,
+  };
+}

@@ -1,0 +1,112 @@
+/**
+ * One node's part of `explain cluster`: findings about the queues that it leads, and the unroutable keys of its
+ * publishers. The work is done in slices, and the size of the result does not depend on the number of objects.
+ */
+
+import { Slices } from '../../../base/slices.ts';
+import type { UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
+import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
+import type { Vhost } from '../../../broker/vhost.ts';
+import { isRunning } from '../../peers/cluster-operations.ts';
+import type { ExplainParts } from '../explain-operations.ts';
+import type { Finding } from '../finding.ts';
+import { DeadLetterStores } from '../queue/dead-letter-stores.ts';
+import { explainQueue } from '../queue/explain-queue.ts';
+import { consumerStateColumns, numberColumns, queueStateOf } from '../queue/queue-facts.ts';
+import { unroutableKeysOf } from '../route/exchange-facts.ts';
+import { messageCountOf } from '../route/explain-exchange.ts';
+import { type FindingGroup, FindingGroups } from './finding-groups.ts';
+
+/** Maximum number of exchanges that a node reports. It chooses those with the most unroutable messages. */
+const EXCHANGES_MAX = 50;
+/** Warnings that describe a configuration, or repeat that a node is down. Only `explain queue` shows them. */
+const OMITTED: ReadonlySet<string> = new Set(['replicas-missing', 'dead-letter-cycle', 'expires', 'message-ttl']);
+/** Codes of queues whose messages wait on purpose. */
+const PARKED: ReadonlySet<string> = new Set(['dead-letters-waiting', 'delayed', 'session-offline']);
+
+/** A busy queue pauses its clients all the time. That is reported only if messages have waited for this long. */
+const PAUSE_REPORTED_MS = 5000;
+const PAUSES: ReadonlySet<string> = new Set(['consumer-paused', 'publishers-paused']);
+
+export interface ExchangeKeys {
+  readonly vhost: string;
+  readonly name: string;
+  readonly keys: readonly UnroutableKey[];
+}
+
+export interface Survey {
+  readonly groups: readonly FindingGroup[];
+  readonly exchanges: readonly ExchangeKeys[];
+  /** Age of the oldest message that waits for a consumer; 0 if there is none. */
+  readonly longestWaitMs: number;
+}
+
+export async function surveyNode(parts: ExplainParts, vhosts: readonly Vhost[]): Promise<Survey> {
+  const slices = new Slices();
+  const groups = new FindingGroups();
+  const exchanges: ExchangeKeys[] = [];
+  const running = runningIds(parts);
+  let longestWaitMs = 0;
+  for (const vhost of vhosts) {
+    let stores: DeadLetterStores | null = null;
+    for await (const batch of slices.batches([...vhost.queues.values()])) {
+      for (const { queue, isGone } of batch) {
+        if (isGone || !queue.isLed || isQuiet(queue, running)) continue;
+        stores ??= new DeadLetterStores(vhost);
+        longestWaitMs = Math.max(longestWaitMs, examine(parts, vhost, queue, stores, groups));
+        await slices.pause();
+      }
+    }
+    for (const exchange of [...vhost.exchanges.values()]) {
+      if (exchange.unroutable === null) continue;
+      const keys = unroutableKeysOf(vhost, exchange, parts.clock.monotonicMs());
+      if (keys.length > 0) exchanges.push({ vhost: vhost.name, name: exchange.definition.name, keys });
+      await slices.pause();
+    }
+  }
+  const sorted = await slices.sorted(exchanges, (a, b) => messageCountOf(b.keys) - messageCountOf(a.keys));
+  return { groups: groups.list(), exchanges: sorted.slice(0, EXCHANGES_MAX), longestWaitMs };
+}
+
+export function runningIds({ view, nodeId, peers }: ExplainParts): ReadonlySet<string> {
+  const running = [...view.rows('nodes')].filter((node) => isRunning(node, nodeId, peers));
+  return new Set(running.map((node) => node.nodeId));
+}
+
+/**
+ * Returns true if the queue needs no examination: it is empty, has lost no dead letters, and exactly its running
+ * replicas are in sync. This test is cheap, and most queues pass it.
+ */
+function isQuiet(queue: LiveQueue, running: ReadonlySet<string>): boolean {
+  if (queue.readyCount + queue.unsettledCount + queue.counters.deadLettersLost > 0) return false;
+  const { replication } = queue.definition;
+  return (
+    replication?.replicas.every(({ nodeId }) => running.has(nodeId) === replication.inSync.includes(nodeId)) ?? true
+  );
+}
+
+/** Adds the most serious findings of a queue. Returns how long its oldest message has waited for a consumer. */
+function examine(
+  parts: ExplainParts,
+  vhost: Vhost,
+  queue: LiveQueue,
+  stores: DeadLetterStores,
+  groups: FindingGroups,
+): number {
+  const [numbers = null] = parts.rows.ofQueue('queues', queue, numberColumns);
+  const consumers = [...parts.rows.ofQueue('consumers', queue, consumerStateColumns)];
+  const { findings } = explainQueue(queueStateOf(parts, vhost, queue, { numbers, consumers }, stores));
+  const waitMs = queue.status().oldestReadyMs ?? 0;
+  const reported = findings.filter((finding) => isReported(finding, waitMs));
+  const object = { kind: 'queue', vhost: vhost.name, name: queue.definition.name } as const;
+  for (const finding of reported) {
+    if (finding.severity === reported[0]!.severity)
+      groups.add(finding, object, queue.readyCount + queue.unsettledCount);
+  }
+  return findings.some(({ code }) => PARKED.has(code)) ? 0 : waitMs;
+}
+
+function isReported({ severity, code }: Finding, waitMs: number): boolean {
+  if (severity === 'note') return code === 'dead-letters-waiting';
+  return PAUSES.has(code) ? waitMs >= PAUSE_REPORTED_MS : !OMITTED.has(code);
+}

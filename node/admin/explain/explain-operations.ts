@@ -1,0 +1,293 @@
+/**
+ * Collects the state of objects in the whole cluster and passes it to the rules that explain it. The rules are in the
+ * `explain-*` files, which know neither nodes nor the metadata.
+ */
+
+import {
+  type ExchangeDefinition,
+  type PolicyDefinition,
+  type QueueDefinition,
+  rowKey,
+} from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { AmqpError } from '../../../proto/amqp091/errors.ts';
+import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { encodeProperties } from '../../../proto/amqp091/properties.ts';
+import type { Clock } from '../../../proto/base/clock.ts';
+import { Address } from '../../../proto/entry/address.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { policyProblem } from '../../broker/definition-problems.ts';
+import type { Exchange } from '../../broker/exchange/exchange.ts';
+import type { ConnectionRegistry } from '../../broker/front-end.ts';
+import { MessageValidator } from '../../broker/message-validator.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import type { Topology } from '../../broker/topology.ts';
+import type { Vhost } from '../../broker/vhost.ts';
+import { AdminRefusal, type Cell, type ClusterOperations, noVhost } from '../operations.ts';
+import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
+import { oneConnection } from '../peers/report-answers.ts';
+import type { ReplicaRows } from '../replica-rows.ts';
+import type { LocalRows, PolicyNames } from '../table-operations.ts';
+import { ClusterExplainer } from './cluster/explain-cluster.ts';
+import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
+import { explainConnection } from './connection/explain-connection.ts';
+import type { NodeAlarmState } from './explain-alarms.ts';
+import {
+  type ClusterExplanation,
+  type ExplainOperations,
+  type Explanation,
+  explanationOf,
+  type RouteQuestion,
+  type Viewer,
+} from './finding.ts';
+import { permissionOf, publisherOf } from './permission-facts.ts';
+import { explainPolicy } from './policy/explain-policy.ts';
+import { policyStateOf } from './policy/policy-facts.ts';
+import { DeadLetterStores } from './queue/dead-letter-stores.ts';
+import { explainQueue } from './queue/explain-queue.ts';
+import { consumerStateColumns, numberColumns, queueStateOf, verdictsOf } from './queue/queue-facts.ts';
+import { walkDeadLetters } from './route/dead-letter-walk.ts';
+import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
+import { nearBinding } from './route/near-binding.ts';
+import { walkRoute } from './route/route-walk.ts';
+
+/** Maximum number of binding keys that are compared with an unroutable key. */
+const KNOWN_KEYS_MAX = 1000;
+
+export interface ExplainParts {
+  readonly nodeId: string;
+  readonly nodeName: string;
+  readonly view: MetadataView;
+  readonly topology: Pick<Topology, 'vhosts'>;
+  readonly connections: ConnectionRegistry;
+  readonly rows: LocalRows;
+  readonly policies: PolicyNames;
+  /** Null: this node is alone. */
+  readonly replicas: ReplicaRows | null;
+  readonly peers: PeerQuestions | null;
+  readonly cluster: Pick<ClusterOperations, 'status'>;
+  readonly clock: Clock;
+  /** The setting `cluster.start_command`. */
+  readonly startCommand: string;
+}
+
+export class NodeExplainOperations implements ExplainOperations {
+  private readonly parts: ExplainParts;
+  private readonly explainer: ClusterExplainer;
+
+  constructor(parts: ExplainParts) {
+    this.parts = parts;
+    this.explainer = new ClusterExplainer(parts);
+  }
+
+  cluster(viewer: Viewer | null): Promise<ClusterExplanation> {
+    return this.explainer.cluster(viewer);
+  }
+
+  node(name: string): Promise<Explanation> {
+    return this.explainer.node(name);
+  }
+
+  async exchange(vhostName: string, name: string, viewer: Viewer | null): Promise<Explanation> {
+    const vhost = this.vhost(vhostName);
+    return this.explainer.exchange(vhost, exchangeOf(vhost, name), viewer);
+  }
+
+  /** Answers a question of another node with JSON. */
+  async answer(question: Report): Promise<string> {
+    return JSON.stringify(await this.explainer.answer(question));
+  }
+
+  async queue(vhostName: string, name: string, user: string | null): Promise<Explanation> {
+    const { view, policies } = this.parts;
+    const vhost = this.vhost(vhostName);
+    const definition = view.get('queues', rowKey(vhostName, name));
+    const live = vhost.queues.get(name)?.queue;
+    if (definition === null || live === undefined) {
+      throw new AdminRefusal('no-queue', `queue '${name}' in vhost '${vhostName}' does not exist`);
+    }
+    const permission = user === null ? null : permissionOf(view, user, vhostName, name);
+    const [numbers, consumers, alarms] = await Promise.all([
+      this.askLeader(definition, 'queues', numberColumns),
+      this.askLeader(definition, 'consumers', consumerStateColumns),
+      this.alarms(),
+    ]);
+    const effective = policies.namesOfQueue(definition);
+    const rows = { numbers: numbers?.[0] ?? null, consumers: consumers ?? [] };
+    const subject = { kind: 'queue', type: definition.type, name } as const;
+    const inVhost = (policy: PolicyDefinition): boolean => policy.vhost === vhostName;
+    return explainQueue({
+      ...queueStateOf(this.parts, vhost, live, rows, new DeadLetterStores(vhost)),
+      policies: verdictsOf(
+        subject,
+        effective,
+        [...view.rows('policies')].filter(inVhost),
+        [...view.rows('operatorPolicies')].filter(inVhost),
+      ),
+      alarms,
+      permission,
+    });
+  }
+
+  async connection(name: string): Promise<Explanation> {
+    const { view, nodeId, nodeName, peers } = this.parts;
+    const question = {
+      about: 'connection',
+      connection: name,
+      columns: connectionStateColumns,
+      channelColumns: channelStateColumns,
+    };
+    const own = oneConnection(this.parts, question);
+    let found = own.connection === null ? null : { nodeName, cells: own.connection, channels: own.channels };
+    const silent: string[] = [];
+    const others = [...view.rows('nodes')].filter((node) => node.nodeId !== nodeId && peers?.isLinked(node.nodeId));
+    if (found === null && peers !== null) {
+      const answers = await Promise.all(others.map((node) => peers.ask(node.nodeId, question)));
+      for (const [index, answer] of answers.entries()) {
+        const node = others[index]!.name;
+        if (answer === null) silent.push(node);
+        const cells = answer?.['connection'];
+        if (!Array.isArray(cells)) continue;
+        found = { nodeName: node, cells, channels: answer?.['channels'] as readonly (readonly Cell[])[] };
+      }
+    }
+    if (found === null) {
+      const rest = silent.length === 0 ? '' : `. No answer from ${silent.join(', ')}`;
+      throw new AdminRefusal('no-connection', `connection '${name}' does not exist${rest}`);
+    }
+    const state = connectionStateOf(found.nodeName, found.cells, found.channels, this.parts.clock.wallMs());
+    const alarms = await this.alarms();
+    return explainConnection({
+      ...state,
+      alarms: alarms.filter((node) => node.nodeName === state.nodeName),
+    });
+  }
+
+  async policy(vhostName: string, name: string): Promise<Explanation> {
+    this.vhost(vhostName);
+    const { view } = this.parts;
+    const key = rowKey(vhostName, name);
+    const own = view.get('policies', key);
+    const operators = view.get('operatorPolicies', key);
+    if (own === null && operators === null) {
+      throw new AdminRefusal('no-parameter', `policy '${name}' in vhost '${vhostName}' does not exist`);
+    }
+    const findings = [];
+    for (const [policy, isOperator] of [
+      [own, false],
+      [operators, true],
+    ] as const) {
+      if (policy === null) continue;
+      const objects = await policyStateOf(policy, isOperator, view, this.parts.policies);
+      findings.push(...explainPolicy({ ...objects, definitionProblem: policyProblem(policy, isOperator) }));
+    }
+    return explanationOf(`policy '${name}' in vhost '${vhostName}'`, findings);
+  }
+
+  async route(question: RouteQuestion): Promise<Explanation> {
+    const { view } = this.parts;
+    const { vhost: vhostName, exchange: name, routingKey, headers, queue, user } = question;
+    const vhost = this.vhost(vhostName);
+    const exchange = exchangeOf(vhost, name);
+    const { definition, type } = exchange;
+    const message = messageWith(name, routingKey, headers);
+    const walk = walkRoute(vhost, exchange, routingKey, message);
+    const explanation = explainRoute({
+      vhost: vhostName,
+      exchange: name,
+      routingKey,
+      isInternal: definition.isInternal,
+      headers,
+      walk,
+      knownKeys: name === '' ? firstOf(vhost.queues.keys()) : this.keysOf(definition),
+      near: nearBinding(exchange, routingKey),
+      expected:
+        queue === null ? null : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue) },
+      publisher: user === null ? null : publisherOf(view, user, question, type.hasTopicPermissions),
+    });
+    return { ...explanation, deadLetters: walkDeadLetters(vhost, walk.queues, question, messageWith) };
+  }
+
+  private keysOf({ vhost, name }: ExchangeDefinition): readonly string[] {
+    const keys = new Set<string>();
+    for (const { routingKey } of this.parts.view.bindingsFrom(vhost, name)) {
+      if (keys.add(routingKey).size === KNOWN_KEYS_MAX) break;
+    }
+    return [...keys];
+  }
+
+  private bindingsTo(vhost: Vhost, queue: string): readonly ExpectedBinding[] {
+    const bindings = [...this.parts.view.bindingsTo(vhost.name, 'queue', queue)];
+    return bindings.map(({ source, routingKey, arguments: table }) => ({
+      exchange: source,
+      exchangeType: vhost.exchanges.get(source)?.definition.type ?? '',
+      routingKey,
+      headers: plainTable(table),
+    }));
+  }
+
+  /** Returns the rows of a queue from its leader, or null if the leader does not answer. */
+  private async askLeader(
+    { id, vhost, name, leader }: QueueDefinition,
+    about: 'queues' | 'consumers',
+    columns: readonly string[],
+  ): Promise<readonly (readonly Cell[])[] | null> {
+    const { nodeId, peers, rows, topology } = this.parts;
+    if (leader === nodeId) {
+      const queue = topology.vhosts.get(vhost)?.queues.get(name)?.queue;
+      return queue === undefined ? null : [...rows.ofQueue(about, queue, columns)];
+    }
+    const answer = (await peers?.ask(leader, { about, columns, ids: [id] })) ?? null;
+    const answered = answer?.['rows'];
+    if (!Array.isArray(answered)) return null;
+    return (answered as readonly (readonly [number, readonly Cell[]])[]).map(([, cells]) => cells);
+  }
+
+  private async alarms(): Promise<readonly NodeAlarmState[]> {
+    const { members } = await this.parts.cluster.status();
+    return members.map(({ name, report }) => ({ nodeName: name, alarms: report?.alarms ?? [] }));
+  }
+
+  private vhost(name: string): Vhost {
+    const vhost = this.parts.topology.vhosts.get(name);
+    if (vhost === undefined) throw noVhost(name);
+    return vhost;
+  }
+}
+
+function exchangeOf(vhost: Vhost, name: string): Exchange {
+  const exchange = vhost.exchanges.get(name);
+  if (exchange !== undefined) return exchange;
+  throw new AdminRefusal('no-exchange', `exchange '${name}' in vhost '${vhost.name}' does not exist`);
+}
+
+function firstOf(names: Iterable<string>): readonly string[] {
+  const first: string[] = [];
+  for (const name of names) if (first.push(name) === KNOWN_KEYS_MAX) break;
+  return first;
+}
+
+/** Returns a message that has only headers, checked as if a client had published it. @throws AdminRefusal invalid */
+function messageWith(exchange: string, routingKey: string, headers: Readonly<Record<string, unknown>>): Message {
+  if (Buffer.byteLength(routingKey) > 255) throw new AdminRefusal('invalid', 'routing key: expected at most 255 bytes');
+  try {
+    const bytes = encodeProperties({ headers: fieldTable(headers) });
+    const end = bytes.length;
+    const message = new MessageValidator('', []).admit(
+      new Address(exchange, routingKey),
+      bytes,
+      0,
+      end,
+      end,
+      end,
+      [],
+      0,
+      false,
+    );
+    if (message instanceof Refusal) throw message;
+    return message;
+  } catch (error) {
+    if (!(error instanceof RangeError || error instanceof AmqpError || error instanceof Refusal)) throw error;
+    throw new AdminRefusal('invalid', `headers: ${error.message}`);
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * The fixes that findings offer. Each one consists of ordinary requests to the HTTP API, so it has the same permission
+ * checks and audit log as a manual change. Pure.
+ */
+import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { count } from '../../base/words.ts';
+import { propertiesKey } from '../../plugins/management/objects/properties-key.ts';
+import { policyJson } from '../records.ts';
+import type { Fix, FixRequest } from './finding-types.ts';
+import type { ConsumerState, LimitPolicy } from './queue/queue-state.ts';
+
+export function closeConnection({ connection, user }: ConsumerState, consumers: readonly ConsumerState[]): Fix {
+  const held = consumers.reduce((sum, one) => sum + (one.connection === connection ? one.unsettled : 0), 0);
+  return {
+    action: 'close-connection',
+    label: 'Close the connection',
+    consequences: [
+      `Connection ${connection} of user '${user}' is closed with all its channels. Its application has to connect again.`,
+      `${count(held, 'unacknowledged message')} will return to this queue.`,
+      'If it has exclusive queues, or is the last consumer of auto-delete queues, they are deleted with their messages.',
+    ],
+    requests: [request('DELETE', ['connections', connection])],
+    tag: 'administrator',
+    owner: user,
+  };
+}
+
+export function raiseLimit({ policy, isOperator, key, raised }: LimitPolicy, unit: string): Fix {
+  const { vhost, name, definition, pattern } = policy;
+  const body = { ...policyJson(policy), definition: { ...definition, [key]: raised } };
+  return {
+    action: 'raise-limit',
+    label: `Raise the limit to ${raised} ${unit}`,
+    consequences: [
+      `${key} of ${isOperator ? 'operator policy' : 'policy'} '${name}' changes from ${definition[key]} to ${raised}. No message is lost.`,
+      `The new limit applies to all queues with this policy (pattern '${pattern}'). They can use more disk space.`,
+      'The queue will be full again if its consumers remain slower than its publishers.',
+    ],
+    requests: [request('PUT', [isOperator ? 'operator-policies' : 'policies', vhost, name], body)],
+    tag: isOperator ? 'administrator' : 'policymaker',
+  };
+}
+
+export function synchronise(vhost: string, queue: string): Fix {
+  return {
+    action: 'synchronise',
+    label: 'Synchronise the replicas',
+    consequences: ['The replicas copy the missing messages from the leader. The queue stays available.'],
+    requests: [request('POST', ['queues', vhost, queue, 'actions'], { action: 'sync' })],
+    tag: 'administrator',
+  };
+}
+
+/** Returns two alternatives, because other messages may need the existing binding. */
+export function bindingFixes(binding: BindingDefinition, key: string): readonly Fix[] {
+  const { vhost, source, destinationKind, destination, routingKey } = binding;
+  const path = ['bindings', vhost, 'e', source, destinationKind === 'queue' ? 'q' : 'e', destination];
+  const bind = request('POST', path, { routing_key: key, arguments: plainTable(binding.arguments) });
+  const effect = `New messages that match '${key}' go to ${destinationKind} '${destination}'. Earlier messages are not recovered.`;
+  return [
+    {
+      action: 'correct-binding',
+      label: 'Correct the binding',
+      consequences: [
+        effect,
+        `The binding with key '${routingKey}' is deleted. If other messages need it, add a second binding instead.`,
+        'Correct the key also in the application or definitions file that declares the binding.',
+      ],
+      requests: [bind, request('DELETE', [...path, propertiesKey(binding)])],
+      tag: 'management',
+    },
+    {
+      action: 'add-binding',
+      label: 'Add a second binding',
+      consequences: [effect, `The binding with key '${routingKey}' stays.`],
+      requests: [bind],
+      tag: 'management',
+    },
+  ];
+}
+
+/** @param template the setting `cluster.start_command` */
+export function startNode(name: string, template: string): Fix {
+  const host = name.slice(name.indexOf('@') + 1);
+  const command = template.replace(/\{(node|host)\}/g, (_all, word) => (word === 'node' ? name : host));
+  return { action: 'start-node', label: 'Start the node', consequences: [], requests: [], command, tag: 'monitoring' };
+}
+
+export function removeNode(name: string, replicaCount: number, remainingDiscCount: number): Fix {
+  const fragile = `With ${count(remainingDiscCount, 'disc node')} left, the cluster does not survive another failure. Add a node soon.`;
+  return {
+    action: 'remove-node',
+    label: 'Remove from the cluster',
+    consequences: [
+      `Node '${name}' is removed permanently. It can join again only with an empty data directory.`,
+      `${count(replicaCount, 'queue')} will lose one replica. No message is lost: running nodes have all of them.`,
+      ...(remainingDiscCount < 3 ? [fragile] : []),
+    ],
+    requests: [request('DELETE', ['nodes', name])],
+    tag: 'administrator',
+  };
+}
+
+function request(method: FixRequest['method'], segments: readonly string[], body: object | null = null): FixRequest {
+  const path = `/api/${segments.map(encodeURIComponent).join('/')}`;
+  return { method, path, body: body === null ? '' : JSON.stringify(body) };
+}

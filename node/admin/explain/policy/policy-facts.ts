@@ -1,0 +1,84 @@
+/**
+ * Finds out to which objects of its vhost a policy applies. A vhost can have very many, so this is done in
+ * slices.
+ */
+import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
+import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
+import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
+import type { PolicyNames } from '../../table-operations.ts';
+import type { ObjectList, OverruledObjects, PolicyState } from './explain-policy.ts';
+
+/** Number of objects that are examined before other work may run. */
+const PER_SLICE = 200;
+const NAMES_MAX = 10;
+
+class Names implements ObjectList {
+  readonly names: string[] = [];
+  count = 0;
+
+  add(name: string): void {
+    this.count++;
+    if (this.names.length < NAMES_MAX) this.names.push(name);
+  }
+}
+
+export async function policyStateOf(
+  policy: PolicyDefinition,
+  isOperator: boolean,
+  view: MetadataView,
+  policies: PolicyNames,
+): Promise<Omit<PolicyState, 'definitionProblem'>> {
+  const examined = new ExaminedPolicy(policy);
+  const applied = { queue: new Names(), exchange: new Names() };
+  const excluded = new Names();
+  const overruled = new Map<string, Names & { reason: string }>();
+  const merged = new Set<string>();
+
+  const examine = (subject: PolicySubject, effective: EffectivePolicy): void => {
+    const winner = isOperator ? effective.operatorPolicy : effective.policy;
+    const miss = examined.missOf(subject, winner);
+    if (miss === null) {
+      applied[subject.kind].add(subject.name);
+      const other = isOperator ? effective.policy : effective.operatorPolicy;
+      if (other !== null) merged.add(other.name);
+    } else if (miss === 'apply-to') {
+      excluded.add(subject.name);
+    } else if (miss === 'priority' && winner !== null) {
+      let list = overruled.get(winner.name);
+      if (list === undefined) {
+        list = Object.assign(new Names(), { reason: examined.describe(miss, winner) });
+        overruled.set(winner.name, list);
+      }
+      list.add(subject.name);
+    }
+  };
+
+  let count = 0;
+  const rest = async (): Promise<void> => {
+    if (++count % PER_SLICE === 0) await new Promise<void>((resolve) => setImmediate(resolve));
+  };
+  for (const queue of [...view.queuesOf(policy.vhost)]) {
+    examine({ kind: 'queue', type: queue.type, name: queue.name }, policies.namesOfQueue(queue));
+    await rest();
+  }
+  for (const exchange of isOperator ? [] : [...view.exchangesOf(policy.vhost)]) {
+    examine({ kind: 'exchange', name: exchange.name }, policies.namesOfExchange(exchange));
+    await rest();
+  }
+  const lists: OverruledObjects[] = [...overruled].map(([winner, { names, count: all, reason }]) => ({
+    winner,
+    names,
+    count: all,
+    reason,
+  }));
+  return {
+    policy,
+    isOperator,
+    queues: applied.queue,
+    exchanges: applied.exchange,
+    excluded,
+    overruled: lists,
+    merged: [...merged],
+  };
+}

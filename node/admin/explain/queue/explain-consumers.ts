@@ -1,0 +1,178 @@
+/**
+ * Explains why the consumers of a queue do not get its messages. Pure.
+ */
+import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
+import { count, duration, names } from '../../../base/words.ts';
+import { SLOW_MS } from '../../objects/queue-condition.ts';
+import { type Finding, note, problem, warning } from '../finding.ts';
+import { closeConnection } from '../fixes.ts';
+import type { ConsumerState, QueueState } from './queue-state.ts';
+
+/** A consumer whose deliveries are all younger than this is assumed to be working. */
+const QUICK_MS = 5000;
+/** A warning is given when a delivery has reached this fraction of the consumer timeout. */
+const NEAR_TIMEOUT = 0.75;
+/** A warning is given if a consumer without a prefetch limit has more unacknowledged messages than this. */
+const UNLIMITED_MAX = 10_000;
+
+type Rule = (queue: QueueState, active: readonly ConsumerState[]) => Finding | null;
+
+export function explainConsumers(queue: QueueState): (Finding | null)[] {
+  if (queue.numbers === null) return [];
+  const active = queue.consumers.filter(({ isActive }) => isActive);
+  return rules.map((rule) => rule(queue, active));
+}
+
+const rules: readonly Rule[] = [noConsumers, blocked, unread, nearTimeout, slow, unlimited, singleActive, delivering];
+
+function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
+  if (consumers.length > 0) return null;
+  const ready = numbers?.ready ?? 0;
+  if (isSubscriptionQueue({ name })) {
+    const text = `The queue keeps ${count(ready, 'message')} for an MQTT subscriber that is offline.`;
+    return note('session-offline', text, [], 'The client gets them if it reconnects before its session expires.');
+  }
+  if (ready === 0) return note('no-consumers', 'The queue has no consumers and no messages to deliver.');
+  if (isDeadLetterStore) {
+    const advice = 'Look at them, and return them to their queues when the cause is fixed.';
+    return note('dead-letters-waiting', `The queue holds ${count(ready, 'dead letter')}.`, [], advice);
+  }
+  const text = `${count(ready, 'message')} ${ready === 1 ? 'waits' : 'wait'}, and the queue has no consumers.`;
+  if (settings.messageTtlMs !== null && settings.deadLetterExchange !== null && numbers?.totals?.acknowledged === 0) {
+    return note('delayed', text, [], 'This is normal for a queue that delays messages. Otherwise, start a consumer.');
+  }
+  const advice = 'Start the application that consumes from this queue, and check its log for errors.';
+  // Consumers are absent for a moment whenever their application restarts.
+  const finding = (numbers?.oldestReadyMs ?? SLOW_MS) < SLOW_MS ? warning : problem;
+  return finding('no-consumers', text, [], advice);
+}
+
+function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolean {
+  return !isAutoAck && prefetch > 0 && unsettled >= prefetch;
+}
+
+/**
+ * Explains that all consumers have reached their prefetch limit. That is normal for a busy queue, unless they keep the
+ * messages for long.
+ */
+function blocked({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
+  const full = active.filter(isAtPrefetch);
+  if ((numbers?.ready ?? 0) === 0 || full.length === 0 || full.length < active.length) return null;
+  const first = full[0]!;
+  const isSame = full.every(({ prefetch, unsettled }) => prefetch === first.prefetch && unsettled === first.unsettled);
+  const state = isSame
+    ? `${full.length > 1 ? 'each with ' : 'with '}${first.unsettled} of ${first.prefetch} messages unacknowledged`
+    : 'each with as many unacknowledged messages as its prefetch allows';
+  const text = `${count(full.length, 'consumer')}, ${state}${oldestText(full)}.`;
+  const evidence = full.slice(0, 5).map(describe);
+  const areYoungerThan = (ms: number): boolean => full.every(({ oldestMs }) => oldestMs !== null && oldestMs < ms);
+  if (areYoungerThan(QUICK_MS)) {
+    return note(
+      'prefetch',
+      text,
+      evidence,
+      'This is normal for busy consumers. If the queue grows, add consumers or raise the prefetch.',
+    );
+  }
+  const advice =
+    'Check why the application does not acknowledge. If it only needs more time, add consumers or raise the prefetch. Closing its connection returns the messages to the queue.';
+  const finding = areYoungerThan(SLOW_MS) ? warning : problem;
+  return finding('prefetch', text, evidence, advice, [closeConnection(oldestOf(full) ?? first, active)]);
+}
+
+function oldestText(consumers: readonly ConsumerState[]): string {
+  const oldest = oldestOf(consumers);
+  return oldest === null ? '' : `; the oldest for ${duration(oldest.oldestMs ?? 0)} by connection ${oldest.connection}`;
+}
+
+function oldestOf(consumers: readonly ConsumerState[]): ConsumerState | null {
+  let oldest: ConsumerState | null = null;
+  for (const consumer of consumers) {
+    if (consumer.oldestMs !== null && consumer.oldestMs > (oldest?.oldestMs ?? -1)) oldest = consumer;
+  }
+  return oldest;
+}
+
+function describe({ consumerTag, connection, unsettled, prefetch, oldestMs }: ConsumerState): string {
+  const limit = prefetch === 0 ? '' : ` of ${prefetch}`;
+  const age = oldestMs === null ? '' : `, the oldest for ${duration(oldestMs)}`;
+  return `consumer '${consumerTag}' of connection ${connection}: ${unsettled}${limit} unacknowledged${age}`;
+}
+
+/**
+ * Explains that the clients do not read their sockets, or that other consumers have used up the prefetch limit of the
+ * channel.
+ */
+function unread({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
+  const closed = active.filter((consumer) => !consumer.isOpen && !isAtPrefetch(consumer));
+  if ((numbers?.ready ?? 0) === 0 || closed.length === 0) return null;
+  const who =
+    closed.length === active.length ? 'No consumer' : `${closed.length} of ${count(active.length, 'consumer')}`;
+  const rest = closed.length === active.length ? 'can take more messages' : 'cannot take more messages';
+  const text = `${who} ${rest}: the client does not read from its socket, or the channel has reached its global prefetch.`;
+  const advice = `Check the application and its network. explain connection shows how much it has not read.`;
+  const finding = closed.length === active.length ? problem : warning;
+  return finding('consumer-paused', text, closed.slice(0, 5).map(describe), advice, [
+    closeConnection(closed[0]!, active),
+  ]);
+}
+
+function nearTimeout(_queue: QueueState, active: readonly ConsumerState[]): Finding | null {
+  const near = active.filter(
+    ({ timeoutMs, oldestMs }) => timeoutMs > 0 && oldestMs !== null && oldestMs >= timeoutMs * NEAR_TIMEOUT,
+  );
+  const oldest = oldestOf(near);
+  if (oldest === null) return null;
+  const leftMs = Math.max(0, oldest.timeoutMs - (oldest.oldestMs ?? 0));
+  const text = `In ${duration(leftMs)}, the channel of consumer '${oldest.consumerTag}' is closed, because it has kept a message for too long.`;
+  const advice =
+    'Acknowledge sooner, or raise consumer_timeout, x-consumer-timeout or the policy key consumer-timeout.';
+  return warning('consumer-timeout', text, [`timeout ${duration(oldest.timeoutMs)}`, describe(oldest)], advice);
+}
+
+function slow({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
+  // `blocked` reports this
+  if ((numbers?.ready ?? 0) > 0 && active.length > 0 && active.every(isAtPrefetch)) return null;
+  const late = active.filter(({ oldestMs }) => oldestMs !== null && oldestMs >= SLOW_MS);
+  const oldest = oldestOf(late);
+  if (oldest === null) return null;
+  const text = `${count(late.length, 'consumer')} ${late.length === 1 ? 'has' : 'have'} kept a message without acknowledging it${oldestText(late)}.`;
+  const advice = 'This is normal for long tasks. Otherwise, check whether the application forgets to acknowledge.';
+  return warning('slow-acknowledgement', text, late.slice(0, 5).map(describe), advice, [
+    closeConnection(oldest, active),
+  ]);
+}
+
+function unlimited(_queue: QueueState, active: readonly ConsumerState[]): Finding | null {
+  const greedy = active.filter(
+    ({ isAutoAck, prefetch, unsettled }) => !isAutoAck && prefetch === 0 && unsettled > UNLIMITED_MAX,
+  );
+  if (greedy.length === 0) return null;
+  const text = 'A consumer without a prefetch limit has taken most messages: other consumers cannot share the work.';
+  return warning(
+    'no-prefetch',
+    text,
+    greedy.slice(0, 5).map(describe),
+    'Set a prefetch (basic.qos) in the application.',
+  );
+}
+
+function singleActive({ settings, consumers }: QueueState, active: readonly ConsumerState[]): Finding | null {
+  if (!settings.isSingleActive || consumers.length < 2 || active.length === 0) return null;
+  const { consumerTag, connection } = active[0]!;
+  const text = `Only consumer '${consumerTag}' of connection ${connection} gets messages: the queue has a single active consumer.`;
+  const waiting = consumers.filter(({ isActive }) => !isActive).map((consumer) => consumer.consumerTag);
+  return note(
+    'single-active-consumer',
+    text,
+    [`waiting: ${names(waiting)}`],
+    'Another consumer takes over when this one ends.',
+  );
+}
+
+function delivering({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
+  const free = active.filter((consumer) => consumer.isOpen && !isAtPrefetch(consumer));
+  if (free.length === 0 || numbers === null) return null;
+  const text = `${count(free.length, 'consumer')} can take messages; ${numbers.ready} ${numbers.ready === 1 ? 'is' : 'are'} ready.`;
+  return note('delivering', text);
+}

@@ -1,0 +1,123 @@
+/**
+ * Explains what limits, expiry and dead-lettering do to the messages of a queue. Pure.
+ */
+
+import { duration, names, share } from '../../../base/words.ts';
+import { NEARLY_FULL } from '../../objects/queue-condition.ts';
+import { type Finding, note, problem, warning } from '../finding.ts';
+import { raiseLimit } from '../fixes.ts';
+import type { QueueState } from './queue-state.ts';
+
+/** A queue counts as full at this fraction of a limit. */
+const FULL = 1;
+
+export function explainLimits(queue: QueueState): (Finding | null)[] {
+  return [length(queue), messageTtl(queue), expiry(queue), ...deadLettering(queue)];
+}
+
+function length(queue: QueueState): Finding | null {
+  const { numbers, settings } = queue;
+  if (numbers === null) return null;
+  const limits = [
+    { name: 'x-max-length', used: numbers.ready, max: settings.maxLength, unit: 'messages' },
+    { name: 'x-max-length-bytes', used: numbers.readyBytes, max: settings.maxBytes, unit: 'bytes' },
+  ];
+  const reached = limits.filter(({ used, max }) => max !== null && used >= max * FULL);
+  for (const { name, used, max, unit } of reached.length > 0 ? reached : limits) {
+    if (max === null || used < max * NEARLY_FULL) continue;
+    const isFull = used >= max * FULL;
+    const origin = originOf(queue, name);
+    const text = `The queue is ${isFull ? 'full' : 'nearly full'}: ${share(used, max)} ${unit}. ${fate(queue, isFull)}`;
+    const advice = `Add consumers, or raise the limit (${origin}).`;
+    const fixes = queue.limitPolicies.filter(({ key }) => `x-${key}` === name).map((limit) => raiseLimit(limit, unit));
+    return (isFull ? problem : warning)('full', text, [`limit set by ${origin}`], advice, fixes);
+  }
+  return null;
+}
+
+/** Says what happens to messages when the queue is full. */
+function fate({ settings, deadLetter }: QueueState, isFull: boolean): string {
+  const when = isFull ? 'With each new message' : 'When it is full';
+  const target = deadLetter === null ? 'is deleted' : `goes to exchange '${deadLetter.exchange}'`;
+  switch (settings.overflow) {
+    case 'drop-head':
+      return `${when}, the oldest one ${target}.`;
+    case 'reject-publish':
+      return `${isFull ? 'New messages' : 'When it is full, new messages'} are rejected: publishers with confirms get basic.nack, others lose them.`;
+    case 'reject-publish-dlx':
+      return `${isFull ? 'New messages' : 'When it is full, new messages'} are rejected with basic.nack${deadLetter === null ? '' : ` and go to exchange '${deadLetter.exchange}'`}.`;
+  }
+}
+
+function messageTtl(queue: QueueState): Finding | null {
+  const { settings, deadLetter, consumers, numbers } = queue;
+  const { messageTtlMs } = settings;
+  if (messageTtlMs === null) return null;
+  const fate = deadLetter === null ? 'deleted' : `dead-lettered to exchange '${deadLetter.exchange}'`;
+  const text = `Messages that wait longer than ${duration(messageTtlMs)} are ${fate}.`;
+  const expired = numbers?.totals?.expired ?? 0;
+  const evidence = [
+    `set by ${originOf(queue, 'x-message-ttl')}`,
+    ...(expired > 0 ? [`${expired} expired so far`] : []),
+  ];
+  if (messageTtlMs === 0 && consumers.length === 0) {
+    return warning(
+      'message-ttl',
+      `${text} Without a free consumer, every message expires at once.`,
+      evidence,
+      'Start a consumer first, or raise the limit.',
+    );
+  }
+  return note('message-ttl', text, evidence);
+}
+
+function expiry(queue: QueueState): Finding | null {
+  const { expiresMs } = queue.settings;
+  if (expiresMs === null) return null;
+  const evidence = [`set by ${originOf(queue, 'x-expires')}`];
+  const isUnused = queue.consumers.length === 0 && queue.numbers !== null;
+  const text = `The queue is deleted with its messages after ${duration(expiresMs)} without consumers, declarations and basic.get.`;
+  return isUnused
+    ? warning('expires', text, evidence, 'Start a consumer if the queue is still needed.')
+    : note('expires', text, evidence);
+}
+
+function deadLettering(queue: QueueState): (Finding | null)[] {
+  const { deadLetter, vhost, numbers, settings } = queue;
+  if (deadLetter === null) return [];
+  const { exchange, routingKey, exists, queues, cycle } = deadLetter;
+  const evidence = [`set by ${originOf(queue, 'x-dead-letter-exchange')}`];
+  if (!exists) {
+    const text = `Dead letters are lost: the dead-letter exchange '${exchange}' does not exist in vhost '${vhost}'.`;
+    return [problem('dead-letter-exchange-missing', text, evidence, 'Declare the exchange and bind a queue to it.')];
+  }
+  const key = routingKey === null ? 'the routing key of the message' : `routing key '${routingKey}'`;
+  const lost = numbers?.totals?.deadLettersLost ?? 0;
+  const kept = settings.isDeadLetterKept ? ' at-least-once' : '';
+  return [
+    queues !== null && queues.length === 0
+      ? problem(
+          'dead-letters-unroutable',
+          `Dead letters are lost: exchange '${exchange}' has no queue for them.`,
+          [...evidence, `published with ${key}`],
+          `Bind a queue to exchange '${exchange}'.`,
+        )
+      : note(
+          'dead-lettering',
+          `Dead letters go${kept} to exchange '${exchange}' with ${key}${queues === null ? '' : `, and from there to ${names(queues)}`}.`,
+          lost > 0 ? [...evidence, `${lost} went to no queue so far`] : evidence,
+        ),
+    cycle === null
+      ? null
+      : warning(
+          'dead-letter-cycle',
+          `Dead letters come back to this queue: ${cycle.map((name) => `'${name}'`).join(' -> ')}.`,
+          evidence,
+          'This is intended for retries with a delay. A message that comes back without a rejection in between is deleted, so that it does not circle for ever.',
+        ),
+  ];
+}
+
+function originOf({ origins }: QueueState, argument: string): string {
+  return Object.hasOwn(origins, argument) ? origins[argument]! : `argument ${argument}`;
+}

@@ -1,0 +1,186 @@
+/**
+ * Collects the state of a queue for `explain queue`: from the metadata, from its leader, and from the cluster.
+ */
+import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
+import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import { findField } from '../../../../proto/amqp091/field-table.ts';
+import { queueProblem } from '../../../broker/definition-problems.ts';
+import { queueArguments } from '../../../broker/queue/arguments.ts';
+import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
+import type { Vhost } from '../../../broker/vhost.ts';
+import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
+import type { Cell } from '../../operations.ts';
+import type { ExplainParts } from '../explain-operations.ts';
+import { deadLetterTarget } from './dead-letter-facts.ts';
+import type { DeadLetterStores } from './dead-letter-stores.ts';
+import type { ConsumerState, LimitPolicy, PolicyVerdict, QueueNumbers, QueueState } from './queue-state.ts';
+
+export const numberColumns = [
+  'messages_ready',
+  'messages_unacknowledged',
+  'message_bytes_ready',
+  'oldest_ready_ms',
+  'state',
+  'total_published',
+  'total_acknowledged',
+  'total_expired',
+  'total_dropped',
+  'total_dead_lettered',
+  'total_dead_letters_lost',
+] as const;
+
+export const consumerStateColumns = [
+  'consumer_tag',
+  'connection',
+  'user',
+  'ack_required',
+  'active',
+  'prefetch_count',
+  'messages_unacknowledged',
+  'oldest_unacknowledged_ms',
+  'consumer_timeout',
+  'accepts_messages',
+] as const;
+
+/** The answers of a queue's leader. `numbers` is null if there was none. */
+interface LeaderRows {
+  readonly numbers: readonly Cell[] | null;
+  readonly consumers: readonly (readonly Cell[])[];
+}
+
+/** Returns the state of a queue without policy verdicts, alarms and permissions. */
+export function queueStateOf(
+  { view, policies, replicas }: Pick<ExplainParts, 'view' | 'policies' | 'replicas'>,
+  vhost: Vhost,
+  queue: LiveQueue,
+  { numbers, consumers }: LeaderRows,
+  stores: DeadLetterStores,
+): QueueState {
+  const { definition } = queue;
+  const effective = policies.namesOfQueue(definition);
+  const copies = replicas?.of(definition) ?? null;
+  return {
+    vhost: vhost.name,
+    name: definition.name,
+    type: definition.type,
+    definitionProblem: queueProblem(definition),
+    leader: leaderNameOf(view, definition),
+    numbers: numbers === null ? null : numbersOf(numbers),
+    consumers: consumers.map(consumerOf),
+    settings: queue.settings,
+    origins: originsOf(definition, effective),
+    limitPolicies: ['max-length', 'max-length-bytes'].flatMap((key) => limitPolicyOf(definition, effective, key) ?? []),
+    deadLetter: deadLetterTarget(vhost, queue),
+    isDeadLetterStore: stores.has(queue),
+    replicas: copies?.rows ?? [],
+    isSyncStopped: copies?.isSyncStopped ?? false,
+    policies: [],
+    alarms: [],
+    permission: null,
+  };
+}
+
+export function leaderNameOf(view: MetadataView, { leader }: QueueDefinition): string | null {
+  return leader === '' ? null : (view.get('nodes', leader)?.name ?? leader);
+}
+
+/**
+ * Proposes to double a limit. The proposal is capped, because the lowest limit of argument, policy and operator policy
+ * applies.
+ */
+function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: string): LimitPolicy | null {
+  const argument = findField(queue.arguments, `x-${key}`);
+  const declared = argument !== null && 'v' in argument ? Number(argument.v) : Infinity;
+  const users = Number(policies.policy?.definition[key] ?? Infinity);
+  const operators = Number(policies.operatorPolicy?.definition[key] ?? Infinity);
+  const isOperator = operators < users;
+  const policy = isOperator ? policies.operatorPolicy : policies.policy;
+  const current = Math.min(users, operators);
+  const raised = Math.min(2 * current, Math.max(users, operators), declared);
+  return policy !== null && raised > current ? { policy, isOperator, key, raised } : null;
+}
+
+/** @param cells in the order of `numberColumns`. Columns that an older release does not know are null. */
+function numbersOf(cells: readonly Cell[]): QueueNumbers {
+  const [ready, unsettled, readyBytes, oldestReadyMs, state, published, ...rest] = cells;
+  const [acknowledged, expired, dropped, deadLettered, deadLettersLost] = rest.map(numberOf);
+  const totals = {
+    published: numberOf(published),
+    acknowledged: acknowledged ?? 0,
+    expired: expired ?? 0,
+    dropped: dropped ?? 0,
+    deadLettered: deadLettered ?? 0,
+    deadLettersLost: deadLettersLost ?? 0,
+  };
+  return {
+    ready: numberOf(ready),
+    unsettled: numberOf(unsettled),
+    readyBytes: numberOf(readyBytes),
+    ...(typeof oldestReadyMs === 'number' && { oldestReadyMs }),
+    state: String(state),
+    totals: typeof published === 'number' ? totals : null,
+  };
+}
+
+/** @param cells in the order of `consumerStateColumns` */
+function consumerOf(cells: readonly Cell[]): ConsumerState {
+  const [consumerTag, connection, user, isAckRequired, isActive, prefetch, unsettled, oldestMs, timeoutMs, isOpen] =
+    cells;
+  return {
+    consumerTag: String(consumerTag),
+    connection: typeof connection === 'string' ? connection : 'unknown',
+    user: typeof user === 'string' ? user : '',
+    isAutoAck: isAckRequired === false,
+    isActive: isActive !== false,
+    prefetch: numberOf(prefetch),
+    unsettled: numberOf(unsettled),
+    oldestMs: typeof oldestMs === 'number' ? oldestMs : null,
+    timeoutMs: numberOf(timeoutMs),
+    isOpen: isOpen !== false,
+  };
+}
+
+function numberOf(cell: Cell | undefined): number {
+  return typeof cell === 'number' ? cell : 0;
+}
+
+/** Returns the source of the effective value of each argument that is set. */
+export function originsOf(queue: QueueDefinition, policies: EffectivePolicy): Readonly<Record<string, string>> {
+  const origins: Record<string, string> = {};
+  for (const { name, policyKey, kind } of queueArguments) {
+    const argument = findField(queue.arguments, name);
+    const fromPolicy = policyKey === null ? undefined : policies.definition[policyKey];
+    const own = argument !== null && 'v' in argument ? argument.v : undefined;
+    if (own === undefined && fromPolicy === undefined) continue;
+    const isOwn =
+      fromPolicy === undefined || (own !== undefined && (kind !== 'number' || Number(own) <= Number(fromPolicy)));
+    origins[name] = isOwn ? `argument ${name}` : policyText(policies, policyKey ?? '', fromPolicy);
+  }
+  return origins;
+}
+
+function policyText({ policy, operatorPolicy }: EffectivePolicy, key: string, value: unknown): string {
+  const isOperators = operatorPolicy !== null && operatorPolicy.definition[key] === value;
+  const isUsers = policy !== null && policy.definition[key] === value;
+  if (isOperators && !isUsers) return `${key} of operator policy '${operatorPolicy.name}'`;
+  return `${key} of policy '${policy?.name ?? ''}'`;
+}
+
+/** Returns a verdict for each policy of a vhost: whether it applies to the object, and if not, why. */
+export function verdictsOf(
+  subject: PolicySubject,
+  effective: EffectivePolicy,
+  policies: Iterable<PolicyDefinition>,
+  operatorPolicies: Iterable<PolicyDefinition>,
+): readonly PolicyVerdict[] {
+  const judge = (policy: PolicyDefinition, winner: PolicyDefinition | null, isOperator: boolean): PolicyVerdict => {
+    const examined = new ExaminedPolicy(policy);
+    const miss = examined.missOf(subject, winner);
+    return { name: policy.name, isOperator, whyNot: miss === null ? null : examined.describe(miss, winner) };
+  };
+  return [
+    ...[...policies].map((policy) => judge(policy, effective.policy, false)),
+    ...[...operatorPolicies].map((policy) => judge(policy, effective.operatorPolicy, true)),
+  ];
+}

@@ -1,0 +1,24 @@
+/** The entry of AMQP 0-9-1 in the registry of protocols. Headers of earlier versions are accepted too (behaviour 6). */
+import type { Protocol } from '../network/protocol.ts';
+import { Connection } from './connection.ts';
+
+/** The version in the client's protocol header. It determines the version in connection.start. */
+export type ProtocolVersion = '0-9-1' | '0-8';
+
+const versionsByHeader: ReadonlyMap<string, ProtocolVersion> = new Map([
+  ['AMQP\x00\x00\x09\x01', '0-9-1'],
+  ['AMQP\x01\x01\x00\x09', '0-9-1'], // 0-9
+  ['AMQP\x01\x01\x08\x00', '0-8'],
+  ['AMQP\x01\x01\x09\x01', '0-8'], // the header of the first published 0-8 specification, which py-amqplib sends
+]);
+
+export const amqp091: Protocol = {
+  name: 'AMQP 0-9-1',
+  matches: (header) => versionsByHeader.has(header.toString('latin1')),
+  serve: (socket, header, rest, handshakeMs, context) => {
+    const version = versionsByHeader.get(header.toString('latin1')) ?? '0-9-1';
+    const connection = new Connection(socket, version, context);
+    connection.start(handshakeMs);
+    if (rest.length > 0) connection.onData(rest);
+  },
+};

@@ -1,0 +1,308 @@
+/**
+ * Serves a table of routes over HTTP: login, tags, limits, errors, compression. The only file that imports fastify.
+ * It opens no port, see http-listener.ts.
+ */
+import type { IncomingMessage } from 'node:http';
+import { type FastifyBaseLogger, type FastifyReply, type FastifyRequest, fastify, type HTTPMethods } from 'fastify';
+import type { BrokerOperations } from '../admin/operations.ts';
+import type { Sessions } from '../plugins/management/sessions/sessions.ts';
+import {
+  type BrowserPolicy,
+  checkEncodedSlashes,
+  checkOrigin,
+  checkOriginOfGet,
+  responseHeaders,
+  UI_HEADER,
+} from './browser-policy.ts';
+import { acceptsGzip, complete, type EncodedAnswer, streamed, withoutBody } from './encoding.ts';
+import { answerOfError } from './errors.ts';
+import type { HttpClient, RequestHandler } from './http-listener.ts';
+import { parseBody } from './json-input.ts';
+import { checkTag, type Login, loginRequired } from './login.ts';
+import { RequestBodies } from './request-bodies.ts';
+import {
+  ApiError,
+  type ApiRequest,
+  type ApiUser,
+  headerText,
+  NOBODY,
+  notAuthorised,
+  notFound,
+  type Route,
+} from './route.ts';
+import { SharedAnswers, TooLargeToShare } from './shared-answers.ts';
+
+export interface HttpServerOptions {
+  readonly routes: readonly Route[];
+  readonly operations: BrokerOperations;
+  /** Null if no route needs a login. */
+  readonly login: Pick<Login, 'userOf'> | null;
+  /** Absent if browsers cannot log in. */
+  readonly sessions?: Pick<Sessions, 'userOf'>;
+  /** '' or a path such as `/rabbitmq`. */
+  readonly pathPrefix: string;
+  readonly bodyBytesMax: number;
+  readonly browserPolicy: BrowserPolicy;
+  hasVhost(name: string): boolean;
+  /** Resolves when this node has applied the changes that other nodes have confirmed; null if it already has. */
+  catchUp(): Promise<void> | null;
+  /** Returns a number that increases with each change of the metadata. */
+  generation(): number;
+  /** Called for an error that is a fault of the server, not of the request. */
+  onFault(error: unknown, request: string): void;
+  /** Called after each PUT, POST and DELETE of a user who has logged in, also if it failed. */
+  onChange(user: string, address: string, request: string, status: number): void;
+}
+
+/** Names and values in a URL are encoded, so a name of 255 bytes has up to 765 characters. */
+const PARAMETER_CHARACTERS_MAX = 4096;
+const METHODS: readonly HTTPMethods[] = ['GET', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS'];
+/** Limit for the body of a request without login. It has room for a large token. */
+const LOGIN_BODY_BYTES_MAX = 128 * 1024;
+const NO_BODY = Buffer.alloc(0);
+
+export async function createRequestHandler(options: HttpServerOptions): Promise<RequestHandler> {
+  const server = new Routes(options);
+  const app = fastify({
+    exposeHeadRoutes: true,
+    loggerInstance: silentLogger,
+    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
+    routerOptions: { ignoreTrailingSlash: true, maxParamLength: PARAMETER_CHARACTERS_MAX },
+    frameworkErrors: (error, request, reply) => void server.sendError(error, request, reply),
+  });
+  // Fastify would read bodies before the login. `RequestBodies` reads them later, whatever their content type.
+  app.removeAllContentTypeParsers();
+  app.addContentTypeParser('*', (_request, _stream, done) => done(null));
+  app.addHook('onRequest', (request, _reply, done) => {
+    checkEncodedSlashes(request.raw);
+    done();
+  });
+  app.setErrorHandler((error, request, reply) => server.sendError(error, request, reply));
+  app.setNotFoundHandler((request, reply) => server.sendError(notFound(), request, reply));
+  for (const [path, routes] of byPath(options.routes)) {
+    const url = options.pathPrefix + path;
+    for (const route of routes) {
+      app.route({
+        method: route.method,
+        url,
+        exposeHeadRoute: route.hasSideEffects !== true,
+        handler: (request, reply) => server.handle(route, request, reply),
+      });
+    }
+    const methods = methodsOf(routes);
+    const allow = [...methods, 'OPTIONS'].join(', ');
+    const others = METHODS.filter((method) => !methods.includes(method));
+    if (methods.includes('GET') && !methods.includes('HEAD')) others.push('HEAD');
+    app.route({
+      method: others,
+      url,
+      handler: async (request, reply) => {
+        const status = request.method === 'OPTIONS' ? 200 : 405;
+        return server.send({ status, headers: { allow }, body: NO_BODY }, reply);
+      },
+    });
+  }
+  await app.ready();
+  return (request, response, client) => {
+    server.clients.set(request, client);
+    app.routing(request, response);
+  };
+}
+
+const ignore = (): void => {};
+/** Faults are reported by `onFault`. */
+const silentLogger: FastifyBaseLogger = {
+  level: 'silent',
+  child: () => silentLogger,
+  fatal: ignore,
+  error: ignore,
+  warn: ignore,
+  info: ignore,
+  debug: ignore,
+  trace: ignore,
+  silent: ignore,
+};
+
+/** Stands in for the compiler of JSON schemas, which fastify would otherwise load. */
+function noSchemas(): never {
+  throw new Error('a route has a schema, but bodies are checked by the routes');
+}
+
+/** Answers the requests of one table of routes. */
+class Routes {
+  readonly clients = new WeakMap<IncomingMessage, HttpClient>();
+  private readonly bodies: RequestBodies;
+  private readonly loginBodies = new RequestBodies(LOGIN_BODY_BYTES_MAX, 'the limit for a login');
+  private readonly options: HttpServerOptions;
+  private readonly shared = new SharedAnswers(() => performance.now());
+  /** Counts the requests that change something. Some of them, such as a purge, do not change the metadata. */
+  private changes = 0;
+
+  constructor(options: HttpServerOptions) {
+    this.options = options;
+    this.bodies = new RequestBodies(options.bodyBytesMax);
+  }
+
+  async handle(route: Route, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+    const { options } = this;
+    const isRead = route.method === 'GET';
+    const isChange = !isRead && route.tag !== null && route.isUnaudited !== true;
+    const bodies = route.tag === null ? this.loginBodies : this.bodies;
+    if (!isRead && route.takesAnyOrigin !== true) checkOrigin(options.browserPolicy, request);
+    const inQuery = route.takesLoginInQuery === true ? authorizationInQuery(request) : null;
+    if (route.hasSideEffects === true && inQuery === null) checkOriginOfGet(options.browserPolicy, request);
+    const user = route.tag === null ? NOBODY : await this.login(route, request, inQuery);
+    let answer: EncodedAnswer;
+    try {
+      if (route.tag !== null && route.tag !== 'any') checkTag(user, route.tag);
+      await options.catchUp();
+      const { vhost } = paramsOf(route, request);
+      if (vhost !== undefined && route.takesAnyVhost !== true) this.checkVhost(route, user, vhost);
+      const run = (body: Buffer) => this.run(route, reply, user, body);
+      answer = await (isRead ? run(NO_BODY) : bodies.with(reply.raw, this.clientOf(request).options.requestMs, run));
+    } catch (error) {
+      if (isChange) this.noteChange(request, user, answerOfError(error).status);
+      throw error;
+    }
+    if (isChange) this.noteChange(request, user, answer.status);
+    return this.send(answer, reply);
+  }
+
+  send({ status, headers, body }: EncodedAnswer, reply: FastifyReply): FastifyReply {
+    reply.code(status).headers(responseHeaders(this.options.browserPolicy, reply.request, headers));
+    if (Buffer.isBuffer(body)) return body.length === 0 ? reply.send() : reply.send(body);
+    body.once('error', (error) => {
+      // Before the first byte, fastify calls `sendError`. After it, fastify only closes the connection.
+      if (reply.raw.headersSent && !reply.raw.destroyed) this.options.onFault(error, lineOf(reply.request));
+    });
+    return reply.send(body);
+  }
+
+  async sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+    const answer = answerOfError(error);
+    if (answer.status >= 500 && answer.status !== 503) this.options.onFault(error, lineOf(request));
+    // A response that failed may have set headers such as content-encoding.
+    for (const name of Object.keys(reply.getHeaders())) {
+      reply.removeHeader(name);
+      if (!reply.raw.headersSent) reply.raw.removeHeader(name);
+    }
+    return this.send(await complete(answer, false), reply);
+  }
+
+  private async run(route: Route, reply: FastifyReply, user: ApiUser, rawBody: Buffer): Promise<EncodedAnswer> {
+    const { request } = reply;
+    const { operations } = this.options;
+    const client = this.clientOf(request);
+    const isCompressed = client.options.isCompressed && acceptsGzip(request.headers['accept-encoding']);
+    const asked: ApiRequest = {
+      params: paramsOf(route, request),
+      query: queryOf(request),
+      headers: request.headers,
+      body: route.takesAnyBody === true ? {} : parseBody(rawBody),
+      rawBody,
+      user,
+      address: client.address,
+      isHttps: isHttps(route, request),
+      transport: () => client.transportOf(reply.raw),
+    };
+    if (route.isShared === true) {
+      const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url, asked.params]);
+      const generation = this.options.generation() + this.changes;
+      try {
+        const make = async () => complete(await route.handle(asked, operations), isCompressed);
+        return await (route.isFresh === true ? this.shared.fresh(key, make) : this.shared.get(key, generation, make));
+      } catch (error) {
+        if (!(error instanceof TooLargeToShare)) throw error;
+      }
+    }
+    const answer = await route.handle(asked, operations);
+    return request.method === 'HEAD' ? withoutBody(answer) : streamed(answer, isCompressed);
+  }
+
+  private clientOf(request: FastifyRequest): HttpClient {
+    return this.clients.get(request.raw)!;
+  }
+
+  /** @param inQuery credentials that take precedence over those that a browser adds */
+  private async login(route: Route, request: FastifyRequest, inQuery: string | null): Promise<ApiUser> {
+    const { login, sessions } = this.options;
+    if (login === null) throw new Error('a route needs a login, but this server has none');
+    const { headers } = request;
+    const { address } = this.clientOf(request);
+    const isFromUi = headers[UI_HEADER] !== undefined;
+    // In the UI, the session takes precedence over a password that the browser has remembered.
+    const usesSession = inQuery === null && (isFromUi || headers.authorization === undefined);
+    if (sessions !== undefined && headers.cookie !== undefined && usesSession) {
+      const user = await sessions.userOf({ headers, address });
+      if (user !== null && (route.method === 'GET' || isFromUi)) return user;
+      if (user !== null)
+        throw new ApiError(403, 'forbidden', 'a change with a session cookie: expected the header X-Warren-UI');
+    }
+    return login.userOf(inQuery ?? headers.authorization, address, route.tag !== 'any').catch((error: unknown) => {
+      throw isFromUi && error instanceof ApiError && error.status === 401 ? loginRequired() : error;
+    });
+  }
+
+  private checkVhost(route: Route, user: ApiUser, vhost: string): void {
+    if (!this.options.hasVhost(vhost)) throw notFound();
+    if (!(route.takesVisibleVhost === true ? user.maySee(vhost) : user.mayList(vhost))) {
+      throw notAuthorised('User not authorised to access virtual host');
+    }
+  }
+
+  private noteChange(request: FastifyRequest, user: ApiUser, status: number): void {
+    this.changes++;
+    this.options.onChange(user.name, this.clientOf(request).address, lineOf(request), status);
+  }
+}
+
+/**
+ * Returns whether the client uses HTTPS. Trusts the headers of proxies, because a client that fakes them only gets a
+ * cookie that it cannot use.
+ */
+function isHttps(route: Route, { protocol, headers }: FastifyRequest): boolean {
+  if (protocol === 'https' || headers['x-forwarded-proto'] === 'https') return true;
+  return route.takesAnyOrigin !== true && headers.origin?.startsWith('https:') === true;
+}
+
+function queryOf({ url }: FastifyRequest): URLSearchParams {
+  const queryAt = url.indexOf('?');
+  return new URLSearchParams(queryAt === -1 ? '' : url.slice(queryAt + 1));
+}
+
+/** Returns the credentials of the query in the form of the header `Authorization`. */
+function authorizationInQuery(request: FastifyRequest): string | null {
+  const query = queryOf(request);
+  const token = query.get('access_token');
+  if (token !== null) return `Bearer ${token}`;
+  // A plus sign of base64 that was not percent-encoded has become a space.
+  return query.has('auth') ? `Basic ${query.get('auth')?.replaceAll(' ', '+')}` : null;
+}
+
+function paramsOf(route: Route, request: FastifyRequest): ApiRequest['params'] {
+  const params = request.params as ApiRequest['params']; // the router produces only strings
+  const vhost = route.takesVhostHeader === true ? headerText(request.headers['x-vhost'] ?? '') : '';
+  return vhost === '' ? params : { vhost, ...params };
+}
+
+/** Returns the method and path for the log. Omits the query, which may contain secrets. */
+function lineOf(request: FastifyRequest): string {
+  return `${request.method} ${request.url.split('?')[0]}`;
+}
+
+function byPath(routes: readonly Route[]): ReadonlyMap<string, readonly Route[]> {
+  const found = new Map<string, Route[]>();
+  for (const route of routes) {
+    const known = found.get(route.path);
+    if (known === undefined) found.set(route.path, [route]);
+    else known.push(route);
+  }
+  return found;
+}
+
+/** Returns the methods of a path in the order of RabbitMQ's header `Allow`. */
+function methodsOf(routes: readonly Route[]): readonly string[] {
+  const hasHead = routes.some(({ method, hasSideEffects }) => method === 'GET' && hasSideEffects !== true);
+  const own = ['GET', 'POST', 'PUT', 'DELETE'].filter((name) => routes.some(({ method }) => method === name));
+  return hasHead ? ['HEAD', ...own] : own;
+}

@@ -1,0 +1,93 @@
+/**
+ * Reads the bodies of requests, with limits for the size and time of each one and for the memory of all together.
+ * The server calls it after the login, so an anonymous client cannot make the node store a large body.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { finished } from 'node:stream';
+import { ApiError, badRequest } from './route.ts';
+
+/** Number of bytes of each body that do not count towards the total, so that uploads cannot block ordinary requests. */
+const UNCOUNTED_BYTES = 16 * 1024;
+
+export class RequestBodies {
+  private readonly bodyBytesMax: number;
+  private readonly limitName: string;
+  /** Total for all requests in progress, at most `bodyBytesMax`. A parsed body needs several times its size. */
+  private countedBytes = 0;
+
+  /** @param limitName tells a client where the limit comes from */
+  constructor(bodyBytesMax: number, limitName = 'management.http.max_body_size') {
+    this.limitName = limitName;
+    this.bodyBytesMax = bodyBytesMax;
+  }
+
+  /**
+   * Reads the body and calls `use`. The body counts against the limit until `use` has finished.
+   * @param timeoutMs 0 for no limit
+   * @throws ApiError 400, 408, 413, 415 or 503
+   */
+  async with<T>(response: ServerResponse, timeoutMs: number, use: (body: Buffer) => Promise<T>): Promise<T> {
+    const { headers } = response.req;
+    if (/gzip|deflate|compress|br|zstd/i.test(headers['content-encoding'] ?? '')) {
+      throw new ApiError(415, 'bad_request', 'Content-Encoding: expected a body without compression');
+    }
+    // One buffer, because a list of chunks needs far more memory than its bytes if the chunks are tiny.
+    let buffer = this.grow(Buffer.alloc(0), Number(headers['content-length'] ?? 0));
+    let length = 0;
+    try {
+      if (headers.expect !== undefined) response.writeContinue();
+      await receive(response.req, timeoutMs, (chunk) => {
+        if (length + chunk.length > buffer.length) buffer = this.grow(buffer, length + chunk.length);
+        length += chunk.copy(buffer, length);
+      });
+      return await use(buffer.subarray(0, length));
+    } finally {
+      this.countedBytes -= counted(buffer.length);
+    }
+  }
+
+  private grow(buffer: Buffer, bytesMin: number): Buffer {
+    const { bodyBytesMax } = this;
+    if (bytesMin > bodyBytesMax) {
+      const expected = `expected at most ${bodyBytesMax} bytes (${this.limitName})`;
+      throw new ApiError(413, 'bad_request', `the body is too large: ${expected}`);
+    }
+    const bytes = Math.min(bodyBytesMax, Math.max(bytesMin, 2 * buffer.length));
+    const addedBytes = counted(bytes) - counted(buffer.length);
+    if (this.countedBytes + addedBytes > bodyBytesMax) {
+      throw new ApiError(503, 'unavailable', 'the node is handling other large requests: try again later');
+    }
+    const larger = Buffer.alloc(bytes);
+    buffer.copy(larger);
+    this.countedBytes += addedBytes;
+    return larger;
+  }
+}
+
+function counted(bytes: number): number {
+  return Math.max(0, bytes - UNCOUNTED_BYTES);
+}
+
+/** After an error, the rest of the body is discarded. The connection stays open for the response. */
+function receive(request: IncomingMessage, timeoutMs: number, onChunk: (chunk: Buffer) => void): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const end = (error: unknown): void => {
+      clearTimeout(timer);
+      stopWaiting();
+      request.off('data', onData);
+      if (error === null) resolve();
+      else reject(error);
+    };
+    const onData = (chunk: Buffer): void => {
+      try {
+        onChunk(chunk);
+      } catch (error) {
+        end(error); // a refusal: one of the limits
+      }
+    };
+    const onTimeout = (): void => end(new ApiError(408, 'timeout', `expected the whole body within ${timeoutMs} ms`));
+    const timer = timeoutMs === 0 ? undefined : setTimeout(onTimeout, timeoutMs);
+    const stopWaiting = finished(request, (error) => end(error ? badRequest('the body is incomplete') : null));
+    request.on('data', onData);
+  });
+}

@@ -1,0 +1,29 @@
+/** Asks a queue a question, and repeats it while the queue's leader moves. It is meant for the control plane. */
+
+import { delay, type Timers } from '../base/timers.ts';
+import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
+import { Refusal } from '../broker/refusal.ts';
+import type { Session } from '../broker/session.ts';
+
+/** Attempts for a queue that answers `moved`, and the pause between them. */
+export const ATTEMPTS_MAX = 100;
+export const RETRY_MS = 50;
+
+/** Returns the queue's reply, which is never `moved`. */
+export async function askQueue(
+  session: Session,
+  timers: Timers,
+  queue: Queue,
+  ask: (queue: Queue, sink: QueueReplySink) => void,
+): Promise<QueueReply> {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const current = session.findAgain(queue);
+    if (current?.id !== queue.id) return { type: 'gone' };
+    const reply = await new Promise<QueueReply>((resolve) => {
+      ask(current, { onQueueReply: (_queue, _token, answer) => resolve(answer) });
+    });
+    if (reply.type !== 'moved') return reply;
+    await delay(timers, RETRY_MS);
+  }
+  return { type: 'refused', refusal: new Refusal('unavailable', `queue '${queue.definition.name}' has no leader`) };
+}

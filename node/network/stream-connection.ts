@@ -1,0 +1,151 @@
+/**
+ * The parts of a connection that MQTT and STOMP have in common: input, output, the time limits, and the ways to close the
+ * socket. A subclass handles the packets or frames.
+ *
+ *   new --> connecting --> running --> ended        (an error ends it in any state)
+ */
+
+import type { TimerHandle } from '../base/timers.ts';
+import { ConnectionCounters } from '../broker/front-end.ts';
+import type { ClientSocket } from './client-socket.ts';
+import type { FrontEndContext } from './front-end-context.ts';
+import type { PendingHandshake } from './handshakes.ts';
+import type { InputOwner, StreamInput, StreamParser } from './input/stream-input.ts';
+import { Outbox, type OutboxOwner } from './outbox.ts';
+
+/** Time for the client to read the last output and close its side. */
+const CLOSE_TIMEOUT_MS = 5000;
+/** Error texts can quote the client's input, so they are cut to this length. */
+const TEXT_LENGTH_MAX = 1000;
+
+export abstract class StreamConnection implements InputOwner, OutboxOwner, PendingHandshake {
+  abstract readonly input: StreamInput<StreamParser>;
+  readonly socket: ClientSocket;
+  readonly counters = new ConnectionCounters();
+  readonly outbox: Outbox;
+  state: 'new' | 'connecting' | 'running' | 'ended' = 'new';
+  private readonly node: FrontEndContext;
+  /** The time limit of the current state. */
+  private timer: TimerHandle | null = null;
+  private isSocketClosed = false;
+
+  constructor(node: FrontEndContext, socket: ClientSocket) {
+    this.node = node;
+    this.socket = socket;
+    this.outbox = new Outbox(socket, node.buffers, node.broker.turn, this);
+  }
+
+  /** Tells the client the reason and ends the connection. Rethrows the error if it is a bug. */
+  abstract fail(cause: unknown): void;
+  abstract warn(text: string): void;
+  abstract onInputEnd(): void;
+  abstract onOutputFlow(isOpen: boolean): void;
+  abstract onUnfinishedOverflow(text: string): void;
+  /** Called once, when the connection ends. */
+  protected abstract release(): void;
+  /** Called if the login takes too long. */
+  protected abstract onLoginTimeout(): void;
+  /** Called if the client has exceeded the limit of `beginRunning`. */
+  protected abstract onSilence(): void;
+
+  /** Begins to read. @param loginMs the time limit until `beginRunning` */
+  start(loginMs: number): void {
+    this.node.handshakes.begin(this);
+    this.setTimer(loginMs, () => this.onLoginTimeout());
+    this.socket.listen(this.input);
+  }
+
+  get isEnded(): boolean {
+    return this.state === 'ended';
+  }
+
+  /** Sends a packet or frame that is not a message. */
+  send(bytes: Buffer): void {
+    if (this.isEnded) return;
+    this.counters.sentFrames++;
+    this.outbox.append(bytes);
+  }
+
+  onAnswerFlow(isOpen: boolean): void {
+    if (isOpen) this.input.resume('answers');
+    else this.input.pause('answers', 'the client does not read its acknowledgements');
+  }
+
+  onOutputOverflow(controlBytes: number): void {
+    this.drop(`the client does not read: ${controlBytes} bytes of acknowledgements wait for it`);
+  }
+
+  onSent(bytes: number): void {
+    this.counters.sentBytes += bytes;
+  }
+
+  onSocketClosed(): void {
+    this.isSocketClosed = true;
+    this.outbox.close();
+    this.input.resume('answers');
+    if (this.isEnded) this.timer?.cancel();
+  }
+
+  giveUp(): void {
+    this.drop('its place was needed while it had not logged in');
+  }
+
+  /**
+   * Releases the client, sends the remaining output, and closes the socket.
+   * @param isClientDone true if no input can follow, so that a plain socket needs no lingering close
+   */
+  end(isClientDone = false): void {
+    if (this.isEnded) return;
+    const { socket, outbox } = this;
+    this.state = 'ended';
+    this.node.handshakes.end(this);
+    this.timer?.cancel();
+    this.input.discard();
+    this.release();
+    if (this.isSocketClosed) return;
+    if (isClientDone && outbox.unsentBytes === 0 && socket.isWebSocket !== true && !socket.isTls) {
+      socket.destroy();
+      return;
+    }
+    this.setTimer(CLOSE_TIMEOUT_MS, () => socket.destroy());
+    outbox.end();
+  }
+
+  /** Completes the login. @param silentMsMax the longest time without input; 0 for no limit */
+  protected beginRunning(silentMsMax: number): void {
+    this.state = 'running';
+    this.node.handshakes.end(this);
+    this.timer?.cancel();
+    this.timer = null;
+    if (silentMsMax > 0) this.watchSilence(silentMsMax, 0);
+  }
+
+  /** Closes the socket without an answer. */
+  protected drop(reason: string): void {
+    this.warn(`dropped: ${reason}`);
+    this.outbox.close();
+    this.end();
+    this.socket.destroy();
+  }
+
+  /** Checks that the client sends input in time. The time does not count while the broker has paused the socket. */
+  private watchSilence(silentMsMax: number, silentMs: number): void {
+    if (silentMs >= silentMsMax) {
+      this.onSilence();
+      return;
+    }
+    this.setTimer(Math.ceil(silentMsMax - silentMs), () => {
+      const isHeldBack = this.input.isSocketPaused && this.outbox.isAnswerFlowOpen;
+      this.watchSilence(silentMsMax, isHeldBack ? 0 : this.node.broker.clock.monotonicMs() - this.input.receivedAtMs);
+    });
+  }
+
+  private setTimer(delayMs: number, run: () => void): void {
+    this.timer = this.node.timers.after(delayMs, run);
+  }
+}
+
+/** Returns a text that may quote the client's input, in a form for logs and error messages. */
+export function printable(text: string): string {
+  return text.slice(0, TEXT_LENGTH_MAX).replace(/\p{Cc}/gu, '?');
+}

@@ -1,0 +1,110 @@
+/**
+ * Asks an HTTP server for logins and permissions, as RabbitMQ's rabbit_auth_backend_http does: the question is a set of
+ * parameters, in the URL or as a form, and the answer is `allow`, `allow TAG TAG` or `deny`.
+ *
+ * Source: RabbitMQ 3.13's requests, recorded with a real node.
+ */
+import type { AuthResult } from '../../access/access.ts';
+import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
+import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
+import { HttpClient } from '../../access/backends/http-client.ts';
+
+/** A parameter without a value is not sent. */
+type Parameters = Readonly<Record<string, string | null | undefined>>;
+
+const ANSWER_BYTES_MAX = 64 * 1024;
+
+export class HttpBackend implements Backend {
+  private readonly context: BackendContext;
+  private readonly client: HttpClient;
+
+  /** @throws Error for a TLS option that can't be obeyed */
+  constructor(context: BackendContext) {
+    const { authHttpTls, authHttpConnectionTimeoutMs, authHttpRequestTimeoutMs } = context.config;
+    this.context = context;
+    this.client = new HttpClient(authHttpTls, {
+      connectionTimeoutMs: authHttpConnectionTimeoutMs,
+      requestTimeoutMs: authHttpRequestTimeoutMs,
+      bytesMax: ANSWER_BYTES_MAX,
+    });
+  }
+
+  authenticate(login: Login): Promise<AuthResult> {
+    return this.logIn(login, null);
+  }
+
+  authorise(login: Login, tags: readonly string[]): Promise<AuthResult> {
+    return this.logIn(login, tags);
+  }
+
+  /** @param knownTags the tags from another backend. They take the place of those in the server's answer. */
+  private async logIn(login: Login, knownTags: readonly string[] | null): Promise<AuthResult> {
+    const { user, password, peerAddress, vhost, clientId } = login;
+    const parameters = { username: user, password, vhost, client_id: clientId };
+    const answer = await this.ask(this.context.config.authHttpUserPath, parameters);
+    if (answer === null) return { type: 'refused', reason: `user '${user}': the HTTP server gave no valid answer` };
+    if (!isAllow(answer)) return { type: 'refused', reason: `user '${user}': denied by the HTTP server` };
+    const tags = knownTags ?? answer.split(/\s+/).slice(1);
+    const who = ['http', user, tags.join(' '), peerAddress, clientId ?? ''];
+    const rights = new AskedRights(this.context.answers, who, this.permissionsOf(user, peerAddress, clientId, tags));
+    return { type: 'accepted', user, tags, rights };
+  }
+
+  private permissionsOf(
+    username: string,
+    ip: string,
+    loginClientId: string | undefined,
+    tagList: readonly string[],
+  ): PermissionServer {
+    const { authHttpVhostPath, authHttpResourcePath, authHttpTopicPath } = this.context.config;
+    const tags = tagList.join(' ');
+    const ask = async (path: string, question: Parameters) => isAllow(await this.ask(path, { username, ...question }));
+    return {
+      mayEnterVhost: (vhost) => ask(authHttpVhostPath, { vhost, ip, tags, client_id: loginClientId }),
+      isAllowed: (vhost, permission, resource, name) =>
+        ask(authHttpResourcePath, { vhost, resource, name, permission, tags, client_id: loginClientId }),
+      isTopicAllowed: ({ vhost, exchange, kind, routingKey, clientId }) =>
+        ask(authHttpTopicPath, {
+          vhost,
+          resource: 'topic',
+          name: exchange,
+          permission: kind,
+          tags,
+          routing_key: routingKey,
+          'variable_map.client_id': clientId,
+          'variable_map.username': username,
+          'variable_map.vhost': vhost,
+        }),
+    };
+  }
+
+  /** Returns the answer, `allow...` or `deny`. If there is no valid answer, it logs the reason and returns null. */
+  private async ask(path: string, parameters: Parameters): Promise<string | null> {
+    const given = Object.entries(parameters).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
+    const query = new URLSearchParams(given).toString();
+    const isPost = this.context.config.authHttpMethod === 'post';
+    const url = new URL(path);
+    if (!isPost) url.search = url.search === '' ? query : `${url.search}&${query}`;
+    const where = `${url.origin}${url.pathname}`;
+    try {
+      const { status, text } = await this.client.send({
+        method: isPost ? 'POST' : 'GET',
+        url,
+        body: isPost ? query : null,
+      });
+      const answer = text.trim();
+      if ((status === 200 || status === 201) && /^(allow\b|deny)/i.test(answer)) return answer;
+      // The text is not logged: an error page may repeat the password.
+      const found = status === 200 || status === 201 ? 'another text' : `status ${status}`;
+      this.context.onNote(`authentication: ${where} answered ${found}, expected 'allow' or 'deny' with status 200`);
+    } catch (error) {
+      // A fault of the server or the network: the request is refused.
+      this.context.onNote(`authentication: ${messageOf(error)}`);
+    }
+    return null;
+  }
+}
+
+function isAllow(answer: string | null): boolean {
+  return /^allow(\s|$)/i.test(answer ?? '');
+}

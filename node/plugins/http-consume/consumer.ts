@@ -1,0 +1,208 @@
+/**
+ * The subscription of one event stream or long poll. It keeps deliveries until the response has taken them, and
+ * requeues each message that is not settled in time.
+ *
+ * The queue is paused while the response is more than `UNSENT_BYTES_MAX` behind. Sent messages are not kept in memory.
+ */
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import type { TimerHandle } from '../../base/timers.ts';
+import { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
+import { type HolderId, type Queue, type QueueReply, SettleOutcome } from '../../broker/queue/queue.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import type { Session } from '../../broker/session.ts';
+import { QueueSubscription } from '../../network/queue-subscription.ts';
+import type { ConsumeContext } from './context.ts';
+import { newConsumerId, type Token } from './tokens.ts';
+
+export const CHANNEL_NUMBER = 1;
+export const UNSENT_BYTES_MAX = 1024 * 1024;
+/** The queue's own time-out ends the whole consumer, so it must be longer than the time-out of a message. */
+const QUEUE_TIMEOUT_MARGIN_MS = 10_000;
+
+export interface ConsumerTerms {
+  readonly kind: 'stream' | 'poll';
+  readonly prefetch: number;
+  readonly ackTimeoutMs: number;
+}
+
+/** A delivery that is not settled yet. */
+interface Lease {
+  readonly epoch: number;
+  readonly position: number;
+  readonly number: number;
+  /** Monotonic time. */
+  readonly untilMs: number;
+  isSent: boolean;
+}
+
+export interface Delivery {
+  readonly lease: Lease;
+  readonly message: Message;
+  readonly isRedelivered: boolean;
+  readonly deliveryCount: number;
+}
+
+export class HttpConsumer extends QueueSubscription {
+  /** Secret: see tokens.ts. */
+  readonly id: string;
+  readonly terms: ConsumerTerms;
+  readonly connectionCounters = new ConnectionCounters();
+  readonly channelCounters = new ChannelCounters();
+  unsentBytes = 0;
+  /** The reason why the node has ended the consumer. Null while it runs, and if its client has ended it. */
+  refusal: Refusal | null = null;
+  private readonly context: ConsumeContext;
+  private readonly onEnd: () => void;
+  /** By position, in the order of their time-outs. */
+  private readonly leases = new Map<number, Lease>();
+  private readonly unsent = new RingQueue<Delivery>();
+  private timer: TimerHandle | null = null;
+  /** True when the response of a long poll is complete. */
+  private isAnswered = false;
+  private onChange: (() => void) | null = null;
+
+  /** @param onEnd called once, when the consumer has released its messages */
+  constructor(context: ConsumeContext, session: Session, queue: Queue, terms: ConsumerTerms, onEnd: () => void) {
+    const { connectionName, user } = session.identity;
+    super(session, context.timers, queue, {
+      holder: context.broker.nextHolderId(),
+      isCancelledOnFailover: false,
+      consumerTag: `http-${terms.kind}`,
+      isAutoAck: false,
+      isExclusive: false,
+      priority: 0,
+      prefetch: terms.prefetch,
+      ackTimeoutMs: terms.ackTimeoutMs + QUEUE_TIMEOUT_MARGIN_MS,
+      description: { connectionName, channelNumber: CHANNEL_NUMBER, user, arguments: {} },
+    });
+    this.id = newConsumerId(context.nodeId);
+    this.context = context;
+    this.terms = terms;
+    this.onEnd = onEnd;
+  }
+
+  get unsettledCount(): number {
+    return this.leases.size;
+  }
+
+  /** The oldest delivery that the response has not taken yet. */
+  get next(): Delivery | null {
+    return this.unsent.peek();
+  }
+
+  /** Resolves after the next delivery, at the end of the consumer, or on `wake`. Only one caller may wait. */
+  changed(): Promise<void> {
+    return new Promise((resolve) => {
+      this.onChange = resolve;
+    });
+  }
+
+  wake(): void {
+    this.onChange?.();
+    this.onChange = null;
+  }
+
+  onDelivery(
+    _holder: HolderId,
+    epoch: number,
+    position: number,
+    message: Message,
+    isRedelivered: boolean,
+    deliveryCount: number,
+  ): void {
+    if (this.state === 'released') return;
+    const { channelCounters: counters, session, terms } = this;
+    const untilMs = this.context.broker.clock.monotonicMs() + terms.ackTimeoutMs;
+    const lease = { epoch, position, number: ++counters.deliver, untilMs, isSent: false };
+    if (isRedelivered) counters.redeliver++;
+    if (session.isTraced) session.traceDelivery(CHANNEL_NUMBER, this.queue.definition.name, message, isRedelivered);
+    // A leader that has restarted can redeliver a message that still has a lease.
+    this.leases.delete(position);
+    this.leases.set(position, lease);
+    message.own();
+    this.unsent.push({ lease, message, isRedelivered, deliveryCount });
+    this.unsentBytes += message.memoryBytes;
+    this.timer ??= this.context.timers.after(terms.ackTimeoutMs, () => this.expire());
+    this.updateFlow();
+    this.wake();
+  }
+
+  /** Called when the response has taken `next`. */
+  onSent(): void {
+    const delivery = this.unsent.shift();
+    if (delivery === null) return;
+    delivery.lease.isSent = true;
+    this.unsentBytes -= delivery.message.memoryBytes;
+    this.connectionCounters.sentFrames++;
+    this.updateFlow();
+  }
+
+  /** @param isComplete false if the client cannot have received the whole response */
+  onResponseEnd(isComplete: boolean): void {
+    this.isAnswered = true;
+    if (!isComplete || this.terms.kind === 'stream' || this.leases.size === 0) this.close(null);
+  }
+
+  /** Returns false if the token identifies no unsettled delivery that was sent. */
+  settleToken({ position, number }: Token, outcome: SettleOutcome): boolean {
+    const lease = this.leases.get(position);
+    if (lease?.number !== number || !lease.isSent) return false;
+    if (outcome === SettleOutcome.accept) this.channelCounters.ack++;
+    this.endLease(lease, outcome);
+    return true;
+  }
+
+  /** Asks the queue to answer when all settles so far are stored. */
+  barrier(): Promise<QueueReply> {
+    const queue = this.session.findAgain(this.queue);
+    if (queue?.id !== this.queue.id) return Promise.resolve({ type: 'gone' });
+    return new Promise((resolve) => queue.barrier({ onQueueReply: (_queue, _token, reply) => resolve(reply) }, 0));
+  }
+
+  /** Ends the consumer and requeues its messages. */
+  close(refusal: Refusal | null): void {
+    if (this.state === 'released') return;
+    this.refusal = refusal;
+    this.timer?.cancel();
+    this.leases.clear();
+    this.unsent.clear();
+    this.unsentBytes = 0;
+    this.release();
+    this.onEnd();
+    this.wake();
+  }
+
+  onAckTimeout(_holder: HolderId, timeoutMs: number): void {
+    this.close(new Refusal('unavailable', `a message was not acknowledged within ${timeoutMs} ms (consumer timeout)`));
+  }
+
+  onLost(error: unknown): void {
+    if (!(error instanceof Refusal)) this.context.log.error('an HTTP consumer failed', { error });
+    this.close(error instanceof Refusal ? error : new Refusal('internal-error', 'an error of the node'));
+  }
+
+  protected wantsDeliveries(): boolean {
+    return this.unsentBytes < UNSENT_BYTES_MAX;
+  }
+
+  private endLease({ epoch, position }: Lease, outcome: SettleOutcome): void {
+    this.leases.delete(position);
+    this.settle(epoch, position, outcome);
+    if (this.isAnswered && this.leases.size === 0) this.close(null);
+  }
+
+  private expire(): void {
+    const { timers, broker } = this.context;
+    const nowMs = broker.clock.monotonicMs();
+    const expired = [...this.leases.values()].filter(({ untilMs }) => untilMs <= nowMs);
+    if (expired.some(({ isSent }) => !isSent)) {
+      const text = `the client did not read a message within ${this.terms.ackTimeoutMs} ms (ack_timeout)`;
+      this.close(new Refusal('unavailable', text));
+      return;
+    }
+    for (const lease of expired) this.endLease(lease, SettleOutcome.requeue);
+    const [oldest] = this.leases.values();
+    this.timer = oldest === undefined ? null : timers.after(Math.ceil(oldest.untilMs - nowMs), () => this.expire());
+  }
+}

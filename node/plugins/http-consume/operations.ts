@@ -1,0 +1,61 @@
+/**
+ * The interface of consuming over HTTP, for the routes of the management API. It knows no HTTP server.
+ *
+ * Each request for messages creates one consumer on the node that gets it. The consumer of an event stream ends with
+ * its response. The consumer of a long poll ends when its messages are settled or have timed out.
+ */
+import type { Rights } from '../../access/access.ts';
+import type { PayloadEncoding } from '../../admin/messages/content.ts';
+import type { TlsStatus } from '../../broker/front-end.ts';
+import type { SettleOutcome } from '../../broker/queue/queue.ts';
+import type { ConnectionEnds } from '../../network/client-socket.ts';
+
+/** The user of a request, and the queue in its path. */
+export interface QueueAccess {
+  readonly user: { readonly name: string; readonly tags: readonly string[]; readonly rights: Rights };
+  readonly vhost: string;
+  readonly queue: string;
+}
+
+/** The connection on which a request has arrived. */
+export interface RequestTransport {
+  readonly ends: ConnectionEnds;
+  readonly tls: TlsStatus | null;
+  /** Maximum number of connections of its listener. */
+  readonly connectionsMax: number;
+  /** Resolves when the response has ended: with true if it was written completely. */
+  readonly ended: Promise<boolean>;
+}
+
+export interface ConsumeRequest extends QueueAccess {
+  readonly transport: RequestTransport;
+  readonly userAgent: string;
+  /** Maximum number of unacknowledged messages. Null for the default. */
+  readonly countMax: number | null;
+  /** Null for the default. */
+  readonly ackTimeoutMs: number | null;
+  readonly encoding: PayloadEncoding;
+}
+
+export type Outcome = keyof typeof SettleOutcome;
+
+/** The result of settling tokens. A token that is in neither list was settled. */
+export interface Settlement {
+  /** Tokens that identify no unsettled delivery of this user and queue. */
+  readonly gone: readonly string[];
+  /** Tokens that a node did not confirm in time. They may have been settled. */
+  readonly unconfirmed: readonly string[];
+}
+
+/** All methods reject with a Refusal. They check the access to the vhost and the read permission for the queue. */
+export interface HttpConsuming {
+  /**
+   * Subscribes, and returns the body of a response with server-sent events.
+   * @param lastEventId identifies the stream that this one replaces
+   */
+  stream(request: ConsumeRequest, lastEventId: string | null): Promise<AsyncIterable<Buffer>>;
+  /** Waits for the first message, and returns the body of a response with a JSON list. */
+  poll(request: ConsumeRequest, waitMs: number): Promise<AsyncIterable<Buffer>>;
+  /** Settles deliveries of any node. Resolves when the queue has stored the result. */
+  settle(access: QueueAccess, tokens: readonly string[], outcome: Outcome): Promise<Settlement>;
+}

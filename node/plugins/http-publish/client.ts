@@ -1,0 +1,254 @@
+/**
+ * The session of one user in one vhost on an HTTP connection. It appears in lists as a connection with one channel, and
+ * publishes one message at a time. If a load balancer sends the requests of another user or vhost over the same
+ * connection, a new client replaces this one.
+ */
+
+import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
+import {
+  ChannelCounters,
+  type ChannelStatus,
+  type ClientConnection,
+  ConnectionCounters,
+  type ConnectionStatus,
+  type OpenChannel,
+} from '../../broker/front-end.ts';
+import { MessageValidator } from '../../broker/message-validator.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import {
+  type Identity,
+  type Publisher,
+  type PublisherSink,
+  PublishResult,
+  type Route,
+  type Session,
+} from '../../broker/session.ts';
+import { PART_BUFFER_BYTES } from '../../network/buffer-pool.ts';
+import { connectionFields } from '../../network/connection-fields.ts';
+import { reportLogin } from '../../network/login-report.ts';
+import type { HttpPublishContext } from './context.ts';
+import { HttpRefusal, tooLarge } from './http-refusal.ts';
+import type { Login } from './login.ts';
+import type { Peer } from './peer.ts';
+import type { Content } from './request/content.ts';
+import type { Target } from './request/target.ts';
+import { HTTP_PUBLISH } from './settings.ts';
+import type { Account } from './stats.ts';
+
+const CHANNEL_NUMBER = 1;
+/** Limit of an account's unconfirmed messages. Without it, a client could escape back-pressure by reconnecting. */
+export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The connection of a client. */
+export interface ClientOwner {
+  readonly peer: Peer;
+  /** Reports the result of a pending publish. */
+  onConfirm(isAccepted: boolean): void;
+  /** The back-pressure has ended. */
+  onRoom(): void;
+  /** The broker closes the connection. */
+  close(text: string): void;
+}
+
+export class HttpClient implements ClientConnection, PublisherSink {
+  readonly identity: Identity;
+  readonly counters = new ConnectionCounters();
+  /** The last successful check of the credentials. */
+  login: Login;
+  /** When a queue began to apply back-pressure (wall clock), or null. */
+  heldSinceMs: number | null = null;
+  private readonly context: HttpPublishContext;
+  private readonly owner: ClientOwner;
+  private readonly session: Session;
+  private readonly publisher: Publisher;
+  private readonly validator: MessageValidator;
+  private readonly account: Account;
+  private readonly channel: OpenChannel;
+  private readonly userAgent: string;
+  private readonly connectedAtMs: number;
+  private lastRoute: { readonly target: Target; readonly route: Route } | null = null;
+  private lastToken = 0;
+  /** Memory of the message that waits for its confirm; 0 if there is none. */
+  private pendingBytes = 0;
+  private isEnded = false;
+
+  /** @throws Refusal, Undecided, after which nothing has changed */
+  constructor(context: HttpPublishContext, owner: ClientOwner, login: Login, vhost: string, userAgent: string) {
+    const { node, stats, settings } = context;
+    const { broker } = node;
+    if (stats.connectionCount >= settings.connectionsMax) {
+      throw new Refusal('limit-reached', `${HTTP_PUBLISH}.max_connections (${settings.connectionsMax}) is reached`);
+    }
+    const { user, tags, rights } = login;
+    const { name: connectionName, ends, isTls } = owner.peer;
+    const connectionId = broker.nextConnectionId();
+    this.identity = { protocol: 'http_publish', user, tags, rights, vhost, connectionId, connectionName };
+    this.session = broker.openSession(this.identity);
+    this.context = context;
+    this.owner = owner;
+    this.login = login;
+    this.userAgent = userAgent;
+    this.connectedAtMs = broker.clock.wallMs();
+    this.publisher = this.session.createPublisher(this, CHANNEL_NUMBER);
+    this.validator = new MessageValidator(user, tags, this.session.stamp);
+    this.channel = { number: CHANNEL_NUMBER, counters: new ChannelCounters(), status: () => this.channelStatus() };
+    this.account = stats.accountOf(vhost, user);
+    this.account.connectionCount++;
+    stats.connectionCount++;
+    reportLogin(broker.events, { ...ends, isTls }, { user, mechanism: 'PLAIN' }, login);
+    broker.connections.add(this);
+  }
+
+  /** Returns whether a newer login of this connection can continue the session. */
+  isSameAs({ authorization, user, tags }: Login, vhost: string): boolean {
+    const { identity, login } = this;
+    const isSameUser = authorization === login.authorization && user === login.user;
+    return isSameUser && vhost === identity.vhost && tags.join() === identity.tags.join();
+  }
+
+  /**
+   * @param keyDigest the hash of the idempotency key, or null
+   * @throws HttpRefusal, Refusal; Undecided, after which the call can be repeated
+   */
+  publish(target: Target, content: Content, keyDigest: Buffer | null): PublishResult {
+    const { account, context } = this;
+    if (account.pendingBytes >= PENDING_BYTES_MAX) {
+      throw new HttpRefusal(429, `unconfirmed messages of this user have reached ${PENDING_BYTES_MAX} bytes`);
+    }
+    const route = this.routeOf(target);
+    const message = this.messageOf(route, content);
+    if (keyDigest !== null) {
+      if (!hasFeature(context.view, 'idempotency_keys')) {
+        throw new HttpRefusal(503, 'Idempotency-Key needs the feature idempotency_keys: upgrade all nodes');
+      }
+      message.publisherId = keyedIdOf(keyDigest);
+      message.sequence = keyedSequenceOf(keyDigest, context.time.nowMs());
+    }
+    const { counters } = this.channel;
+    counters.publish++;
+    counters.publishToConfirm++;
+    account.publishCount++;
+    const result = this.publisher.publish(route, message, ++this.lastToken);
+    if (result === PublishResult.pending) {
+      this.pendingBytes = message.memoryBytes;
+      account.pendingBytes += this.pendingBytes;
+      account.pendingCount++;
+    } else counters.confirm++;
+    if (result === PublishResult.unroutable) counters[content.isMandatory ? 'returned' : 'dropped']++;
+    return result;
+  }
+
+  private routeOf(target: Target): Route {
+    const last = this.lastRoute;
+    if (last !== null && last.target === target && this.publisher.isCurrent(last.route)) return last.route;
+    const route = this.publisher.route(target.exchange, target.routingKey);
+    if (route instanceof Refusal) throw route;
+    this.lastRoute = { target, route };
+    return route;
+  }
+
+  private messageOf({ address }: Route, { properties, body }: Content): Message {
+    const { maxMessageBytes } = this.context.node.settings;
+    if (body.length > maxMessageBytes) throw tooLarge('the message', maxMessageBytes, 'max_message_size');
+    const bytes = Buffer.concat([properties, body], properties.length + Math.min(body.length, PART_BUFFER_BYTES));
+    const tail = body.length <= PART_BUFFER_BYTES ? NO_PARTS : tailOf(body);
+    const at = properties.length;
+    const message = this.validator.admit(address, bytes, 0, at, at, bytes.length, tail, body.length, false);
+    if (message instanceof Refusal) throw message;
+    return message;
+  }
+
+  onPublishDone(_token: number, isAccepted: boolean): void {
+    this.account.pendingBytes -= this.pendingBytes;
+    this.account.pendingCount--;
+    this.pendingBytes = 0;
+    this.channel.counters.confirm++;
+    if (this.isEnded) this.publisher.close();
+    else this.owner.onConfirm(isAccepted);
+  }
+
+  onPublisherFlow(isOpen: boolean): void {
+    this.heldSinceMs = isOpen ? null : this.context.node.broker.clock.wallMs();
+    if (isOpen && !this.isEnded) this.owner.onRoom();
+  }
+
+  close(text: string): void {
+    this.owner.close(text);
+  }
+
+  /** Ends the session. A pending message still goes to its queues, and counts for its account until it is confirmed. */
+  end(): void {
+    this.isEnded = true;
+    this.account.connectionCount--;
+    this.context.stats.connectionCount--;
+    if (this.pendingBytes === 0) this.publisher.close();
+    this.context.node.broker.connections.remove(this);
+    void this.session.close(); // it has no exclusive queues, so nothing can fail
+  }
+
+  *channels(): IterableIterator<OpenChannel> {
+    yield this.channel;
+  }
+
+  status(): ConnectionStatus {
+    const { identity, heldSinceMs } = this;
+    const { ends, isTls, tls, socket } = this.owner.peer;
+    const isAlarm = this.context.node.broker.alarms.reason !== null;
+    return {
+      protocol: 'HTTP publish',
+      ...connectionFields(identity, ends),
+      isTls,
+      tls: () => tls?.status() ?? null,
+      authMechanism: 'PLAIN',
+      state: isAlarm ? 'blocking' : this.state,
+      heldBy: heldSinceMs === null ? null : { what: 'a queue', sinceMs: heldSinceMs },
+      heartbeatSeconds: 0,
+      frameMax: 0,
+      channelMax: 0,
+      channels: 1,
+      connectedAtMs: this.connectedAtMs,
+      sendPendingBytes: socket.writableLength,
+      counters: this.counters,
+      clientProperties: this.userAgent === '' ? {} : { product: this.userAgent },
+    };
+  }
+
+  private get state(): 'running' | 'flow' {
+    return this.heldSinceMs === null ? 'running' : 'flow';
+  }
+
+  private channelStatus(): ChannelStatus {
+    const { connectionName, user, vhost } = this.identity;
+    return {
+      connectionName,
+      number: CHANNEL_NUMBER,
+      user,
+      vhost,
+      isConfirm: true,
+      isTransactional: false,
+      prefetch: 0,
+      globalPrefetch: 0,
+      consumers: 0,
+      unsettled: 0,
+      unconfirmed: this.pendingBytes === 0 ? 0 : 1,
+      uncommitted: 0,
+      acksUncommitted: 0,
+      state: this.state,
+      counters: this.channel.counters,
+    };
+  }
+}
+
+/**
+ * Returns the further parts of a large body. They are copied, because the body may be a small range of the request's
+ * buffer.
+ */
+function tailOf(body: Buffer): Buffer[] {
+  const parts: Buffer[] = [];
+  for (let at = PART_BUFFER_BYTES; at < body.length; at += PART_BUFFER_BYTES) {
+    parts.push(Buffer.from(body.subarray(at, at + PART_BUFFER_BYTES)));
+  }
+  return parts;
+}

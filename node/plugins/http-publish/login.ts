@@ -1,0 +1,66 @@
+/**
+ * Checks the credentials of a request with the backends of the node. A connection keeps the result for a few seconds,
+ * for requests with the same `Authorization` header. A change of an internal user invalidates the result immediately.
+ */
+
+import type { AuthResult, LoginTarget } from '../../access/access.ts';
+import { parseAuthorization } from '../../access/authorization.ts';
+import { refusedLoginText } from '../../logging/refused-login.ts';
+import { reportLogin } from '../../network/login-report.ts';
+import type { HttpPublishContext } from './context.ts';
+import { HttpRefusal, unauthorized } from './http-refusal.ts';
+import type { Peer } from './peer.ts';
+
+const VALID_MS = 5000;
+
+export interface Login extends Extract<AuthResult, { type: 'accepted' }> {
+  readonly authorization: string;
+  readonly usersVersion: number;
+  /** Monotonic time. */
+  readonly validUntilMs: number;
+}
+
+export function isLoginValid(
+  { node, usersVersion }: HttpPublishContext,
+  login: Login,
+  authorization: string | undefined,
+): boolean {
+  const isSame = login.authorization === authorization && login.usersVersion === usersVersion;
+  return isSame && node.broker.clock.monotonicMs() < login.validUntilMs;
+}
+
+/**
+ * @param refusalOf creates the answer to wrong credentials
+ * @throws HttpRefusal
+ */
+export async function logIn(
+  { node, usersVersion }: HttpPublishContext,
+  peer: Peer,
+  authorization: string | undefined,
+  refusalOf: (reason: string) => HttpRefusal,
+  target?: LoginTarget,
+): Promise<Login> {
+  const credentials = authorization === undefined ? null : parseAuthorization(authorization);
+  if (authorization === undefined || credentials === null) {
+    throw unauthorized('Authorization: expected Basic and the base64 form of name:password, or Bearer and a token');
+  }
+  const { clock, events } = node.broker;
+  const { name: connectionName, ends, isTls } = peer;
+  const result = await node.access.authenticate(credentials.name, credentials.password, ends.accessHost, target);
+  if (result.type === 'accepted') {
+    const validMs = Math.min(VALID_MS, result.rights.expiresAtMs - clock.wallMs());
+    return { ...result, authorization, usersVersion, validUntilMs: clock.monotonicMs() + validMs };
+  }
+  const { name: user } = credentials;
+  const error = result.reason;
+  reportLogin(events, { ...ends, isTls }, { user, mechanism: 'PLAIN' }, result);
+  if (result.retryAfterMs !== undefined) {
+    throw new HttpRefusal(429, error, { 'retry-after': String(Math.ceil(result.retryAfterMs / 1000)) });
+  }
+  node.log.warning(`${connectionName}: ${refusedLoginText(user, error)}`);
+  throw refusalOf(
+    result.isExpired === true
+      ? 'the token has expired'
+      : 'the login was refused; for details see the log of the broker',
+  );
+}

@@ -1,0 +1,174 @@
+/**
+ * Connections, channels and consumers as the HTTP API shows them.
+ *
+ * Source: responses of RabbitMQ 3.13.7.
+ */
+import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import type { JsonObject } from '../../../../proto/base/json.ts';
+import { channelColumns, connectionColumns, consumerColumns } from '../../../admin/columns.ts';
+import { connectionOf } from '../../../admin/connection-operations.ts';
+import type { Fields } from '../../../admin/objects/cluster-survey.ts';
+import { byVhostAndName } from '../../../admin/objects/order.ts';
+import { Slices } from '../../../base/slices.ts';
+import { valueAt, type Wanted } from '../../../http/list-query.ts';
+import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
+
+export type ClientKind = 'connections' | 'channels';
+
+/** Identifies a connection or a channel, and decides who may see it. */
+export type Client = Readonly<Record<'pid' | 'name' | 'vhost' | 'user' | 'node', string>>;
+
+const CONNECTION_COLUMNS = Object.keys(connectionColumns.columns).filter(
+  (name) => name !== 'pid' && name !== 'subscriptions',
+);
+const CHANNEL_COLUMNS = Object.keys(channelColumns.columns).filter((name) => name !== 'pid' && name !== 'connection');
+const CONSUMER_COLUMNS = Object.keys(consumerColumns.columns).filter(
+  (name) => name !== 'user' && name !== 'connection',
+);
+
+/** Returns the connections or channels of the cluster, sorted. @param connection only this one, or its channels */
+export async function findClients(
+  { survey }: ObjectReader,
+  kind: ClientKind,
+  connection: string | null,
+): Promise<readonly Client[]> {
+  const rows = await survey.clients(kind, ['pid', 'name', 'vhost', 'user'], connection === null ? null : [connection]);
+  const clients = rows as readonly Client[]; // these columns are strings
+  const isSelected = ({ name }: Client): boolean => (kind === 'channels' ? connectionOf(name) : name) === connection;
+  return new Slices().sorted(connection === null ? clients : clients.filter(isSelected), byVhostAndName);
+}
+
+export async function connectionObjects(
+  reader: ObjectReader,
+  clients: readonly Client[],
+  wanted: Wanted,
+): Promise<readonly JsonObject[]> {
+  if (!reader.hasStatistics) return clients;
+  const names = clients.map(({ name }) => name);
+  const [rows, counters] = await Promise.all([
+    rowsByName(reader, 'connections', CONNECTION_COLUMNS, names),
+    reader.counters('connections', clients, ({ name }) => name, wanted),
+  ]);
+  return clients.map((client, i) => {
+    const { protocol_details = null, ...object } = clientObject(client, rows);
+    const optional = withoutNulls({ protocol_details, user_provided_name: providedNameOf(object) });
+    return { ...object, type: 'network', ...optional, ...counters[i] };
+  });
+}
+
+/** Returns the key `subscriptions`, which lists of connections do not have. */
+export async function subscriptionFields(reader: ObjectReader, { name }: Client): Promise<JsonObject> {
+  const rows = await rowsByName(reader, 'connections', ['name', 'subscriptions'], [name]);
+  return { subscriptions: rows.get(name)?.['subscriptions'] ?? null };
+}
+
+/** Returns the name that the client gave to its connection. For MQTT, this is the client id. */
+function providedNameOf(connection: JsonObject): string | null {
+  const key = String(connection['protocol']).includes('MQTT') ? 'client_id' : 'connection_name';
+  const name = valueAt(connection, `client_properties.${key}`);
+  return typeof name === 'string' ? name : null;
+}
+
+export async function channelObjects(
+  reader: ObjectReader,
+  clients: readonly Client[],
+  wanted: Wanted,
+): Promise<readonly JsonObject[]> {
+  const names = clients.map(({ name }) => connectionOf(name));
+  const [rows, connections, counters] = await Promise.all([
+    rowsByName(reader, 'channels', CHANNEL_COLUMNS, names),
+    rowsByName(reader, 'connections', ['name', 'peer_host', 'peer_port'], names),
+    reader.counters('channels', clients, ({ name }) => name, wanted),
+  ]);
+  return clients.map((client, i) => ({
+    ...clientObject(client, rows),
+    connection_details: connections.get(names[i]!) ?? { name: names[i]! },
+    pending_raft_commands: 0,
+    ...counters[i],
+  }));
+}
+
+/** Returns the names that clients have given to their connections, by the names of the connections. */
+export async function providedNames({ survey }: ObjectReader): Promise<ReadonlyMap<string, string>> {
+  const names = new Map<string, string>();
+  for await (const rows of new Slices().batches(
+    await survey.clients('connections', ['name', 'protocol', 'client_properties'], null),
+  )) {
+    for (const row of rows) {
+      const provided = providedNameOf(asJson(row));
+      if (provided !== null) names.set(String(row['name']), provided);
+    }
+  }
+  return names;
+}
+
+/** @param client only the consumers of the channel or connection with this name */
+export async function consumerObjects(
+  reader: ObjectReader,
+  queues: readonly QueueDefinition[],
+  client: string | null = null,
+): Promise<readonly JsonObject[]> {
+  const rows = await reader.survey.consumers(queues, CONSUMER_COLUMNS);
+  const objects: JsonObject[] = [];
+  for await (const some of new Slices().batches(rows)) {
+    const batch = some.filter((row) => client === null || belongsTo(row, client));
+    if (batch.length === 0) continue;
+    const channels = batch.map(channelOfConsumer);
+    const names = channels.map((found) => found.connection_name);
+    const connections = await rowsByName(reader, 'connections', ['name', 'peer_host', 'peer_port', 'user'], names);
+    for (const [i, row] of batch.entries()) {
+      const { queue_name: name = '', vhost = '', channel_pid: _, ...own } = withoutNulls(row);
+      objects.push({
+        ...own,
+        queue: { name, vhost },
+        channel_details: { ...connections.get(names[i]!), ...channels[i] },
+      });
+    }
+  }
+  return objects;
+}
+
+/** Returns `owner_pid_details` for an exclusive queue, and no keys for other queues. */
+export async function ownerFields({ survey }: ObjectReader, { owner }: QueueDefinition): Promise<JsonObject> {
+  const id = owner?.connectionId ?? null;
+  if (id === null) return {};
+  for (const { pid, ...details } of await survey.clients(
+    'connections',
+    ['pid', 'name', 'peer_host', 'peer_port'],
+    [id],
+  )) {
+    if (pid === `<${id}>`) return { owner_pid_details: asJson(details) };
+  }
+  return {};
+}
+
+/** Returns the object of a client. Its state is `closed` if the client has closed since it was found. */
+function clientObject(client: Client, rows: ReadonlyMap<string, JsonObject>): JsonObject {
+  const row = rows.get(client.name) ?? { ...client, state: 'closed' };
+  return { ...row, user_who_performed_action: client.user, ...REDUCTIONS, ...GARBAGE_COLLECTION };
+}
+
+/** Reads `channel_pid` (`<CONNECTION.NUMBER>`), which members of every release report. */
+function channelOfConsumer(consumer: Fields): { name: string; connection_name: string; number: number } {
+  const [, connection = '', number = ''] = /^<(.*)\.(\d+)>$/.exec(String(consumer['channel_pid'])) ?? [];
+  return { name: `${connection} (${number})`, connection_name: connection, number: Number(number) };
+}
+
+function belongsTo(consumer: Fields, client: string): boolean {
+  const channel = channelOfConsumer(consumer);
+  return channel.name === client || channel.connection_name === client;
+}
+
+export function withoutNulls(row: Readonly<Record<string, unknown>>): JsonObject {
+  return asJson(Object.fromEntries(Object.entries(row).filter(([, cell]) => cell !== null)));
+}
+
+async function rowsByName(
+  { survey }: ObjectReader,
+  kind: ClientKind,
+  columns: readonly string[],
+  connections: readonly string[],
+): Promise<ReadonlyMap<string, JsonObject>> {
+  const rows = await survey.clients(kind, columns, connections);
+  return new Map(rows.map((row) => [String(row['name']), asJson(row)]));
+}

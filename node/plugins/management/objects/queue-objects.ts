@@ -1,0 +1,132 @@
+/**
+ * Queues as the HTTP API shows them: the definition, the columns that the leader reports, and the statistics.
+ *
+ * Source: responses of RabbitMQ 3.13.7.
+ */
+import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { plainTable } from '../../../../proto/amqp091/plain-table.ts';
+import type { JsonObject, JsonValue } from '../../../../proto/base/json.ts';
+import type { Fields } from '../../../admin/objects/cluster-survey.ts';
+import { isWanted, type Wanted } from '../../../http/list-query.ts';
+import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
+
+/** Lists omit keys whose value is null, except for `/api/queues/detailed`. */
+export type QueueForm = 'brief' | 'detailed';
+
+/** A key of the response. */
+interface QueueKey {
+  readonly name: string;
+  /** The columns that `read` needs. */
+  readonly columns: readonly string[];
+  read(row: JsonObject, queue: QueueDefinition): JsonValue | undefined;
+}
+
+const defined = (name: string, read: (queue: QueueDefinition) => JsonValue): QueueKey => ({
+  name,
+  columns: [],
+  read: (_row, queue) => read(queue),
+});
+
+/** A column that the detailed form shows even if it is null. */
+const nullable = (name: string): QueueKey => ({ name, columns: [name], read: (row) => row[name] });
+
+const converted = (name: string, column: string, convert: (cell: JsonValue) => JsonValue | undefined): QueueKey => ({
+  name,
+  columns: [column],
+  read: ({ [column]: cell = null }) => (cell === null ? undefined : convert(cell)),
+});
+
+const reported = (name: string): QueueKey => converted(name, name, (cell) => cell);
+
+const pagedOut = (name: string, total: string, inMemory: string): QueueKey => ({
+  name,
+  columns: [total, inMemory],
+  read: (row) => (row[total] === null ? undefined : Math.max(0, Number(row[total]) - Number(row[inMemory]))),
+});
+
+const SYNCING = /^\{syncing, (\d+)\}$/;
+
+const GENERAL_KEYS: readonly QueueKey[] = [
+  defined('name', (queue) => queue.name),
+  defined('vhost', (queue) => queue.vhost),
+  defined('type', (queue) => queue.type),
+  defined('durable', (queue) => queue.isDurable),
+  defined('auto_delete', (queue) => queue.isAutoDelete),
+  defined('exclusive', (queue) => queue.isExclusive),
+  defined('arguments', (queue) => plainTable(queue.arguments)),
+  converted('state', 'state', (state) => (SYNCING.test(String(state)) ? 'syncing' : state)),
+  converted('sync_messages', 'state', (state) => SYNCING.exec(String(state))?.map(Number)[1]),
+  converted('slave_nodes', 'slave_pids', nodesOfPids),
+  converted('synchronised_slave_nodes', 'synchronised_slave_pids', nodesOfPids),
+  ...['leader', 'members', 'online', 'problem'].map(reported),
+  ...['policy', 'operator_policy'].map(nullable),
+];
+
+const TOTAL_KEYS = ['messages', 'messages_ready', 'messages_unacknowledged'].map(reported);
+
+const STATISTICS_KEYS: readonly QueueKey[] = [
+  ...[
+    'effective_policy_definition',
+    'consumers',
+    'consumer_capacity',
+    'consumer_utilisation',
+    'memory',
+    'messages_persistent',
+    'messages_ram',
+    'messages_ready_ram',
+    'messages_unacknowledged_ram',
+    'message_bytes',
+    'message_bytes_persistent',
+    'message_bytes_ram',
+    'message_bytes_ready',
+    'message_bytes_unacknowledged',
+  ].map(reported),
+  ...['exclusive_consumer_tag', 'single_active_consumer_tag', 'head_message_timestamp'].map(nullable),
+  pagedOut('messages_paged_out', 'messages', 'messages_ram'),
+  pagedOut('message_bytes_paged_out', 'message_bytes', 'message_bytes_ram'),
+];
+
+/** Keys that RabbitMQ does not have. A response has them only if the request names them. */
+const ADDITIONAL_KEYS = ['condition', 'oldest_ready_ms', 'effective_settings', 'replicas', 'sync_stopped'].map(
+  reported,
+);
+
+export async function queueObjects(
+  reader: ObjectReader,
+  queues: readonly QueueDefinition[],
+  wanted: Wanted,
+  form: QueueForm,
+): Promise<readonly JsonObject[]> {
+  const { survey, hasStatistics, hasQueueTotals } = reader;
+  const keys = [
+    ...GENERAL_KEYS,
+    defined('node', (queue) => survey.nodeOf(queue)),
+    ...(hasStatistics || hasQueueTotals ? TOTAL_KEYS : []),
+    ...(hasStatistics ? [...STATISTICS_KEYS, ...constants(REDUCTIONS)] : []),
+    ...(hasStatistics && form === 'detailed' ? [reported('idle_since'), ...constants(GARBAGE_COLLECTION)] : []),
+    ...(wanted.keys === null ? [] : ADDITIONAL_KEYS),
+  ].filter(({ name }) => isWanted(wanted, name));
+  const [rows, counters] = await Promise.all([
+    survey.queues(queues, [...new Set(keys.flatMap(({ columns }) => columns))]),
+    reader.counters('queues', queues, ({ vhost, name }) => rowKey(vhost, name), wanted),
+  ]);
+  return queues.map((queue, i) => Object.assign(objectOf(keys, queue, rows[i]!, form), counters[i]));
+}
+
+function objectOf(keys: readonly QueueKey[], queue: QueueDefinition, row: Fields, form: QueueForm): JsonObject {
+  const object: Record<string, JsonValue> = {};
+  for (const { name, read } of keys) {
+    const value = read(asJson(row), queue);
+    if (value !== undefined && (value !== null || form === 'detailed')) object[name] = value;
+  }
+  return object;
+}
+
+function constants(object: JsonObject): readonly QueueKey[] {
+  return Object.entries(object).map(([name, value]) => defined(name, () => value));
+}
+
+/** Returns the node names in a list of pids. A pid is `<NODE.QUEUE_ID>`. */
+function nodesOfPids(pids: JsonValue): JsonValue {
+  return Array.isArray(pids) ? pids.map((pid: string) => pid.slice(1, pid.lastIndexOf('.'))) : [];
+}

@@ -1,0 +1,113 @@
+/**
+ * Common parts of the routes for queues, exchanges and bindings: the fields of a declaration, the virtual hosts of a
+ * list, and changes with the user's permissions.
+ *
+ * The frame format of AMQP limits names and arguments. JSON does not, so the same limits are checked here.
+ */
+import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
+import { TABLE_VALUES_MAX } from '../../../../proto/amqp091/field-table-codec.ts';
+import { fieldTable } from '../../../../proto/amqp091/plain-table.ts';
+import { isObject, type JsonObject, type JsonValue } from '../../../../proto/base/json.ts';
+import { whenDecided } from '../../../access/access.ts';
+import type { UserDeclarations } from '../../../admin/objects/user-declarations.ts';
+import type { BrokerOperations } from '../../../admin/operations.ts';
+import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/declare/names.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import { ApiError, type ApiRequest, badRequest, notAuthorised } from '../../../http/route.ts';
+
+const NAME_BYTES_MAX = 255;
+/** The default `frame_max`. */
+const ARGUMENTS_BYTES_MAX = 128 * 1024;
+
+/** Returns the virtual host of the request, or else all whose objects the user may list, sorted. */
+export async function listedVhosts({ params, user }: ApiRequest, { objects }: BrokerOperations): Promise<string[]> {
+  if (params['vhost'] !== undefined) return [params['vhost']];
+  const names: string[] = [];
+  for (const { name } of [...objects.declared.rows('vhosts')]) {
+    if (await whenDecided(() => user.mayList(name))) names.push(name);
+  }
+  return names.sort();
+}
+
+/** Makes a change in the virtual host of the path, with the permissions of the user. @throws ApiError */
+export async function changeAsUser<T>(
+  { user, params: { vhost = '' } }: ApiRequest,
+  { objects }: BrokerOperations,
+  change: (declarations: UserDeclarations) => Promise<T>,
+): Promise<T> {
+  if (objects.declared.get('vhosts', vhost) === null) throw new ApiError(404, 'not_found', 'vhost_not_found');
+  try {
+    return await change(objects.asUser(user, vhost));
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    if (error.kind === 'access-refused') throw notAuthorised('Access refused.');
+    if (error.kind === 'not-found') throw new ApiError(404, 'not_found', error.message);
+    throw error.kind === 'unavailable' ? new ApiError(503, 'unavailable', error.message) : badRequest(error.message);
+  }
+}
+
+/** Returns the exchange that a path names. In a path, the default exchange is called `amq.default`. */
+export function exchangeName(parameter = ''): string {
+  return parameter === DEFAULT_EXCHANGE_ALIAS ? '' : parameter;
+}
+
+/** Returns the name that a declaration creates. @throws ApiError 400 */
+export function declaredName(kind: 'queue' | 'exchange', parameter = ''): string {
+  const name = withoutLineEnds(shortText(kind, parameter));
+  if (name === '') throw badRequest(`${kind}: expected a name that is not empty`);
+  return name;
+}
+
+/**
+ * Reads a boolean. Accepts the strings "true" and "false" too, as RabbitMQ does.
+ * @throws ApiError 400
+ */
+export function booleanField(body: JsonObject, name: string, fallback: boolean): boolean {
+  const value = body[name] ?? fallback;
+  if (value === true || value === 'true') return true;
+  if (value === false || value === 'false') return false;
+  throw badRequest(`${name}: expected true or false`);
+}
+
+/**
+ * Reads a string. Accepts a number too, as RabbitMQ does. Without a fallback, the field is required.
+ * @throws ApiError 400
+ */
+export function textField(body: JsonObject, name: string, fallback?: string): string {
+  const value = body[name] ?? fallback;
+  if (value === undefined) throw badRequest(`[{key_missing,${name}}]`);
+  if (typeof value !== 'string' && typeof value !== 'number') throw badRequest(`${name}: expected a string`);
+  return shortText(name, String(value));
+}
+
+/**
+ * Reads the arguments. Accepts an empty list too: PHP and Erlang write an empty map that way.
+ * @throws ApiError 400
+ */
+export function argumentsField(body: JsonObject): FieldTable {
+  const value = body['arguments'] ?? {};
+  if (Array.isArray(value) && value.length === 0) return [];
+  if (!isObject(value)) throw badRequest('arguments: expected an object');
+  if (Buffer.byteLength(JSON.stringify(value)) > ARGUMENTS_BYTES_MAX) {
+    throw badRequest(`arguments: expected at most ${ARGUMENTS_BYTES_MAX} bytes`);
+  }
+  if (countValues(value) > TABLE_VALUES_MAX) throw badRequest(`arguments: expected at most ${TABLE_VALUES_MAX} values`);
+  return fieldTable(value);
+}
+
+/** Checks the names in the value, and returns how many values it contains. */
+function countValues(value: JsonValue): number {
+  if (typeof value !== 'object' || value === null) return 0;
+  let count = 0;
+  for (const [name, member] of Object.entries(value)) {
+    shortText('the name of an argument', name);
+    count += 1 + countValues(member);
+  }
+  return count;
+}
+
+function shortText(what: string, text: string): string {
+  const bytes = Buffer.byteLength(text);
+  if (bytes > NAME_BYTES_MAX) throw badRequest(`${what}: expected at most ${NAME_BYTES_MAX} bytes, got ${bytes}`);
+  return text;
+}

@@ -1,0 +1,68 @@
+/** Routes for the name of the cluster, feature flags and deprecated features. */
+import { CLUSTER_NAME } from '../../../../admin/parameters/stored-parameters.ts';
+import { badRequest, json, NO_CONTENT, type Route } from '../../../../http/route.ts';
+import { unpagedList } from './answers.ts';
+import { requiredText } from './fields.ts';
+
+export const clusterRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/cluster-name',
+    tag: 'management',
+    summary: 'Returns the name of the cluster.',
+    handle: (_request, { node }) => json({ name: node.status().clusterName }),
+  },
+  {
+    method: 'PUT',
+    path: '/api/cluster-name',
+    tag: 'administrator',
+    summary: 'Renames the cluster.',
+    body: { name: { type: 'string', isRequired: true, text: 'The new name.' } },
+    handle: async ({ body }, { parameters }) => {
+      await parameters.setGlobal(CLUSTER_NAME, JSON.stringify(requiredText(body, 'name')));
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/feature-flags',
+    tag: 'management',
+    summary: 'Lists the features that need the support of every member.',
+    handle: ({ query }, { features }) => {
+      const flags = features.list().map(({ name, description, isEnabled }) => ({
+        name,
+        desc: description,
+        doc_url: '',
+        state: isEnabled ? 'enabled' : 'disabled',
+        stability: 'stable',
+        provided_by: 'warren',
+      }));
+      return unpagedList(flags, query);
+    },
+  },
+  {
+    method: 'PUT',
+    path: '/api/feature-flags/:name/enable',
+    tag: 'administrator',
+    summary: 'Succeeds if the feature is enabled. The cluster enables a feature as soon as every member supports it.',
+    handle: ({ params: { name = '' } }, { features }) => {
+      if (!features.list().some((flag) => flag.name === name)) throw badRequest('unsupported');
+      features.checkEnabled(name);
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/deprecated-features',
+    tag: 'management',
+    summary: 'Lists the features that RabbitMQ 3.13 has deprecated. Warren supports all of them.',
+    handle: ({ query }, { features }) => unpagedList(features.deprecated('all'), query),
+  },
+  {
+    method: 'GET',
+    path: '/api/deprecated-features/used',
+    tag: 'management',
+    summary: 'Lists the deprecated features that a policy, a queue or a node uses.',
+    handle: ({ query }, { features }) => unpagedList(features.deprecated('used'), query),
+  },
+];

@@ -1,0 +1,125 @@
+/** Routes for the limits of virtual hosts and users. Lists contain only the entries that have a limit. */
+import {
+  type NamedLimits,
+  namedUserLimits,
+  namedVhostLimits,
+  parseVhostLimit,
+  withoutVhostLimit,
+} from '../../../../admin/limits.ts';
+import type { BrokerOperations } from '../../../../admin/operations.ts';
+import {
+  type Answer,
+  type ApiRequest,
+  badRequest,
+  NO_CONTENT,
+  notAuthorised,
+  type Route,
+} from '../../../../http/route.ts';
+import { checkVhostExists, existing, unpagedList } from './answers.ts';
+import { required } from './fields.ts';
+
+const BODY = { value: { type: 'integer', isRequired: true, text: 'A negative value means no limit.' } } as const;
+
+export const limitRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/vhost-limits',
+    tag: 'management',
+    takesVhostHeader: true,
+    takesVisibleVhost: true,
+    summary: 'Lists the limits of virtual hosts.',
+    handle: listVhostLimits,
+  },
+  {
+    method: 'GET',
+    path: '/api/vhost-limits/:vhost',
+    tag: 'management',
+    takesVisibleVhost: true,
+    summary: 'Lists the limits of one virtual host.',
+    handle: listVhostLimits,
+  },
+  {
+    method: 'PUT',
+    path: '/api/vhost-limits/:vhost/:name',
+    tag: 'administrator',
+    takesAnyVhost: true,
+    summary: 'Sets the limit max-connections or max-queues of a virtual host.',
+    body: BODY,
+    handle: async ({ params: { vhost = '', name = '' }, body }, { records, vhosts }) => {
+      checkVhostExists(records, vhost);
+      await vhosts.update(vhost, parseVhostLimit(name, required(body, 'value')));
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/api/vhost-limits/:vhost/:name',
+    tag: 'administrator',
+    summary: 'Removes a limit of a virtual host.',
+    handle: async ({ params: { vhost = '', name = '' } }, { vhosts }) => {
+      await vhosts.update(vhost, withoutVhostLimit(name));
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/user-limits',
+    tag: 'management',
+    summary: 'Lists the limits of users. Limits of other users need the tag monitoring.',
+    handle: listUserLimits,
+  },
+  {
+    method: 'GET',
+    path: '/api/user-limits/:user',
+    tag: 'management',
+    summary: 'Lists the limits of one user. Limits of other users need the tag monitoring.',
+    handle: listUserLimits,
+  },
+  {
+    method: 'PUT',
+    path: '/api/user-limits/:user/:name',
+    tag: 'administrator',
+    summary: 'Sets the limit max-connections or max-channels of a user.',
+    body: BODY,
+    handle: async ({ params: { user = '', name = '' }, body }, { records, users }) => {
+      if (records.get('users', user) === null) throw badRequest(`no_such_user: ${user}`);
+      await users.setLimits(user, JSON.stringify({ [name]: required(body, 'value') }));
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/api/user-limits/:user/:name',
+    tag: 'administrator',
+    summary: 'Removes a limit of a user.',
+    handle: async ({ params: { user = '', name = '' } }, { users }) => {
+      await users.clearLimits(user, name);
+      return NO_CONTENT;
+    },
+  },
+];
+
+function listVhostLimits(
+  { params: { vhost }, user, query }: ApiRequest,
+  { records }: BrokerOperations,
+): Promise<Answer> {
+  const list = [...records.rows('vhosts')]
+    .filter(({ name }) => (vhost === undefined ? user.maySee(name) : name === vhost))
+    .map((row) => ({ vhost: row.name, value: namedVhostLimits(row) }));
+  return unpagedList(list.filter(hasLimit), query);
+}
+
+function listUserLimits(
+  { params: { user: asked }, user, query }: ApiRequest,
+  { records }: BrokerOperations,
+): Promise<Answer> {
+  const maySee = (name: string): boolean => name === user.name || user.has('monitoring');
+  if (asked !== undefined && !maySee(asked)) throw notAuthorised('User not authorised to access object');
+  const users = asked === undefined ? [...records.rows('users')] : [existing(records.get('users', asked))];
+  const list = users.filter(({ name }) => maySee(name)).map((row) => ({ user: row.name, value: namedUserLimits(row) }));
+  return unpagedList(list.filter(hasLimit), query);
+}
+
+function hasLimit({ value }: { readonly value: NamedLimits }): boolean {
+  return Object.keys(value).length > 0;
+}

@@ -1,0 +1,88 @@
+/** Routes for policies and operator policies. Both have the same form, but need different tags. */
+import { rowKey } from '../../../../../cluster/metadata/definitions.ts';
+import { POLICY_SUBJECTS } from '../../../../../cluster/metadata/policy-rules.ts';
+import { policyFromJson } from '../../../../admin/policy-operations.ts';
+import { policyJson } from '../../../../admin/records.ts';
+import { json, NO_CONTENT, type Route } from '../../../../http/route.ts';
+import { checkUnrestricted } from '../../restrictions.ts';
+import { existing, putAnswer, sortedByName, unpagedList } from './answers.ts';
+import { required, requiredText } from './fields.ts';
+
+const KINDS = [
+  { base: '/api/policies', table: 'policies', tag: 'policymaker', one: 'a policy', many: 'policies' },
+  {
+    base: '/api/operator-policies',
+    table: 'operatorPolicies',
+    tag: 'administrator',
+    one: 'an operator policy',
+    many: 'operator policies',
+  },
+] as const;
+
+const BODY = {
+  pattern: { type: 'string', isRequired: true, text: 'Regular expression for the names of queues and exchanges.' },
+  definition: { type: 'object', isRequired: true, text: 'The settings, such as {"max-length": 1000}.' },
+  priority: { type: 'integer', text: 'If several policies match, the highest priority wins. Default: 0.' },
+  'apply-to': { type: 'string', text: `One of ${POLICY_SUBJECTS.join(', ')}. Default: all.` },
+} as const;
+
+export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag, one, many }): Route[] => {
+  const isOperator = table === 'operatorPolicies';
+  const path = `${base}/:vhost/:name`;
+  const list: Route['handle'] = ({ params: { vhost }, user, query }, { records }) => {
+    const found = [...records.rows(table)].filter((row) =>
+      vhost === undefined ? user.mayList(row.vhost) : row.vhost === vhost,
+    );
+    return unpagedList(found.map(policyJson), sortedByName(query));
+  };
+  return [
+    {
+      method: 'GET',
+      path: base,
+      tag: 'management',
+      takesVhostHeader: true,
+      summary: `Lists the ${many}.`,
+      handle: list,
+    },
+    {
+      method: 'GET',
+      path: `${base}/:vhost`,
+      tag: 'management',
+      summary: `Lists the ${many} of a virtual host.`,
+      handle: list,
+    },
+    {
+      method: 'GET',
+      path,
+      tag,
+      summary: `Returns ${one}.`,
+      handle: ({ params: { vhost = '', name = '' } }, { records }) =>
+        json(policyJson(existing(records.get(table, rowKey(vhost, name))))),
+    },
+    {
+      method: 'PUT',
+      path,
+      tag,
+      summary: `Creates or replaces ${one}.`,
+      body: BODY,
+      handle: async ({ params: { vhost = '', name = '' }, body }, { node, records, policies }) => {
+        if (isOperator) checkUnrestricted('areOperatorPoliciesLocked', node);
+        const value = { ...body, pattern: requiredText(body, 'pattern'), definition: required(body, 'definition') };
+        const isNew = records.get(table, rowKey(vhost, name)) === null;
+        await policies.set(policyFromJson(vhost, name, value), isOperator);
+        return putAnswer(isNew);
+      },
+    },
+    {
+      method: 'DELETE',
+      path,
+      tag,
+      summary: `Deletes ${one}.`,
+      handle: async ({ params: { vhost = '', name = '' } }, { node, policies }) => {
+        if (isOperator) checkUnrestricted('areOperatorPoliciesLocked', node);
+        await policies.clear(vhost, name, isOperator);
+        return NO_CONTENT;
+      },
+    },
+  ];
+});

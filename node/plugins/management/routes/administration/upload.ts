@@ -1,0 +1,29 @@
+/** Reads a file that is sent as the body of a request, or as the field `file` of a multipart form. */
+import { isUtf8 } from 'node:buffer';
+import { encodingOf, fileText } from '../../../../../proto/base/file-text.ts';
+import { type ApiRequest, badRequest } from '../../../../http/route.ts';
+import { formParts } from '../../../../network/multipart.ts';
+
+/** Maximum number of parts in a form. Clients send the file and at most a few other fields. */
+export const PARTS_MAX = 16;
+
+/** @throws ApiError 400 for an invalid form or encoding */
+export async function uploadedText({ headers, rawBody }: Pick<ApiRequest, 'headers' | 'rawBody'>): Promise<string> {
+  const contentType = String(headers['content-type'] ?? '');
+  const isForm = /^multipart\/form-data/i.test(contentType);
+  const file = isForm ? await fileOfForm(contentType, rawBody).catch(refuseForm) : rawBody;
+  if (encodingOf(file) === 'utf8' && !isUtf8(file)) throw badRequest('not_json: expected UTF-8 or UTF-16');
+  return fileText(file);
+}
+
+/** The parser reports every defect of a form as a plain Error. */
+function refuseForm(error: Error): never {
+  throw badRequest(`invalid multipart form: ${error.message}`);
+}
+
+async function fileOfForm(contentType: string, body: Buffer): Promise<Buffer> {
+  const parts = await formParts(contentType, body, PARTS_MAX);
+  const chunks = parts.flatMap((part) => (part.name === 'file' ? part.chunks : []));
+  if (chunks.length === 0) throw new Error("expected a file in the form field 'file'");
+  return Buffer.concat(chunks);
+}

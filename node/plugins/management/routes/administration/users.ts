@@ -1,0 +1,106 @@
+/** Routes for the users of the internal authentication backend. */
+import { AdminRefusal, type BrokerOperations } from '../../../../admin/operations.ts';
+import { userJson } from '../../../../admin/records.ts';
+import { objectList } from '../../../../http/list-query.ts';
+import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../../../http/route.ts';
+import { existing, putAnswer, sortedByName } from './answers.ts';
+import { optionalTags, optionalText, requiredTexts } from './fields.ts';
+
+export const userRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/whoami',
+    tag: 'management',
+    summary: 'Returns the name and the tags of the user who is logged in.',
+    handle: ({ user: { name, tags } }, { records, node }) => {
+      const { rabbitmqUiDir, loginSessionMinutes } = node.config.values;
+      const forRabbitmqUi = rabbitmqUiDir !== null && { login_session_timeout: loginSessionMinutes };
+      return json({ name, tags, is_internal_user: records.get('users', name) !== null, ...forRabbitmqUi });
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/users',
+    tag: 'administrator',
+    summary: 'Lists the users.',
+    handle: ({ query }, { records }) => objectList([...records.rows('users')].map(userJson), sortedByName(query)),
+  },
+  {
+    method: 'GET',
+    path: '/api/users/without-permissions',
+    tag: 'administrator',
+    summary: 'Lists the users who have no permissions in any virtual host.',
+    handle: ({ query }, { records }) => {
+      const permitted = new Set([...records.rows('permissions')].map(({ user }) => user));
+      const users = [...records.rows('users')].filter(({ name }) => !permitted.has(name));
+      return objectList(users.map(userJson), sortedByName(query));
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/users/:user',
+    tag: 'administrator',
+    summary: 'Returns a user.',
+    handle: ({ params: { user = '' } }, { records }) => json(userJson(existing(records.get('users', user)))),
+  },
+  {
+    method: 'PUT',
+    path: '/api/users/:user',
+    tag: 'administrator',
+    summary: 'Creates a user, or replaces its password and tags.',
+    body: {
+      tags: { type: 'string', isRequired: true, text: 'Separated by commas, or a list. May be empty.' },
+      password: { type: 'string', text: 'Without it or password_hash, the user cannot log in with a password.' },
+      password_hash: { type: 'string', text: 'Salt and hash in base64, instead of password.' },
+      hashing_algorithm: { type: 'string', text: 'rabbit_password_hashing_sha256, _sha512 or _md5.' },
+    },
+    handle: putUser,
+  },
+  {
+    method: 'DELETE',
+    path: '/api/users/:user',
+    tag: 'administrator',
+    summary: 'Deletes a user and its permissions, and closes its connections.',
+    handle: async ({ params: { user = '' } }, { users }) => {
+      await users.delete(user);
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'POST',
+    path: '/api/users/bulk-delete',
+    tag: 'administrator',
+    summary: 'Deletes several users. Unknown names are ignored.',
+    body: { users: { type: 'array', isRequired: true, text: 'The names.' } },
+    handle: deleteUsers,
+  },
+  {
+    method: 'GET',
+    path: '/api/auth/hash_password/:password',
+    tag: 'administrator',
+    summary: 'Returns a salted hash of a password, for the field password_hash.',
+    handle: ({ params: { password = '' } }, { users }) => json({ ok: users.hashPassword(password) }),
+  },
+];
+
+async function putUser({ params: { user = '' }, body }: ApiRequest, { users }: BrokerOperations): Promise<Answer> {
+  const tags = optionalTags(body);
+  if (tags === null) throw badRequest('tags_not_present');
+  const password = optionalText(body, 'password') ?? '';
+  const passwordHash = optionalText(body, 'password_hash') ?? '';
+  if (password !== '' && passwordHash !== '') throw badRequest('both_password_and_password_hash_are_provided');
+  const hashingAlgorithm = optionalText(body, 'hashing_algorithm') ?? '';
+  return putAnswer(await users.put(user, { tags, password, passwordHash, hashingAlgorithm }));
+}
+
+async function deleteUsers({ body }: ApiRequest, { users }: BrokerOperations): Promise<Answer> {
+  for (const name of requiredTexts(body, 'users')) {
+    try {
+      await users.delete(name);
+    } catch (error) {
+      // A refusal is expected for an unknown name.
+      if (!(error instanceof AdminRefusal && error.kind === 'no-user')) throw error;
+    }
+  }
+  return NO_CONTENT;
+}

@@ -1,0 +1,154 @@
+/** Routes for virtual hosts. Their message and traffic statistics are sums over the whole cluster. */
+import type { VhostDefinition } from '../../../../../cluster/metadata/definitions.ts';
+import type { JsonObject } from '../../../../../proto/base/json.ts';
+import type { BrokerOperations } from '../../../../admin/operations.ts';
+import { vhostJson } from '../../../../admin/records.ts';
+import type { VhostChanges } from '../../../../admin/vhost-operations.ts';
+import { type ListSource, listAnswer, objectAnswer } from '../../../../http/list-query.ts';
+import { type Answer, type ApiRequest, badRequest, NO_CONTENT, type Route } from '../../../../http/route.ts';
+import { shownStatistics } from '../../objects/object-reader.ts';
+import { counterFields, historyOf, historyParameters } from '../../statistics-json.ts';
+import { existing, putAnswer, sortedByName } from './answers.ts';
+import { optionalFlag, optionalTags, optionalText } from './fields.ts';
+
+/** RabbitMQ writes this for a virtual host without a default queue type, and clients send it back. */
+const NO_QUEUE_TYPE = 'undefined';
+const QUERY = {
+  disable_stats: 'true omits the statistics.',
+  ...historyParameters('lengths', 'msg_rates', 'data_rates'),
+};
+
+export const vhostRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/vhosts',
+    tag: 'management',
+    summary: 'Lists the virtual hosts that the user may see, with their statistics.',
+    query: QUERY,
+    isShared: true,
+    handle: listVhosts,
+  },
+  {
+    method: 'GET',
+    path: '/api/vhosts/:vhost',
+    tag: 'administrator',
+    summary: 'Returns a virtual host with its statistics.',
+    query: QUERY,
+    handle: async ({ params: { vhost = '' }, query }, operations) => {
+      const silent = new Set<string>();
+      const [row] = await withStatistics(
+        [existing(operations.records.get('vhosts', vhost))],
+        query,
+        operations,
+        silent,
+      );
+      return objectAnswer(existing(row), query, [...silent]);
+    },
+  },
+  {
+    method: 'PUT',
+    path: '/api/vhosts/:vhost',
+    tag: 'administrator',
+    takesAnyVhost: true,
+    summary: 'Creates a virtual host and gives the user all permissions in it, or changes the given fields.',
+    body: {
+      description: { type: 'string', text: 'Any text.' },
+      tags: { type: 'string', text: 'Separated by commas, or a list.' },
+      default_queue_type: { type: 'string', text: 'classic or quorum.' },
+      tracing: { type: 'boolean', text: 'Copies every message to the exchange amq.rabbitmq.trace.' },
+    },
+    handle: putVhost,
+  },
+  {
+    method: 'DELETE',
+    path: '/api/vhosts/:vhost',
+    tag: 'administrator',
+    summary: 'Deletes a virtual host with all its objects and messages.',
+    handle: async ({ params: { vhost = '' } }, { vhosts }) => {
+      await vhosts.delete(vhost);
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'POST',
+    path: '/api/vhosts/:vhost/start/:node',
+    tag: 'administrator',
+    summary: 'Succeeds if the node is running. A running node always serves every virtual host.',
+    handle: ({ params: { node = '' } }, { cluster }) => {
+      if (!cluster.runningNodes().includes(node)) throw badRequest(`Request to node ${node} failed with nodedown`);
+      return NO_CONTENT;
+    },
+  },
+];
+
+function listVhosts({ user, query }: ApiRequest, operations: BrokerOperations): Promise<Answer> {
+  const silent = new Set<string>();
+  const sortQuery = new URLSearchParams({ disable_stats: query.get('disable_stats') ?? '' });
+  const source: ListSource<VhostDefinition> = {
+    rows: [...operations.records.rows('vhosts')].filter(({ name }) => user.maySee(name)),
+    silentNodes: () => [...silent],
+    nameOf: ({ name }) => name,
+    valueOf: ({ name }, column) => (column === 'name' ? name : undefined),
+    complete: (vhosts, { hasHistory }) => withStatistics(vhosts, hasHistory ? query : sortQuery, operations, silent),
+  };
+  return listAnswer(source, sortedByName(query));
+}
+
+async function putVhost(
+  { params: { vhost: name = '' }, body, user }: ApiRequest,
+  { records, users, vhosts }: BrokerOperations,
+): Promise<Answer> {
+  const changes = changesOf(body);
+  const isNew = records.get('vhosts', name) === null;
+  if (isNew) {
+    await vhosts.add({ name, description: '', tags: [], defaultQueueType: null, ...changes });
+    // Users of other authentication backends have no stored permissions.
+    if (records.get('users', user.name) !== null) {
+      await users.setPermissions(name, user.name, { configure: '.*', write: '.*', read: '.*' });
+    }
+  } else {
+    await vhosts.update(name, changes);
+  }
+  return putAnswer(isNew);
+}
+
+function changesOf(body: JsonObject): VhostChanges {
+  const description = optionalText(body, 'description');
+  const tags = optionalTags(body);
+  const type = optionalText(body, 'default_queue_type') ?? optionalText(body, 'defaultqueuetype');
+  const isTracing = optionalFlag(body, 'tracing');
+  return {
+    ...(description === null ? {} : { description }),
+    ...(tags === null ? {} : { tags }),
+    ...(type === null ? {} : { defaultQueueType: type === NO_QUEUE_TYPE || type === '' ? null : type }),
+    ...(isTracing === null ? {} : { isTracing }),
+  };
+}
+
+/** @param silent receives the names of the members that did not answer */
+async function withStatistics(
+  vhosts: readonly VhostDefinition[],
+  query: URLSearchParams,
+  { cluster, node, records, statistics }: BrokerOperations,
+  silent: Set<string>,
+): Promise<readonly JsonObject[]> {
+  const names = vhosts.map(({ name }) => name);
+  const { hasStatistics } = shownStatistics(query, node);
+  const result = hasStatistics ? await statistics.objects('vhosts', names, historyOf(query)) : null;
+  for (const name of result?.silentNodes ?? []) silent.add(name);
+  const running = cluster.runningNodes().filter((name) => !silent.has(name));
+  const clusterState = Object.fromEntries(
+    [...records.rows('nodes')].map(({ name }) => [name, running.includes(name) ? 'running' : 'nodedown']),
+  );
+  return vhosts.map((vhost) => {
+    const { counters = {}, messageStats = null } = result?.byKey.get(vhost.name) ?? {};
+    return {
+      ...vhostJson(vhost),
+      default_queue_type: vhost.defaultQueueType ?? NO_QUEUE_TYPE,
+      tracing: vhost.isTracing,
+      cluster_state: clusterState,
+      ...counterFields(counters),
+      ...(messageStats === null ? {} : { message_stats: counterFields(messageStats) }),
+    };
+  });
+}

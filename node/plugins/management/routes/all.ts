@@ -1,0 +1,36 @@
+/** The routes of the management API. Each resource has its own file. */
+
+import type { Route } from '../../../http/route.ts';
+import { traceRoutes } from '../../tracing/routes.ts';
+import { administrationRoutes } from './administration/all.ts';
+import { authRoutes } from './auth.ts';
+import { cliRoutes } from './cli.ts';
+import { configRoutes } from './config.ts';
+import { explainRoutes } from './explain.ts';
+import { healthRoutes } from './health.ts';
+import { inspectionRoutes } from './inspection.ts';
+import { messageRoutes } from './messages/all.ts';
+import { nodeRoutes } from './nodes.ts';
+import { objectRoutes } from './objects/all.ts';
+import { overviewRoutes } from './overview.ts';
+import { ownPermissionsRoute } from './own-permissions.ts';
+import { referenceRoutes } from './reference.ts';
+import { warningRoutes } from './warnings.ts';
+
+export const apiRoutes: readonly Route[] = [
+  ...referenceRoutes(() => apiRoutes),
+  ...overviewRoutes,
+  ...administrationRoutes,
+  ownPermissionsRoute,
+  ...authRoutes,
+  ...configRoutes,
+  ...cliRoutes,
+  ...traceRoutes,
+  ...messageRoutes,
+  ...explainRoutes,
+  ...nodeRoutes,
+  ...inspectionRoutes,
+  ...healthRoutes,
+  ...warningRoutes,
+  ...objectRoutes,
+];

@@ -1,0 +1,49 @@
+/** `/cli/`: the download of rabbitmqadmin. As in RabbitMQ, it needs no login. */
+
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import type { Answer, Route } from '../../../http/route.ts';
+
+const PAGE = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<title>rabbitmqadmin</title>
+<h1>rabbitmqadmin</h1>
+<p>A command line client for the HTTP API. It needs Python 3.7 or newer.</p>
+<p><a href="../cli/rabbitmqadmin" download>Download rabbitmqadmin</a>, then run:</p>
+<pre>chmod +x rabbitmqadmin
+./rabbitmqadmin help subcommands</pre>
+</html>
+`;
+
+export const cliRoutes: readonly Route[] = [
+  ...['/cli', '/cli/index.html'].map(
+    (path): Route => ({
+      method: 'GET',
+      path,
+      tag: null,
+      summary: 'Shows how to install rabbitmqadmin.',
+      handle: () => text('text/html', PAGE),
+    }),
+  ),
+  {
+    method: 'GET',
+    path: '/cli/rabbitmqadmin',
+    tag: null,
+    summary: 'Returns the Python script rabbitmqadmin.',
+    handle: async () => text('text/plain', await readFile(scriptFile())),
+  },
+];
+
+/**
+ * Returns the file of the script. This module is built into dist/lib for a package, and into
+ * dist/node/plugins/management/routes for the tests.
+ */
+function scriptFile(): URL {
+  const inPackage = new URL('../../bin/rabbitmqadmin', import.meta.url);
+  return existsSync(inPackage) ? inPackage : new URL('../../../../../bin/rabbitmqadmin', import.meta.url);
+}
+
+function text(type: string, pieces: string | Buffer): Answer {
+  return { status: 200, body: { type: 'text', contentType: `${type}; charset=utf-8`, pieces } };
+}

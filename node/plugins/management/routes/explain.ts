@@ -1,0 +1,216 @@
+/**
+ * Routes that explain the cluster, an object or a route in sentences, and the route that removes a node, which findings
+ * offer as a fix. A user who may see an object may ask for its explanation. Only administrators may ask about the
+ * permissions of another user.
+ */
+
+import { isObject, type JsonObject } from '../../../../proto/base/json.ts';
+import { whenDecided } from '../../../access/access.ts';
+import type { Explanation, Finding, Viewer } from '../../../admin/explain/finding.ts';
+import { nameApplications } from '../../../admin/explain/name-applications.ts';
+import type { RouteWalk } from '../../../admin/explain/route/route-walk.ts';
+import type { BrokerOperations } from '../../../admin/operations.ts';
+import { removeWithoutLoss } from '../../../admin/peers/node-removal.ts';
+import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/declare/names.ts';
+import { parseJson } from '../../../http/json-input.ts';
+import { wantedOf } from '../../../http/list-query.ts';
+import {
+  type Answer,
+  type ApiRequest,
+  badRequest,
+  json,
+  NO_CONTENT,
+  notAuthorised,
+  type Route,
+} from '../../../http/route.ts';
+import { connectionObjects, findClients } from '../objects/client-objects.ts';
+import { textFilter } from '../objects/node-texts.ts';
+import { ObjectReader } from '../objects/object-reader.ts';
+import { exchangeName, listedVhosts } from '../objects/requests.ts';
+import { ownClient } from './objects/clients.ts';
+
+const USER = 'An internal user whose permissions are explained, too.';
+
+export const explainRoutes: readonly Route[] = [
+  clusterRoute('/api/explain/cluster', 'Returns the most serious findings of all nodes, queues and exchanges.'),
+  clusterRoute(
+    '/api/explain/cluster/:vhost',
+    'Returns the most serious findings of the nodes and of one virtual host.',
+  ),
+  {
+    method: 'GET',
+    path: '/api/explain/node/:node',
+    tag: 'monitoring',
+    summary: 'Says what is wrong with a node, and what its failure means for the queues.',
+    handle: async (request, operations) => {
+      const { subject, findings } = await operations.explain.node(request.params['node'] ?? '');
+      return json({ subject, findings: filtered(findings, request, operations) });
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/api/nodes/:node',
+    tag: 'administrator',
+    summary: 'Removes a stopped node from the cluster permanently. Refused if messages could be lost.',
+    handle: async ({ params: { node = '' } }, { objects, cluster }) => {
+      await removeWithoutLoss(objects.declared, cluster, node);
+      return NO_CONTENT;
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/explain/exchange/:vhost/:exchange',
+    tag: 'management',
+    summary: 'Says which recent routing keys reached no queue, and which binding nearly matches them.',
+    handle: async (request, operations) => {
+      const { vhost = '', exchange } = request.params;
+      const viewer = await viewerOf(request, operations);
+      return answerOf(await operations.explain.exchange(vhost, exchangeName(exchange), viewer));
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/explain/queue/:vhost/:queue',
+    tag: 'management',
+    summary: 'Says what is wrong with a queue, why, and what to do.',
+    query: { user: USER },
+    handle: async (request, operations) => {
+      const { vhost = '', queue = '' } = request.params;
+      const found = await operations.explain.queue(vhost, queue, askedUser(request));
+      return answerOf({ ...found, findings: await namedFindings(found.findings, request, operations) });
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/explain/connection/:connection',
+    tag: 'management',
+    summary: 'Says why the publishers or consumers of a connection wait.',
+    handle: async ({ params: { connection = '' }, query, user }, operations) => {
+      await ownClient(new ObjectReader(query, operations), 'connections', connection, user, 'monitoring');
+      return answerOf(await operations.explain.connection(connection));
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/explain/policy/:vhost/:name',
+    tag: 'policymaker',
+    summary: 'Says to which queues and exchanges a policy applies, and why not to others.',
+    handle: async ({ params: { vhost = '', name = '' } }, { explain }) => answerOf(await explain.policy(vhost, name)),
+  },
+  {
+    method: 'GET',
+    path: '/api/explain/route/:vhost/:exchange',
+    tag: 'management',
+    summary: 'Says where a message would go, without publishing it.',
+    query: {
+      routing_key: 'The routing key of the message.',
+      headers: 'The headers of the message as a JSON object.',
+      queue: 'A queue that should receive the message.',
+      user: USER,
+    },
+    handle: async (request, { explain }) => {
+      const { params, query } = request;
+      const headers = parseJson(Buffer.from(query.get('headers') ?? '{}'));
+      if (!isObject(headers)) throw badRequest('headers: expected a JSON object');
+      const explanation = await explain.route({
+        vhost: params['vhost'] ?? '',
+        exchange: exchangeName(params['exchange']),
+        routingKey: query.get('routing_key') ?? '',
+        headers,
+        queue: query.get('queue'),
+        user: askedUser(request),
+      });
+      return answerOf(explanation);
+    },
+  },
+];
+
+function clusterRoute(path: string, summary: string): Route {
+  return {
+    method: 'GET',
+    path,
+    tag: 'management',
+    summary,
+    isShared: true,
+    handle: async (request, operations) => {
+      const found = await operations.explain.cluster(await viewerOf(request, operations));
+      return json({
+        subject: found.subject,
+        summary: found.summary,
+        healthy: found.isHealthy,
+        nodes: found.nodeCount,
+        queues: found.queueCount,
+        longest_wait_ms: found.longestWaitMs,
+        findings: await namedFindings(filtered(found.findings, request, operations), request, operations),
+      });
+    },
+  };
+}
+
+/** Removes the names of foreign objects from the findings of nodes. */
+function filtered(findings: readonly Finding[], { user }: ApiRequest, operations: BrokerOperations): Finding[] {
+  const shown = textFilter(user, operations);
+  return findings.map((one) => ({
+    ...one,
+    sentence: shown(one.sentence),
+    evidence: [...new Set(one.evidence.map(shown))],
+  }));
+}
+
+function namedFindings(findings: Explanation['findings'], { query }: ApiRequest, operations: BrokerOperations) {
+  const reader = new ObjectReader(query, operations);
+  const wanted = wantedOf(new URLSearchParams({ columns: 'user_provided_name' }));
+  return nameApplications(findings, async (connection) => {
+    const [found] = await connectionObjects(reader, await findClients(reader, 'connections', connection), wanted);
+    const name = found?.['user_provided_name'];
+    return typeof name === 'string' ? name : '';
+  });
+}
+
+async function viewerOf(request: ApiRequest, operations: BrokerOperations): Promise<Viewer> {
+  const { user } = request;
+  return {
+    vhosts: await listedVhosts(request, operations),
+    seesNodes: user.has('monitoring'),
+    mayRead: ({ vhost, name, type }, routingKey) =>
+      whenDecided(
+        () =>
+          user.has('administrator') ||
+          (user.rights.isAllowed(vhost, 'read', 'exchange', name || DEFAULT_EXCHANGE_ALIAS) &&
+            (type !== 'topic' || user.rights.isTopicAllowed(vhost, name, 'read', routingKey, null))),
+      ),
+  };
+}
+
+function askedUser({ query, user }: ApiRequest): string | null {
+  const name = query.get('user');
+  if (name === null || name === user.name || user.has('administrator')) return name;
+  throw notAuthorised('Not administrator user');
+}
+
+function answerOf({ subject, findings, walk, deadLetters = [] }: Explanation): Answer {
+  const answer = { subject, findings };
+  if (walk === undefined) return json(answer);
+  const later = deadLetters.map((dead) => ({
+    queue: dead.queue,
+    exchange: dead.exchange,
+    routing_key: dead.routingKey,
+    ...walkJson(dead.walk),
+  }));
+  return json({ ...answer, ...walkJson(walk), dead_letters: later });
+}
+
+function walkJson(walk: RouteWalk): JsonObject {
+  const steps = walk.steps.map(({ exchange, type, bindings, matchCount, alternate }) => ({
+    exchange,
+    type,
+    match_count: matchCount,
+    bindings: bindings.map(({ kind, destination, routingKey }) => ({
+      destination,
+      destination_type: kind,
+      routing_key: routingKey,
+    })),
+    alternate_exchange: alternate,
+  }));
+  return { queues: walk.queues, steps };
+}

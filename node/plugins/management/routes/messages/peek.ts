@@ -1,0 +1,60 @@
+/** Routes that read the ready messages of a queue without changing it. RabbitMQ does not have them. */
+import { peekedJson } from '../../../../admin/messages/content.ts';
+import { headerCondition } from '../../../../admin/messages/message-operations.ts';
+import { json, type Route } from '../../../../http/route.ts';
+import { asUser, encodingOf, optionalCount } from './requests.ts';
+
+const DEFAULT_COUNT = 10;
+const DEFAULT_BODY_BYTES = 50_000;
+
+export const peekRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/queues/:vhost/:queue/messages',
+    tag: 'management',
+    summary: 'Returns a page of ready messages in the order of delivery, without changing them.',
+    query: {
+      count: `The maximum number of messages. Default: ${DEFAULT_COUNT}.`,
+      offset: 'The number of matching messages to skip.',
+      cursor: 'The field next of the previous page.',
+      id: 'Only the message with this id. Can be repeated.',
+      exchange: 'Only messages from this exchange.',
+      routing_key: 'Only messages with this routing key.',
+      header: 'Only messages with this header: NAME or NAME=VALUE. Can be repeated.',
+      body: 'Only messages whose body contains this text.',
+      truncate: `The maximum number of bytes that are shown of each body. Default: ${DEFAULT_BODY_BYTES}.`,
+      encoding: 'auto (text if the body is UTF-8) or base64.',
+    },
+    handle: asUser(async ({ params: { queue = '' }, query }, messages, actor) => {
+      const fields = Object.fromEntries(query);
+      const encoding = encodingOf(fields);
+      const page = await messages.peek(actor, {
+        queue,
+        selection: {
+          ids: query.has('id') ? query.getAll('id') : null,
+          exchange: query.get('exchange'),
+          routingKey: query.get('routing_key'),
+          headers: query.getAll('header').map(headerCondition),
+          bodyText: query.get('body'),
+        },
+        offset: optionalCount(fields, 'offset') ?? 0,
+        cursor: query.get('cursor'),
+        count: optionalCount(fields, 'count') ?? DEFAULT_COUNT,
+        bodyBytesMax: optionalCount(fields, 'truncate') ?? DEFAULT_BODY_BYTES,
+      });
+      return json({ items: page.messages.map((message) => peekedJson(message, encoding)), next: page.next });
+    }),
+  },
+  {
+    method: 'GET',
+    path: '/api/queues/:vhost/:queue/messages/:id/body',
+    tag: 'management',
+    summary: 'Downloads the complete body of a ready message.',
+    handle: asUser(async ({ params: { queue = '', id = '' } }, messages, actor) => ({
+      status: 200,
+      // The message's own content type is not used: a browser would run the scripts of an HTML body.
+      headers: { 'content-disposition': 'attachment' },
+      body: { type: 'text', contentType: 'application/octet-stream', pieces: await messages.body(actor, queue, id) },
+    })),
+  },
+];

@@ -1,0 +1,85 @@
+/** Routes for the members of the cluster: their resources, their memory, and the reset of their statistics. */
+
+import type { JsonObject, JsonValue } from '../../../../proto/base/json.ts';
+import type { NodeStatistics } from '../../../admin/statistics/operations.ts';
+import { flagOf, objectAnswer, objectList, withoutPaging, withSilentNodes } from '../../../http/list-query.ts';
+import { json, NO_CONTENT, notFound, type Route } from '../../../http/route.ts';
+import { asJson } from '../objects/object-reader.ts';
+import { counterFields, historyOf, historyParameters } from '../statistics-json.ts';
+
+export const nodeRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/nodes',
+    tag: 'monitoring',
+    summary: 'Lists the members of the cluster with their resources.',
+    query: historyParameters('node_stats'),
+    isShared: true,
+    handle: async ({ query }, { statistics }) => {
+      const nodes = await statistics.nodes(historyOf(query));
+      return objectList(nodes.map(nodeFields), withoutPaging(query), silentOf(nodes));
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/nodes/:node',
+    tag: 'monitoring',
+    summary: 'Returns one member of the cluster with its resources.',
+    query: { memory: 'true adds what the memory is used for.', ...historyParameters('node_stats') },
+    isShared: true,
+    handle: async ({ params, query }, { statistics }) => {
+      const found = (await statistics.nodes(historyOf(query))).find(({ name }) => name === params['node']);
+      if (found === undefined) throw notFound();
+      const memory = flagOf(query, 'memory')
+        ? { memory: (await statistics.memory(found.name)) ?? 'not_available' }
+        : {};
+      // RabbitMQ's UI asks for the references to Erlang binaries.
+      const binary = flagOf(query, 'binary') ? { binary: 'not_available' } : {};
+      return objectAnswer({ ...nodeFields(found), ...asJson({ ...memory, ...binary }) }, query, silentOf([found]));
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/nodes/:node/memory',
+    tag: 'monitoring',
+    summary: 'Returns what a node uses its memory for, in bytes.',
+    handle: async ({ params }, { statistics }) => {
+      const memory = await statistics.memory(params['node'] ?? '');
+      return json({ memory: memory === null ? 'not_available' : asJson(memory) });
+    },
+  },
+  {
+    method: 'GET',
+    path: '/api/nodes/:node/memory/relative',
+    tag: 'monitoring',
+    summary: 'Returns what a node uses its memory for, in percent.',
+    handle: async ({ params }, { statistics }) => {
+      const memory = await statistics.memory(params['node'] ?? '');
+      return json({ memory: memory === null ? 'not_available' : relative(memory) });
+    },
+  },
+  resetRoute('/api/reset', 'Drops the rates and histories of all members.'),
+  resetRoute('/api/reset/:node', 'Drops the rates and histories of one member.'),
+];
+
+function nodeFields({ name, type, isRunning, isDrained, facts, counters }: NodeStatistics): JsonObject {
+  const general = { name, type, running: isRunning, being_drained: isDrained, cluster_links: [] };
+  return facts === null ? general : { ...asJson(facts), ...counterFields(counters), ...general };
+}
+
+function silentOf(nodes: readonly NodeStatistics[]): readonly string[] {
+  return nodes.filter(({ facts }) => facts === null).map(({ name }) => name);
+}
+
+function resetRoute(path: string, summary: string): Route {
+  const handle: Route['handle'] = async ({ params: { node = null } }, { statistics }) =>
+    withSilentNodes(NO_CONTENT, (await statistics.reset(node)).silentNodes);
+  return { method: 'DELETE', path, tag: 'administrator', summary, handle };
+}
+
+function relative(memory: Readonly<Record<string, unknown>>): JsonObject {
+  const parts = Object.entries(memory).filter((entry): entry is [string, number] => typeof entry[1] === 'number');
+  const sum = parts.reduce((total, [, bytes]) => total + bytes, 0);
+  const percents: [string, JsonValue][] = parts.map(([name, bytes]) => [name, Math.round((100 * bytes) / sum)]);
+  return Object.fromEntries([...percents, ['total', 100]]);
+}

@@ -1,0 +1,145 @@
+/** Routes that list, declare and delete exchanges. */
+import { type ExchangeDefinition, rowKey } from '../../../../../cluster/metadata/definitions.ts';
+import { plainTable } from '../../../../../proto/amqp091/plain-table.ts';
+import type { JsonObject } from '../../../../../proto/base/json.ts';
+import { byVhostAndName } from '../../../../admin/objects/order.ts';
+import type { BrokerOperations } from '../../../../admin/operations.ts';
+import { Slices } from '../../../../base/slices.ts';
+import { flagOf, listAnswer, objectAnswer, type Wanted, wantedOf } from '../../../../http/list-query.ts';
+import { type Answer, type ApiRequest, CREATED, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';
+import { ObjectReader } from '../../objects/object-reader.ts';
+import {
+  argumentsField,
+  booleanField,
+  changeAsUser,
+  declaredName,
+  exchangeName,
+  listedVhosts,
+  textField,
+} from '../../objects/requests.ts';
+import { historyParameters } from '../../statistics-json.ts';
+
+const EXCHANGE = '/api/exchanges/:vhost/:exchange';
+const READ_PARAMETERS = { disable_stats: 'true omits counts and rates.', ...historyParameters('msg_rates') };
+
+export const exchangeRoutes: readonly Route[] = [
+  exchangeList('/api/exchanges', 'Lists the exchanges of all virtual hosts in which the user has a permission.'),
+  exchangeList('/api/exchanges/:vhost', 'Lists the exchanges of a virtual host.'),
+  {
+    method: 'GET',
+    path: EXCHANGE,
+    tag: 'management',
+    summary: 'Returns an exchange. The default exchange is called amq.default.',
+    query: READ_PARAMETERS,
+    handle: async (request, operations) => {
+      const { query } = request;
+      const reader = new ObjectReader(query, operations);
+      const [object] = await exchangeObjects(operations, reader, [exchangeOf(request, operations)], wantedOf(query));
+      return objectAnswer({ ...object, incoming: [], outgoing: [] }, query, reader.silentNodes());
+    },
+  },
+  {
+    method: 'PUT',
+    path: EXCHANGE,
+    tag: 'management',
+    takesAnyVhost: true,
+    summary: 'Declares an exchange. Needs the configure permission.',
+    body: {
+      type: { type: 'string', text: 'One of the exchange_types of the overview. Default: direct.' },
+      durable: { type: 'boolean', text: 'The exchange survives a restart. Default: true.' },
+      auto_delete: { type: 'boolean', text: 'The exchange is deleted after its last binding. Default: false.' },
+      internal: { type: 'boolean', text: 'Clients cannot publish to the exchange. Default: false.' },
+      arguments: { type: 'object', text: 'Arguments such as alternate-exchange.' },
+    },
+    handle: declareExchange,
+  },
+  {
+    method: 'DELETE',
+    path: EXCHANGE,
+    tag: 'management',
+    summary: 'Deletes an exchange with its bindings. Needs the configure permission.',
+    query: { 'if-unused': 'true: only if it is not the source of a binding.' },
+    handle: async (request, operations) => {
+      const { name } = exchangeOf(request, operations);
+      const ifUnused = flagOf(request.query, 'if-unused');
+      await changeAsUser(request, operations, (user) => user.deleteExchange(name, { ifUnused }));
+      return NO_CONTENT;
+    },
+  },
+];
+
+function exchangeOf(
+  { params: { vhost = '', exchange } }: ApiRequest,
+  { objects }: BrokerOperations,
+): ExchangeDefinition {
+  const found = objects.declared.get('exchanges', rowKey(vhost, exchangeName(exchange)));
+  if (found === null) throw notFound();
+  return found;
+}
+
+function exchangeList(path: string, summary: string): Route {
+  const handle: Route['handle'] = async (request, operations) => {
+    const reader = new ObjectReader(request.query, operations);
+    const vhosts = new Set(await listedVhosts(request, operations));
+    const listed = [...operations.objects.declared.rows('exchanges')].filter(({ vhost }) => vhosts.has(vhost));
+    return listAnswer(
+      {
+        rows: await new Slices().sorted(listed, byVhostAndName),
+        silentNodes: reader.silentNodes,
+        nameOf: ({ name }) => name,
+        valueOf: (exchange, column) => (column === 'name' || column === 'vhost' ? exchange[column] : undefined),
+        complete: (exchanges, wanted) => exchangeObjects(operations, reader, exchanges, wanted),
+      },
+      request.query,
+    );
+  };
+  return {
+    method: 'GET',
+    path,
+    tag: 'management',
+    takesVhostHeader: true,
+    summary,
+    query: READ_PARAMETERS,
+    isShared: true,
+    handle,
+  };
+}
+
+async function exchangeObjects(
+  { objects }: BrokerOperations,
+  reader: ObjectReader,
+  exchanges: readonly ExchangeDefinition[],
+  wanted: Wanted,
+): Promise<readonly JsonObject[]> {
+  const counters = await reader.counters('exchanges', exchanges, ({ vhost, name }) => rowKey(vhost, name), wanted);
+  return exchanges.map((exchange, i) => {
+    const policy = objects.policyOf(exchange);
+    return {
+      name: exchange.name,
+      vhost: exchange.vhost,
+      type: exchange.type,
+      durable: exchange.isDurable,
+      auto_delete: exchange.isAutoDelete,
+      internal: exchange.isInternal,
+      arguments: plainTable(exchange.arguments),
+      user_who_performed_action: exchange.user,
+      ...(policy === null ? {} : { policy }),
+      ...counters[i],
+    };
+  });
+}
+
+async function declareExchange(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {
+  const { params, body } = request;
+  const exchange = {
+    name: exchangeName(declaredName('exchange', params['exchange'])),
+    type: textField(body, 'type', 'direct'),
+    isDurable: booleanField(body, 'durable', true),
+    isAutoDelete: booleanField(body, 'auto_delete', false),
+    isInternal: booleanField(body, 'internal', false),
+    arguments: argumentsField(body),
+  };
+  const isNew = operations.objects.declared.get('exchanges', rowKey(params['vhost'] ?? '', exchange.name)) === null;
+  await changeAsUser(request, operations, (user) => user.declareExchange(exchange));
+  return isNew ? CREATED : NO_CONTENT;
+}

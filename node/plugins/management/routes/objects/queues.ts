@@ -1,0 +1,178 @@
+/** Routes that list, declare, purge and delete queues, and list their consumers. */
+import { type QueueDefinition, rowKey } from '../../../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../../../cluster/metadata/internal-queue.ts';
+import type { BrokerOperations } from '../../../../admin/operations.ts';
+import {
+  flagOf,
+  isWanted,
+  listAnswer,
+  objectAnswer,
+  objectList,
+  valueAt,
+  wantedOf,
+  withoutPaging,
+} from '../../../../http/list-query.ts';
+import { type Answer, type ApiRequest, CREATED, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';
+import { consumerObjects, ownerFields } from '../../objects/client-objects.ts';
+import { ObjectReader } from '../../objects/object-reader.ts';
+import { type QueueForm, queueObjects } from '../../objects/queue-objects.ts';
+import {
+  argumentsField,
+  booleanField,
+  changeAsUser,
+  declaredName,
+  listedVhosts,
+  textField,
+} from '../../objects/requests.ts';
+import { historyParameters } from '../../statistics-json.ts';
+
+const QUEUE = '/api/queues/:vhost/:queue';
+const READ_PARAMETERS = {
+  disable_stats: 'true omits counts and rates.',
+  enable_queue_totals: 'true keeps the message counts in spite of disable_stats.',
+  ...historyParameters('lengths', 'msg_rates'),
+};
+
+export const queueRoutes: readonly Route[] = [
+  queueList('/api/queues', 'Lists the queues of all virtual hosts in which the user has a permission.', 'brief'),
+  queueList('/api/queues/detailed', 'Lists the queues with all keys.', 'detailed'),
+  queueList('/api/queues/:vhost', 'Lists the queues of a virtual host.', 'brief'),
+  {
+    method: 'GET',
+    path: QUEUE,
+    tag: 'management',
+    summary: 'Returns a queue with its consumers.',
+    query: READ_PARAMETERS,
+    handle: showQueue,
+  },
+  {
+    method: 'PUT',
+    path: QUEUE,
+    tag: 'management',
+    takesAnyVhost: true,
+    summary: 'Declares a queue. Needs the configure permission.',
+    body: {
+      durable: { type: 'boolean', text: 'The queue survives a restart. Default: true.' },
+      auto_delete: { type: 'boolean', text: 'The queue is deleted after its last consumer. Default: false.' },
+      arguments: { type: 'object', text: 'Arguments such as x-queue-type and x-message-ttl.' },
+      node: { type: 'string', text: 'The member on which the queue is declared. Default: this node.' },
+    },
+    handle: declareQueue,
+  },
+  {
+    method: 'DELETE',
+    path: QUEUE,
+    tag: 'management',
+    summary: 'Deletes a queue with its messages. Needs the configure permission.',
+    query: { 'if-empty': 'true: only if it has no messages.', 'if-unused': 'true: only if it has no consumers.' },
+    handle: async (request, operations) => {
+      const { name } = queueOf(request, operations);
+      const conditions = { ifEmpty: flagOf(request.query, 'if-empty'), ifUnused: flagOf(request.query, 'if-unused') };
+      const count = await changeAsUser(request, operations, (user) => user.deleteQueue(name, conditions));
+      return { ...NO_CONTENT, headers: { 'x-message-count': String(count ?? 'unknown') } };
+    },
+  },
+  {
+    method: 'DELETE',
+    path: `${QUEUE}/contents`,
+    tag: 'management',
+    summary: 'Deletes the ready messages of a queue. Needs the read permission.',
+    handle: async (request, operations) => {
+      const { name } = queueOf(request, operations);
+      await changeAsUser(request, operations, (user) => user.purgeQueue(name));
+      return NO_CONTENT;
+    },
+  },
+  consumerList('/api/consumers', 'Lists the consumers of the user. With the tag monitoring, of all users.'),
+  consumerList('/api/consumers/:vhost', 'Lists the consumers that the user may see in a virtual host.'),
+];
+
+/** Returns the queue of the path. @throws ApiError 404 */
+export function queueOf(
+  { params: { vhost = '', queue = '' } }: ApiRequest,
+  { objects }: BrokerOperations,
+): QueueDefinition {
+  const found = objects.declared.get('queues', rowKey(vhost, queue));
+  if (found === null || isInternalQueue(found)) throw notFound();
+  return found;
+}
+
+/** Returns the queues in the virtual host of the request, or else in all whose objects the user may list. */
+export async function listedQueues(
+  request: ApiRequest,
+  operations: BrokerOperations,
+): Promise<readonly QueueDefinition[]> {
+  const vhosts = new Set(await listedVhosts(request, operations));
+  return (await operations.objects.sortedQueues()).filter(
+    (queue) => vhosts.has(queue.vhost) && !isInternalQueue(queue),
+  );
+}
+
+function queueList(path: string, summary: string, form: QueueForm): Route {
+  const handle: Route['handle'] = async (request, operations) => {
+    const reader = new ObjectReader(request.query, operations);
+    return listAnswer(
+      {
+        rows: await listedQueues(request, operations),
+        silentNodes: reader.silentNodes,
+        nameOf: ({ name }) => name,
+        valueOf: (queue, column) => (column === 'name' || column === 'vhost' ? queue[column] : undefined),
+        complete: (queues, wanted) => queueObjects(reader, queues, wanted, form),
+      },
+      request.query,
+    );
+  };
+  return {
+    method: 'GET',
+    path,
+    tag: 'management',
+    takesVhostHeader: true,
+    summary,
+    query: READ_PARAMETERS,
+    isShared: true,
+    handle,
+  };
+}
+
+function consumerList(path: string, summary: string): Route {
+  const handle: Route['handle'] = async ({ params: { vhost }, query, user }, operations) => {
+    if (vhost !== undefined && operations.objects.declared.get('vhosts', vhost) === null) throw notFound();
+    const queues = (await operations.objects.sortedQueues()).filter(
+      (queue) => (vhost === undefined || queue.vhost === vhost) && user.maySee(queue.vhost) && !isInternalQueue(queue),
+    );
+    const reader = new ObjectReader(query, operations);
+    const consumers = (await consumerObjects(reader, queues)).filter(
+      (consumer) => user.has('monitoring') || valueAt(consumer, 'channel_details.user') === user.name,
+    );
+    return objectList(consumers, withoutPaging(query), reader.silentNodes());
+  };
+  const vhostRules = { takesAnyVhost: true, takesVhostHeader: true };
+  return { method: 'GET', path, tag: 'management', ...vhostRules, summary, isShared: true, isFresh: true, handle };
+}
+
+async function showQueue(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {
+  const queue = queueOf(request, operations);
+  const reader = new ObjectReader(request.query, operations);
+  const wanted = wantedOf(request.query);
+  const [[object], owner, consumers] = await Promise.all([
+    queueObjects(reader, [queue], wanted, 'detailed'),
+    ownerFields(reader, queue),
+    reader.hasStatistics && isWanted(wanted, 'consumer_details') ? consumerObjects(reader, [queue]) : [],
+  ]);
+  const details = reader.hasStatistics ? { consumer_details: consumers, incoming: [], deliveries: [] } : {};
+  return objectAnswer({ ...object, ...owner, ...details }, request.query, reader.silentNodes());
+}
+
+async function declareQueue(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {
+  const { params, body } = request;
+  const queue = {
+    name: declaredName('queue', params['queue']),
+    isDurable: booleanField(body, 'durable', true),
+    isAutoDelete: booleanField(body, 'auto_delete', false),
+    arguments: argumentsField(body),
+  };
+  const node = textField(body, 'node', '') || null;
+  const isNew = operations.objects.declared.get('queues', rowKey(params['vhost'] ?? '', queue.name)) === null;
+  await changeAsUser(request, operations, (user) => user.declareQueue(queue, node));
+  return isNew ? CREATED : NO_CONTENT;
+}

@@ -1,0 +1,76 @@
+/** `GET /api/overview`: versions, totals, listeners and exchange types of the cluster. */
+
+import type { JsonObject } from '../../../../proto/base/json.ts';
+import type { BrokerOperations } from '../../../admin/operations.ts';
+import { contextObjects, exchangeTypeObjects, listenerObjects } from '../../../admin/statistics/node-objects.ts';
+import { rabbitmqVersion, warrenVersion } from '../../../base/version.ts';
+import { objectAnswer } from '../../../http/list-query.ts';
+import { type Answer, type ApiRequest, json, type Route } from '../../../http/route.ts';
+import { shownStatistics } from '../objects/object-reader.ts';
+import { listedVhosts } from '../objects/requests.ts';
+import { counterFields, historyOf, historyParameters } from '../statistics-json.ts';
+
+export const overviewRoutes: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/api/overview',
+    tag: 'management',
+    summary: 'Returns versions, totals, rates, listeners and exchange types of the cluster.',
+    query: {
+      disable_stats: 'true omits counters and rates.',
+      ...historyParameters('lengths', 'msg_rates', 'node_stats'),
+    },
+    isShared: true,
+    handle: overview,
+  },
+  {
+    method: 'GET',
+    path: '/api/extensions',
+    tag: 'management',
+    summary: "Lists the scripts that plugins add to RabbitMQ's web UI. Warren has no such plugins.",
+    handle: () => json([]),
+  },
+];
+
+async function overview(request: ApiRequest, operations: BrokerOperations): Promise<Answer> {
+  const { node, statistics, cluster } = operations;
+  const { user, query } = request;
+  const { hasStatistics, hasQueueTotals } = shownStatistics(query, node);
+  const vhosts = user.has('monitoring') ? null : await listedVhosts(request, operations);
+  const [totals, status] = await Promise.all([statistics.totals(vhosts, historyOf(query)), cluster.status()]);
+  const { runtime, clusterName } = node.status();
+  const general: JsonObject = {
+    management_version: rabbitmqVersion,
+    rates_mode: statistics.ratesMode,
+    sample_retention_policies: {
+      global: [...statistics.retention.global],
+      basic: [...statistics.retention.basic],
+      detailed: [...statistics.retention.detailed],
+    },
+    exchange_types: exchangeTypeObjects(),
+    default_queue_type: operations.vhosts.defaultQueueType,
+    product_version: rabbitmqVersion,
+    product_name: 'RabbitMQ',
+    warren_version: warrenVersion,
+    rabbitmq_version: rabbitmqVersion,
+    cluster_name: clusterName,
+    erlang_version: runtime,
+    erlang_full_version: runtime,
+    release_series_support_status: 'supported',
+    disable_stats: !hasStatistics,
+    is_op_policy_updating_enabled: !node.config.values.areOperatorPoliciesLocked,
+    enable_queue_totals: hasQueueTotals,
+    object_totals: { ...totals.objectTotals },
+    statistics_db_event_queue: 0,
+    node: node.name,
+  };
+  const each = (objectsOf: typeof listenerObjects): readonly JsonObject[] =>
+    status.members.flatMap(({ name, report }) => objectsOf(name, report?.listeners ?? []));
+  const ports = user.has('monitoring') ? { listeners: each(listenerObjects), contexts: each(contextObjects) } : {};
+  const counters = {
+    message_stats: counterFields(totals.messageStats),
+    churn_rates: counterFields(totals.churnRates),
+    queue_totals: counterFields(totals.queueTotals),
+  };
+  return objectAnswer({ ...general, ...(hasStatistics ? counters : {}), ...ports }, query, totals.silentNodes);
+}

@@ -1,0 +1,25 @@
+/** Routes of the API reference: the OpenAPI document and its page. As in RabbitMQ, the reference needs no login. */
+import { type Answer, json, type Route } from '../../../http/route.ts';
+
+/** @param allRoutes returns the whole table, which includes the routes returned here */
+export function referenceRoutes(allRoutes: () => readonly Route[]): readonly Route[] {
+  const described = (): readonly Route[] => allRoutes().filter((route) => !own.includes(route));
+  const document = async (): Promise<Answer> => {
+    const { openApiDocument } = await import('../openapi/document.ts');
+    return json(openApiDocument(described()));
+  };
+  const page = async (): Promise<Answer> => {
+    const { PAGE_POLICY, referencePage } = await import('../openapi/page.ts');
+    return {
+      status: 200,
+      headers: { 'content-security-policy': PAGE_POLICY },
+      body: { type: 'text', contentType: 'text/html; charset=utf-8', pieces: referencePage(described()) },
+    };
+  };
+  const common = { method: 'GET', tag: null, isShared: true } as const;
+  const own: readonly Route[] = [
+    { ...common, path: '/api/openapi.json', summary: 'Returns the OpenAPI document.', handle: document },
+    ...['/api', '/api/index.html'].map((path) => ({ ...common, path, summary: 'Shows all routes.', handle: page })),
+  ];
+  return own;
+}

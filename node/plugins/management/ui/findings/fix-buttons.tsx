@@ -1,0 +1,85 @@
+/** Buttons for the fixes that the user may apply. Each one shows its consequences before it sends its requests. */
+
+import type { Fix, FixRequest } from '../../../../admin/explain/finding-types.ts';
+import { navigate } from '../address.ts';
+import { refresh, request } from '../api/client.ts';
+import { useApi } from '../api/use-api.ts';
+import { Button } from '../components/buttons.tsx';
+import { confirmAction } from '../components/dialog.tsx';
+import { Loaded } from '../components/page.tsx';
+import { currentUser, hasTag } from '../state/user.ts';
+import { CloseLoss, type ClosePreview } from './close-loss.tsx';
+import { Sentence } from './finding-text.tsx';
+import { bindingRefusal } from './permissions.ts';
+
+const DESTRUCTIVE: readonly Fix['action'][] = ['close-connection', 'correct-binding', 'remove-node'];
+
+/** @param isFirst the recommended fix gets the primary button of the page */
+export function FixButtons({ fixes, isFirst }: { readonly fixes: readonly Fix[]; readonly isFirst: boolean }) {
+  const allowed = fixes.filter(
+    ({ requests, tag, owner }) => requests.length > 0 && (hasTag(tag) || owner === currentUser.value?.name),
+  );
+  if (allowed.length === 0) return null;
+  return (
+    <div class="bar">
+      {allowed.map((fix) => (
+        <Button
+          key={fix.action}
+          kind={isFirst && fix === fixes[0] ? 'primary' : 'plain'}
+          refusal={fixRefusal(fix)}
+          onClick={() => confirmFix(fix)}
+        >
+          {fix.label}…
+        </Button>
+      ))}
+    </div>
+  );
+}
+
+/** Only fixes that change a binding need permissions besides a tag. */
+function fixRefusal({ requests }: Fix): string {
+  const [list, vhost = '', , source = '', kind, destination = ''] = belowApi(requests[0]!.path)
+    .split('/')
+    .map(decodeURIComponent);
+  return list === 'bindings' ? bindingRefusal(vhost, source, kind === 'q' ? 'queue' : 'exchange', destination) : '';
+}
+
+function confirmFix(fix: Fix): void {
+  confirmAction({
+    title: `${fix.label}?`,
+    text: (
+      <>
+        {fix.consequences.map((text) => (
+          <p class="consequence" key={text}>
+            <Sentence text={text} />
+          </p>
+        ))}
+        {fix.action === 'close-connection' && <ConnectionLoss deletion={fix.requests[0]!} />}
+      </>
+    ),
+    button: fix.label,
+    kind: DESTRUCTIVE.includes(fix.action) ? 'danger' : 'primary',
+    run: () => apply(fix).finally(refresh),
+    done: 'Fix applied',
+  });
+}
+
+function ConnectionLoss({ deletion }: { readonly deletion: FixRequest }) {
+  const preview = useApi<ClosePreview>(`${belowApi(deletion.path)}/close-preview`);
+  return (
+    <Loaded from={preview} what="connection">
+      {(loaded) => <CloseLoss preview={loaded} />}
+    </Loaded>
+  );
+}
+
+function belowApi(path: string): string {
+  return path.slice('/api/'.length);
+}
+
+async function apply({ action, requests }: Fix): Promise<void> {
+  for (const { method, path, body } of requests) {
+    await request(method, belowApi(path), body === '' ? {} : { body: JSON.parse(body) });
+  }
+  if (action === 'remove-node') navigate('#/'); // a removed node has no page
+}

@@ -1,0 +1,167 @@
+/**
+ * Executes the requests of a client in their order: PUBLISH, PUBREL, SUBSCRIBE, UNSUBSCRIBE and DISCONNECT.
+ *
+ * A request waits in the backlog while an earlier one is incomplete. A publish also waits during an alarm or
+ * back-pressure. The socket is read until the backlog is full, so pings and the acknowledgements of deliveries overtake
+ * the waiting requests. A blocked publisher can thus stay connected, and drain the queue that caused the alarm.
+ */
+import { RingQueue } from '../../../../proto/base/ring-queue.ts';
+import { type Flushable, TurnStage } from '../../../../proto/base/turn-queue.ts';
+import { MESSAGE_OVERHEAD_BYTES } from '../../../../proto/entry/message.ts';
+import { type Disconnect, PublishView, type Subscribe, type Unsubscribe } from '../../../../proto/mqtt/packets.ts';
+import { Undecided } from '../../../access/access.ts';
+import type { AlarmBoard, AlarmListener } from '../../../broker/front-end.ts';
+import { type HoldReason, INPUT_MS_PER_TURN } from '../../../network/input/reading-gate.ts';
+import type { MqttClient } from './client.ts';
+import { subscribe, unsubscribe } from './subscribing.ts';
+
+/** Estimated memory of the backlog above which the socket is not read. */
+export const BACKLOG_BYTES_MAX = 128 * 1024;
+
+type ControlRequest = Subscribe | Unsubscribe | Disconnect | { readonly type: 'pubrel'; readonly packetId: number };
+
+export class Requests implements Flushable, AlarmListener {
+  readonly turnStage = TurnStage.input;
+  isDirty = false;
+  /** The alarm or back-pressure for which a publish waits. */
+  heldBy: HoldReason | null = null;
+  private readonly client: MqttClient;
+  private readonly alarms: AlarmBoard;
+  private readonly backlog = new RingQueue<PublishView | ControlRequest>();
+  /** Counted since the backlog was last empty. */
+  private backlogBytes = 0;
+  /** The buffer of the last waiting publish. A publish keeps its whole buffer in memory. */
+  private countedBuffer: Buffer | null = null;
+  private isAwaiting = false;
+
+  constructor(client: MqttClient) {
+    this.client = client;
+    this.alarms = client.context.node.broker.alarms;
+  }
+
+  /** Hot path. @throws MqttError, Refusal */
+  onPublish(view: PublishView): void {
+    if (this.isIdle && this.tryPublish(view)) return;
+    const bytes = view.bytes === this.countedBuffer ? 0 : view.bytes.length;
+    this.countedBuffer = view.bytes;
+    this.defer(view.copy(), bytes);
+  }
+
+  /** @throws MqttError */
+  onRequest(request: ControlRequest): void {
+    if (this.isIdle) this.execute(request);
+    else this.defer(request, filterBytes(request));
+  }
+
+  /** Continues at the end of the turn. Call it when a reason to wait has gone, or the input has ended. */
+  proceed(): void {
+    this.client.context.node.broker.turn.markDirty(this);
+  }
+
+  onAlarm(): void {
+    this.proceed();
+  }
+
+  close(): void {
+    this.endHold();
+    this.backlog.clear();
+  }
+
+  flush(): void {
+    const { connection } = this.client;
+    try {
+      this.executeBacklog();
+    } catch (error) {
+      // Expected: an invalid or refused request. `fail` rethrows any other error, because that is a bug.
+      connection.fail(error);
+    }
+    if (!this.isIdle || connection.isEnded) return;
+    const { input } = connection;
+    this.backlogBytes = 0;
+    this.countedBuffer = null;
+    input.setWaitingBytes(0);
+    input.resume('backlog');
+    if (input.endCause === null || !input.isParsing) return;
+    connection.warn(`connection lost: ${input.endCause}`);
+    connection.end();
+  }
+
+  private get isIdle(): boolean {
+    return this.backlog.length === 0 && !this.isAwaiting;
+  }
+
+  private defer(request: PublishView | ControlRequest, bytes: number): void {
+    this.backlog.push(request);
+    this.backlogBytes += MESSAGE_OVERHEAD_BYTES + bytes;
+    const { input } = this.client.connection;
+    if (this.backlogBytes > BACKLOG_BYTES_MAX) input.pause('backlog', 'earlier requests');
+    input.setWaitingBytes(this.backlogBytes);
+  }
+
+  private executeBacklog(): void {
+    const { clock } = this.client.context.node.broker;
+    const untilMs = clock.monotonicMs() + INPUT_MS_PER_TURN;
+    for (let next = this.backlog.peek(); next !== null && !this.isAwaiting; next = this.backlog.peek()) {
+      if (!(next instanceof PublishView)) this.execute(next);
+      else if (!this.tryPublish(next)) return;
+      this.backlog.shift();
+      this.endHold();
+      if (clock.monotonicMs() < untilMs) continue;
+      this.proceed();
+      return;
+    }
+  }
+
+  private execute(request: ControlRequest): void {
+    if (request.type === 'pubrel') this.client.exactlyOnce.onPubrel(request.packetId);
+    else if (request.type === 'subscribe') this.waitFor(subscribe(this.client, request));
+    else if (request.type === 'unsubscribe') this.waitFor(unsubscribe(this.client, request));
+    else this.client.onDisconnect(request);
+  }
+
+  /** Returns false if the publish has to wait. */
+  private tryPublish(view: PublishView): boolean {
+    const { publishing, connection } = this.client;
+    const isBlocked = this.alarms.reason !== null || !publishing.hasRoom;
+    if (isBlocked && connection.input.endCause === null) {
+      this.hold();
+      return false;
+    }
+    try {
+      // A client that has disconnected will resend its unacknowledged messages, but not those with QoS 0.
+      if (isBlocked && (view.qos > 0 || this.alarms.isMemoryCritical)) publishing.discard(view);
+      else publishing.publish(view);
+      return true;
+    } catch (error) {
+      if (!(error instanceof Undecided)) throw error;
+      this.waitFor(error.decided);
+      return false;
+    }
+  }
+
+  private waitFor(work: Promise<void>): void {
+    this.isAwaiting = true;
+    // Rejected only by a bug: refusals are answered to the client.
+    void work.then(() => {
+      this.isAwaiting = false;
+      this.proceed();
+    });
+  }
+
+  private hold(): void {
+    if (this.heldBy === null) this.alarms.subscribe(this);
+    const sinceMs = this.heldBy?.sinceMs ?? this.client.context.node.broker.clock.wallMs();
+    this.heldBy = { what: this.alarms.reason ?? 'back-pressure from a queue', sinceMs };
+  }
+
+  private endHold(): void {
+    if (this.heldBy !== null) this.alarms.unsubscribe(this);
+    this.heldBy = null;
+  }
+}
+
+function filterBytes(request: ControlRequest): number {
+  if (request.type === 'subscribe') return request.subscriptions.reduce((sum, { filter }) => sum + filter.length, 0);
+  if (request.type === 'unsubscribe') return request.filters.reduce((sum, filter) => sum + filter.length, 0);
+  return 0;
+}

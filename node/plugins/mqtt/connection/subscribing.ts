@@ -1,0 +1,84 @@
+/**
+ * Answers SUBSCRIBE and UNSUBSCRIBE. Each filter gets its own reason code, so a refused one does not affect the others.
+ *
+ * Source: MQTT 5, sections 3.8.4 and 3.10.4.
+ */
+import { type MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
+import { subackPacket, unsubackPacket } from '../../../../proto/mqtt/packet-writer.ts';
+import type { Subscribe, Unsubscribe } from '../../../../proto/mqtt/packets.ts';
+import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
+import { delay } from '../../../base/timers.ts';
+import type { SubscriptionRequest } from '../interfaces/sessions.ts';
+import { expectedError, isFailure } from '../reason-codes.ts';
+import type { MqttClient } from './client.ts';
+
+/** Filters of one packet that are changed concurrently, so that they share a commit of the metadata. */
+const BATCH_MAX = 64;
+
+export async function subscribe(
+  client: MqttClient,
+  { packetId, subscriptionId, subscriptions }: Subscribe,
+): Promise<void> {
+  const { version, isBridge } = client.terms;
+  const replays: SubscriptionRequest[] = [];
+  const filters = subscriptions.map(({ filter }) => filter);
+  const reasons = await changeAll(client, 'SUBSCRIBE', filters, async (filter, index) => {
+    const { qos, isNoLocal, isRetainAsPublished, retainHandling } = subscriptions[index]!;
+    const split = splitSharedFilter(filter);
+    if (client.context.topics.routingKeyOf(split.filter) === null) return ReasonCode.topicFilterInvalid;
+    const isShared = split.shareName !== null;
+    // An invalid filter is only a binding key, as in RabbitMQ. It has no retained messages and cannot be shared.
+    const isValid = filterProblem(filter) === null;
+    if (isShared && !isValid) return ReasonCode.topicFilterInvalid;
+    const request = {
+      filter,
+      qos,
+      isNoLocal: isNoLocal || (isBridge && !isShared),
+      isRetainAsPublished: isRetainAsPublished || isBridge,
+      identifier: subscriptionId,
+    };
+    const isNew = await client.session.subscribe(request);
+    if (isValid && !isShared && (retainHandling === 0 || (retainHandling === 1 && isNew))) replays.push(request);
+    return qos;
+  });
+  client.connection.send(subackPacket(version, packetId, reasons));
+  for (const request of replays) client.deliveries.replay.add(request);
+}
+
+export async function unsubscribe(client: MqttClient, { packetId, filters }: Unsubscribe): Promise<void> {
+  const { version } = client.terms;
+  const reasons = await changeAll(client, 'UNSUBSCRIBE', filters, async (filter) => {
+    client.deliveries.replay.remove(filter);
+    return (await client.session.unsubscribe(filter)) ? ReasonCode.success : ReasonCode.noSubscriptionExisted;
+  });
+  // Before MQTT 5, UNSUBACK cannot report a failure.
+  if (version < 5 && reasons.some(isFailure)) client.connection.end();
+  else client.connection.send(unsubackPacket(version, packetId, reasons));
+}
+
+/** Returns the reason code for each filter, and logs the first refusal. Stops if the connection ends. */
+async function changeAll(
+  { connection, context }: MqttClient,
+  packetName: string,
+  filters: readonly string[],
+  change: (filter: string, index: number) => Promise<number>,
+): Promise<number[]> {
+  const reasons: number[] = [];
+  let firstError: MqttError | null = null;
+  const reasonOf = (cause: unknown): number => {
+    const error = expectedError(cause);
+    if (firstError === null && !connection.isEnded) connection.warn(`${packetName} refused: ${error.message}`);
+    firstError ??= error;
+    return error.reasonCode;
+  };
+  while (reasons.length < filters.length && !connection.isEnded) {
+    const batch = new Map<string, Promise<number>>();
+    for (let i = reasons.length; i < filters.length && batch.size < BATCH_MAX && !batch.has(filters[i]!); i++) {
+      batch.set(filters[i]!, change(filters[i]!, i).catch(reasonOf));
+    }
+    reasons.push(...(await Promise.all(batch.values())));
+    // Unchanged and refused filters need no commit. Without a pause, many of them would block the event loop.
+    if (reasons.length < filters.length) await delay(context.node.timers, 0);
+  }
+  return reasons;
+}

@@ -1,0 +1,30 @@
+/** The services and settings that all MQTT connections of a node share. */
+
+import type { FrontEndContext } from '../../network/front-end-context.ts';
+import type { ExchangeCheck } from './connection/exchange-check.ts';
+import type { ExactlyOnce } from './interfaces/exactly-once.ts';
+import type { RetainedMessages } from './interfaces/retained.ts';
+import type { MqttSessions } from './interfaces/sessions.ts';
+import type { TopicMapping } from './mapping/topic-mapping.ts';
+import type { MqttSettings } from './settings.ts';
+
+/** MQTT has no channels. Lists, statistics and traces show each connection with one channel of this number. */
+export const CHANNEL_NUMBER = 1;
+/** Maximum number of unfinished QoS 1 and 2 publishes of an MQTT 5 client. Concurrent publishes share disk syncs. */
+export const RECEIVE_MAXIMUM = 1024;
+
+export interface MqttParts {
+  readonly sessions: MqttSessions;
+  readonly exactlyOnce: ExactlyOnce;
+  readonly retained: RetainedMessages;
+  /** Returns the value of a global runtime parameter as plain JSON. */
+  globalParameter(name: string): unknown;
+}
+
+export interface MqttContext {
+  readonly node: FrontEndContext;
+  readonly settings: MqttSettings;
+  readonly parts: MqttParts;
+  readonly topics: TopicMapping;
+  readonly exchangeCheck: ExchangeCheck;
+}

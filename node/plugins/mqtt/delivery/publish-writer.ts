@@ -1,0 +1,56 @@
+/**
+ * Writes PUBLISH packets to the outbox of one client. Large bodies are not copied. If the client accepts topic aliases,
+ * the first topics get one each for the rest of the connection.
+ */
+import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import { publishFlags, publishHeadBytes, writePublishHead } from '../../../../proto/mqtt/packet-writer.ts';
+import { NO_BYTES } from '../../../../proto/mqtt/packets.ts';
+import { encodeMqttProperties } from '../../../../proto/mqtt/properties.ts';
+import type { Outbox } from '../../../network/outbox.ts';
+import type { Terms } from '../connection/terms.ts';
+import { type Envelope, joinProperties } from './envelopes.ts';
+
+export class PublishWriter {
+  private readonly outbox: Outbox;
+  private readonly terms: Terms;
+  /** The encoded alias property of each topic. */
+  private readonly aliases = new LazyMap<string, Buffer>();
+
+  constructor(outbox: Outbox, terms: Terms) {
+    this.outbox = outbox;
+    this.terms = terms;
+  }
+
+  /** Returns false, and writes nothing, if the packet exceeds the client's maximum packet size. Hot path. */
+  write(message: Message, envelope: Envelope, packetId: number, isDup: boolean): boolean {
+    const flags = publishFlags(envelope.qos, envelope.isRetain, isDup);
+    if (this.terms.topicAliasMax > 0 && this.writeWithAlias(message, envelope, packetId, flags)) return true;
+    return this.writePacket(message, envelope, packetId, flags);
+  }
+
+  private writeWithAlias(message: Message, envelope: Envelope, packetId: number, flags: number): boolean {
+    const known = this.aliases.get(envelope.topic);
+    if (known === undefined && this.aliases.size >= this.terms.topicAliasMax) return false;
+    const alias = known ?? encodeMqttProperties({ topicAlias: this.aliases.size + 1 });
+    const topicBytes = known === undefined ? envelope.topicBytes : NO_BYTES;
+    const properties = joinProperties(envelope.properties, alias);
+    if (!this.writePacket(message, { ...envelope, topicBytes, properties }, packetId, flags)) return false;
+    if (known === undefined) this.aliases.set(envelope.topic, alias);
+    return true;
+  }
+
+  private writePacket(message: Message, envelope: Envelope, packetId: number, flags: number): boolean {
+    const { outbox, terms } = this;
+    const { bodyBytes, bodyTail } = message;
+    const properties = terms.version === 5 ? envelope.properties : null;
+    const headBytes = publishHeadBytes(envelope.qos, envelope.topicBytes, properties, bodyBytes);
+    if (headBytes + bodyBytes > terms.packetBytesMax) return false;
+    outbox.reserve(headBytes);
+    writePublishHead(outbox.buffer, outbox.at, flags, envelope.topicBytes, packetId, properties, bodyBytes);
+    outbox.wroteContent(headBytes);
+    outbox.appendContent(message.bytes, message.bodyStart, message.bodyEnd);
+    for (let i = 0; i < bodyTail.length; i++) outbox.appendContent(bodyTail[i]!, 0, bodyTail[i]!.length);
+    return true;
+  }
+}

@@ -1,0 +1,12 @@
+/** Retained MQTT messages. Only the leader of their queue counts them, so the values of all nodes can be added. */
+import { counter, gauge, type Metric } from '../prometheus/metric.ts';
+import type { MetricSources } from '../prometheus/sources.ts';
+
+export function retainedMetrics({ operations }: MetricSources): Metric[] {
+  const { count, bytes, refusedCount } = operations.retained.totals();
+  return [
+    gauge('warren_mqtt_retained_messages', 'Retained MQTT messages', count),
+    gauge('warren_mqtt_retained_bytes', 'Size of the retained MQTT messages, with topics and properties', bytes),
+    counter('warren_mqtt_retained_refused_total', 'MQTT messages that could not be retained', refusedCount),
+  ];
+}

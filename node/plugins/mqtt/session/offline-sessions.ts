@@ -1,0 +1,186 @@
+/**
+ * Publishes the wills of disconnected clients and ends their sessions when they expire.
+ *
+ * Only the node that owns a record does this. If the owner is dead or has restarted, every node tries to become the
+ * owner, and a check of the record's version lets only one succeed.
+ *
+ * A will takes three steps: write the record, publish, and remove the will from the record. The first write fails on a
+ * node that has missed a change of the record. A crash before the last write publishes the will twice.
+ */
+import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { DeadlineHeap } from '../../../broker/deadlines.ts';
+import type { DeadlineItem } from '../../../broker/queue/context.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import { BrokerClock } from '../../../wiring/broker-clock.ts';
+import type { SessionsContext } from './context.ts';
+import type { Locks } from './locks.ts';
+import { dueAtMs, endRecord, endsAtMs, isAlone, putRecord } from './records.ts';
+import { publishWill } from './will.ts';
+
+export const RETRY_MS = 1000;
+/** Maximum number of sessions that are updated at the same time, for example after the death of a node. */
+const UPDATES_MAX = 128;
+const RECORDS_PER_TURN = 1000;
+
+export class OfflineSessions {
+  private readonly context: SessionsContext;
+  private readonly locks: Locks;
+  private readonly timer: BrokerClock;
+  private readonly heap: DeadlineHeap;
+  private readonly deadlines = new Map<string, DeadlineItem>();
+  private readonly due = new Set<string>();
+  /** Changed records that the metadata has not accepted yet. */
+  private readonly unsaved = new Map<string, MqttSessionRecord>();
+  private updates = 0;
+
+  constructor(context: SessionsContext, locks: Locks) {
+    this.context = context;
+    this.locks = locks;
+    this.timer = new BrokerClock(context.broker.clock);
+    this.heap = new DeadlineHeap(this.timer.wake);
+  }
+
+  start(): void {
+    this.timer.start(this.heap);
+    void this.scheduleAll();
+  }
+
+  stop(): void {
+    this.timer.stop();
+    this.due.clear();
+  }
+
+  /** Returns the record in its disconnected state. The time of the disconnect defaults to the current time. */
+  read(key: string): MqttSessionRecord | null {
+    const stored = this.context.metadata.view.get('mqttSessions', key);
+    if (stored === null) return null;
+    const record = this.unsavedOf(key, stored) ?? stored;
+    const { nodeId, incarnation, time } = this.context;
+    const owner = { nodeId, incarnation, connectionId: null };
+    return { ...record, version: stored.version, owner, disconnectedAtMs: record.disconnectedAtMs ?? time.nowMs() };
+  }
+
+  /** Makes `read` return a record that the metadata has not accepted, until `put` succeeds. */
+  keep(key: string, record: MqttSessionRecord): void {
+    this.unsaved.set(key, record);
+  }
+
+  /** Like `putRecord`. The caller holds the lock. */
+  async put(key: string, record: MqttSessionRecord): Promise<boolean> {
+    const isStored = await putRecord(this.context, record);
+    if (isStored) this.unsaved.delete(key);
+    return isStored;
+  }
+
+  /**
+   * Publishes the will of a record from `read`, if it has one. The caller holds the lock, and then stores or ends the
+   * returned record. The will is not published again if that fails.
+   * @returns null if another node has changed the record. The will is then not published
+   * @throws Refusal
+   */
+  async publishWill(key: string, record: MqttSessionRecord): Promise<MqttSessionRecord | null> {
+    if (record.will === null) return record;
+    const owned = isAlone(this.context) ? record : await this.confirmOwnership(key, record);
+    if (owned === null) return null;
+    const published = { ...owned, will: null };
+    this.keep(key, published);
+    await publishWill(this.context, owned);
+    return published;
+  }
+
+  /**
+   * Saves a record of this node, after publishing its will or ending its session if that is due. The caller holds the
+   * lock, and calls `schedule` after releasing it.
+   * @throws Refusal
+   */
+  async save(key: string, record: MqttSessionRecord): Promise<void> {
+    const nowMs = this.context.time.nowMs();
+    this.keep(key, record);
+    const rest = dueAtMs(record) <= nowMs ? await this.publishWill(key, record) : record;
+    if (rest === null) return;
+    if (endsAtMs(rest) <= nowMs) await endRecord(this.context, rest);
+    else await this.put(key, rest);
+  }
+
+  /** Sets the time of the next update. Call it when the record has changed, and after releasing its lock. */
+  schedule(key: string, delayMinMs = 0): void {
+    const stored = this.context.metadata.view.get('mqttSessions', key);
+    if (this.unsavedOf(key, stored) === null) this.unsaved.delete(key);
+    const delayMs = Math.max(delayMinMs, this.locks.isHeld(key) ? Infinity : this.delayMsOf(key));
+    const item = this.deadlines.get(key) ?? { deadlineIndex: -1, deadlineAtMs: 0, advance: () => this.onDue(key) };
+    if (delayMs === Infinity) this.deadlines.delete(key);
+    else this.deadlines.set(key, item);
+    this.heap.set(item, this.context.broker.clock.monotonicMs() + delayMs);
+  }
+
+  async scheduleAll(): Promise<void> {
+    let count = 0;
+    for (const { vhost, clientId } of [...this.context.metadata.view.rows('mqttSessions')]) {
+      this.schedule(rowKey(vhost, clientId));
+      if (++count % RECORDS_PER_TURN === 0) await new Promise((resolve) => setImmediate(resolve));
+    }
+  }
+
+  /** On a single node, a new version can only come from an earlier write of this node that was delayed. */
+  private unsavedOf(key: string, stored: MqttSessionRecord | null): MqttSessionRecord | null {
+    const unsaved = this.unsaved.get(key);
+    if (unsaved === undefined || stored === null) return null;
+    return unsaved.version === stored.version || isAlone(this.context) ? unsaved : null;
+  }
+
+  /** Writes the record, and returns it with its new version. Returns null if another node has changed it. */
+  private async confirmOwnership(key: string, record: MqttSessionRecord): Promise<MqttSessionRecord | null> {
+    const { metadata, nodeId } = this.context;
+    if (!(await this.put(key, record))) return null;
+    await metadata.catchUp(); // this node may have been paused since the write
+    const stored = metadata.view.get('mqttSessions', key);
+    return stored?.owner.nodeId === nodeId ? stored : null;
+  }
+
+  /** Returns the time until this node must update a record that none of its connections uses. */
+  private delayMsOf(key: string): number {
+    const { metadata, nodeId, time } = this.context;
+    const stored = metadata.view.get('mqttSessions', key);
+    if (stored === null) return Infinity;
+    if (metadata.view.get('nodes', nodeId)?.isUp === false) return Infinity;
+    const node = metadata.view.get('nodes', stored.owner.nodeId);
+    const isOwnerAlive = node?.incarnation === stored.owner.incarnation && node.isUp !== false;
+    if (isOwnerAlive && node.nodeId !== nodeId) return Infinity;
+    return stored.disconnectedAtMs === null || this.unsaved.has(key) ? 0 : dueAtMs(stored) - time.nowMs();
+  }
+
+  private onDue(key: string): void {
+    this.due.add(key);
+    this.startUpdates();
+  }
+
+  private startUpdates(): void {
+    for (const key of this.due) {
+      if (this.updates === UPDATES_MAX) return;
+      this.due.delete(key);
+      if (!this.locks.isHeld(key)) void this.updateLocked(key);
+    }
+  }
+
+  private async updateLocked(key: string): Promise<void> {
+    this.updates++;
+    const unlock = await this.locks.acquire(key);
+    let delayMinMs = 0;
+    try {
+      await this.update(key);
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      delayMinMs = RETRY_MS;
+    }
+    unlock();
+    this.updates--;
+    this.schedule(key, delayMinMs);
+    this.startUpdates();
+  }
+
+  private async update(key: string): Promise<void> {
+    await this.context.metadata.catchUp();
+    const record = this.read(key);
+    if (record !== null && this.delayMsOf(key) <= 0) await this.save(key, record);
+  }
+}

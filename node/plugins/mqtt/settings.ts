@@ -1,0 +1,169 @@
+/** Declares the settings of MQTT and of MQTT over WebSocket. The names are those of RabbitMQ 3.13. */
+import { Secret } from '../../config/secret.ts';
+import { type Setting, scalar } from '../../config/setting.ts';
+import { settingGroup } from '../../config/setting-group.ts';
+import { tcpPortSettings, timeLimit, webSocketSettings } from '../../config/settings/ports.ts';
+import { boolean, byteSize, filledText, integer, oneOf, orInfinity, secret, text } from '../../config/values.ts';
+
+export const MQTT_PORTS = [1883, 8883] as const;
+export const WEB_MQTT_PORTS = [15675, 15676] as const;
+
+/** The largest remaining length that MQTT can encode. */
+const PACKET_BYTES_MAX = 268_435_455;
+const SUBSCRIPTION_TTL = 'mqtt.subscription_ttl';
+
+const mqtt = settingGroup('mqtt', {
+  isAnonymousAllowed: scalar({
+    key: 'mqtt.allow_anonymous',
+    type: boolean,
+    default: true,
+    doc: 'A client without a user name and password logs in as `mqtt.default_user`.',
+  }),
+  defaultUser: scalar({ key: 'mqtt.default_user', type: text, default: 'guest', doc: 'User of anonymous clients.' }),
+  defaultPass: scalar({
+    key: 'mqtt.default_pass',
+    type: { ...secret, expected: 'a string', parse: (value) => new Secret(value) },
+    default: new Secret('guest'),
+    defaultText: 'guest',
+    doc: 'Password of `mqtt.default_user`.',
+  }),
+  isCertificateLogin: scalar({
+    key: 'mqtt.ssl_cert_login',
+    type: boolean,
+    default: false,
+    doc: 'A client with a verified certificate needs no password. `ssl_cert_login_from` selects its user name.',
+  }),
+  vhost: scalar({
+    key: 'mqtt.vhost',
+    type: filledText,
+    default: '/',
+    doc: 'Vhost of a client, unless its user name (`vhost:user`), its certificate or the port selects another one.',
+  }),
+  isColonIgnored: scalar({
+    key: 'mqtt.ignore_colons_in_username',
+    type: boolean,
+    default: false,
+    doc: 'Whether a colon is an ordinary character of a user name, as in a MAC address. The name then selects no vhost.',
+  }),
+  exchange: scalar({
+    key: 'mqtt.exchange',
+    type: filledText,
+    default: 'amq.topic',
+    doc: 'Topic exchange for all messages and subscriptions. The node does not declare it, and refuses clients while it is missing.',
+  }),
+  durableQueueType: scalar({
+    key: 'mqtt.durable_queue_type',
+    type: oneOf('classic', 'quorum'),
+    default: 'classic' as const,
+    doc: 'Type of the queues of persistent sessions. In a cluster, they have replicas unless you set `classic` explicitly.',
+  }),
+  sessionExpirySecondsMax: sessionExpiry(),
+  prefetch: scalar({
+    key: 'mqtt.prefetch',
+    type: { ...integer(0, 65535), parse: (value) => integer(1, 65535).parse(value === '0' ? '65535' : value) },
+    default: 10,
+    doc: 'Maximum number of unacknowledged deliveries per client. 0 means 65535. An MQTT 5 client can lower it with Receive Maximum.',
+  }),
+  loginTimeoutMs: scalar({
+    key: 'mqtt.login_timeout',
+    type: timeLimit,
+    default: 10_000,
+    unit: 'milliseconds',
+    doc: 'Time limit for a new connection to log in.',
+  }),
+  keepAliveSecondsMax: scalar({
+    key: 'mqtt.max_keepalive',
+    type: integer(1, 65535),
+    default: null,
+    doc: 'Longest keep-alive of MQTT 5 clients, in seconds. A client that asks for more, or for none, gets this value as Server Keep Alive. RabbitMQ has no such setting.',
+  }),
+  mailboxSoftLimit: scalar({
+    key: 'mqtt.mailbox_soft_limit',
+    type: integer(0, 2 ** 31 - 1),
+    default: 200,
+    doc: 'Number of QoS 0 messages that may wait for a client that does not read, before messages are dropped. With 0, none are dropped.',
+  }),
+  packetBytesMax: scalar({
+    key: 'mqtt.max_packet_size_authenticated',
+    type: integer(1, PACKET_BYTES_MAX),
+    default: PACKET_BYTES_MAX,
+    unit: 'bytes',
+    doc: 'Largest packet after the login. `max_message_size` also applies.',
+  }),
+  packetBytesMaxBeforeLogin: scalar({
+    key: 'mqtt.max_packet_size_unauthenticated',
+    type: integer(1, PACKET_BYTES_MAX),
+    default: 65_536,
+    unit: 'bytes',
+    doc: 'Largest CONNECT packet.',
+  }),
+  isStrict: scalar({
+    key: 'mqtt.strict_packets',
+    type: boolean,
+    default: false,
+    doc: 'Closes the connection after every packet that violates the specification, also if RabbitMQ accepts it. RabbitMQ has no such setting.',
+  }),
+  topicAliasMax: scalar({
+    key: 'mqtt.topic_alias_maximum',
+    type: integer(0, 65535),
+    default: 16,
+    doc: 'Maximum number of topic aliases of an MQTT 5 connection.',
+  }),
+  isSparkplug: scalar({
+    key: 'mqtt.sparkplug',
+    type: boolean,
+    default: false,
+    doc: 'Keeps the dot in Sparkplug topics: `spBv1.0/a` has the routing key `spBv1___0.a`.',
+  }),
+  isRetainedStored: scalar({
+    key: 'mqtt.retained_message_store',
+    type: { expected: 'the name of a store', parse: (name) => name !== 'rabbit_mqtt_retained_msg_store_noop' },
+    default: true,
+    defaultText: 'rabbit_mqtt_retained_msg_store_dets',
+    doc: '`rabbit_mqtt_retained_msg_store_noop` keeps no retained messages. All other names select the built-in store.',
+  }),
+  retainedCountMax: scalar({
+    key: 'mqtt.max_retained_messages',
+    type: integer(1, 10_000_000),
+    default: 200_000,
+    doc: 'Maximum number of retained messages in a vhost. RabbitMQ has no such setting.',
+  }),
+  retainedBytesMax: scalar({
+    key: 'mqtt.max_retained_bytes',
+    type: byteSize,
+    default: 128 * 1024 * 1024,
+    defaultText: '128MiB',
+    doc: 'Maximum total size of the retained messages in a vhost. RabbitMQ has no such setting.',
+  }),
+});
+
+export const mqttPorts = tcpPortSettings('mqtt', ...MQTT_PORTS);
+export const webMqttPorts = webSocketSettings('web_mqtt', ...WEB_MQTT_PORTS);
+export const mqttSettings = { ...mqttPorts.settings, ...mqtt.settings, ...webMqttPorts.settings };
+
+export const mqttSettingsOf = mqtt.read;
+export type MqttSettings = ReturnType<typeof mqttSettingsOf>;
+
+function sessionExpiry(): Setting<number> {
+  const setting = scalar({
+    key: 'mqtt.max_session_expiry_interval_seconds',
+    aliases: [SUBSCRIPTION_TTL],
+    type: orInfinity(integer(0, 2 ** 32 - 1)),
+    default: 86_400,
+    unit: 'seconds',
+    doc: `Time for which a persistent session is kept without a connection. An MQTT 5 client can ask for less. \`${SUBSCRIPTION_TTL}\` sets it in milliseconds.`,
+  });
+  return {
+    ...setting,
+    resolve: (entries, problems) =>
+      setting.resolve(
+        entries.map((entry) => (entry.key === SUBSCRIPTION_TTL ? { ...entry, text: inSeconds(entry.text) } : entry)),
+        problems,
+      ),
+  };
+}
+
+function inSeconds(ttl: string): string {
+  if (ttl === 'undefined') return 'infinity';
+  return /^\d+$/.test(ttl) ? String(Math.ceil(Number(ttl) / 1000)) : ttl;
+}

@@ -1,0 +1,155 @@
+/**
+ * Accepts a signed JSON Web Token (RFC 7519) as the password. Name, tags and permissions of the user come from the token,
+ * so permission checks never wait for a server. The user name that the client sends is ignored.
+ *
+ * Source: the documented behaviour of RabbitMQ's rabbit_auth_backend_oauth2.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVerifyOptions, jwtVerify } from 'jose';
+import type { AuthResult, PermissionKind, RefusedLogin, Rights } from '../../access/access.ts';
+import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
+import { scopesOf, wordsOf } from './claims.ts';
+import { type ResourceServer, resourceServersOf } from './resource-servers.ts';
+import { Scopes } from './scopes.ts';
+import { weaknessOf } from './static-keys.ts';
+
+/** A new token is accepted even if the provider's clock is ahead by up to this much. Expiry has no tolerance. */
+const CLOCK_TOLERANCE_SECONDS = 60;
+
+interface Token {
+  readonly type: 'verified';
+  readonly user: string;
+  readonly scopes: Scopes;
+  readonly expiresAtMs: number;
+}
+
+/** @throws Error for missing or invalid settings */
+export async function createOauth2(context: BackendContext): Promise<Backend> {
+  return new Oauth2Backend(context, await resourceServersOf(context));
+}
+
+class Oauth2Backend implements Backend {
+  readonly context: BackendContext;
+  private readonly servers: readonly ResourceServer[];
+
+  constructor(context: BackendContext, servers: readonly ResourceServer[]) {
+    this.context = context;
+    this.servers = servers;
+  }
+
+  async authenticate({ password }: Login): Promise<AuthResult> {
+    const token = await this.verify(password ?? '');
+    if (token.type === 'refused') return token;
+    return { type: 'accepted', user: token.user, tags: token.scopes.tags, rights: new TokenRights(this, token) };
+  }
+
+  /** As in RabbitMQ, a token gives tags only to a user that it authenticates. */
+  async authorise(login: Login): Promise<AuthResult> {
+    const result = await this.authenticate(login);
+    return result.type === 'refused' ? result : { ...result, tags: [] };
+  }
+
+  verify(text: string): Promise<Token | RefusedLogin> {
+    // A refusal: jose reports invalid tokens with errors of many types.
+    return this.read(text).catch((error: unknown) => ({
+      type: 'refused',
+      reason: `invalid token: ${messageOf(error)}`,
+      isExpired: error instanceof errors.JWTExpired,
+    }));
+  }
+
+  private async read(text: string): Promise<Token> {
+    const { config, clock } = this.context;
+    const server = this.serverFor(wordsOf(decodeJwt(text).aud));
+    const claims = await verifiedClaims(text, server, {
+      currentDate: new Date(clock.wallMs()),
+      clockTolerance: CLOCK_TOLERANCE_SECONDS,
+      requiredClaims: config.oauthRequireExpiry ? ['exp'] : [],
+      ...(server.issuer === null ? {} : { issuer: server.issuer }),
+      ...(server.algorithms.length === 0 ? {} : { algorithms: [...server.algorithms] }),
+    });
+    // Keep the expiry finite even if the token has none, so that the connection is watched: a renewal may bring a token
+    // that expires.
+    const expiresAtMs = Math.min((claims.exp ?? Number.POSITIVE_INFINITY) * 1000, Number.MAX_SAFE_INTEGER);
+    if (expiresAtMs <= clock.wallMs()) {
+      throw new errors.JWTExpired(`it expired at ${new Date(expiresAtMs).toISOString()}`, claims);
+    }
+    const names = server.usernameClaims.map((claim) => claims[claim]);
+    const user = names.find((name): name is string => typeof name === 'string' && name !== '') ?? 'unknown';
+    return { type: 'verified', user, scopes: new Scopes(scopesOf(claims, server), claims), expiresAtMs };
+  }
+
+  private serverFor(audiences: readonly string[]): ResourceServer {
+    const { oauthVerifyAudience, oauthResourceServerId } = this.context.config;
+    const named = this.servers.filter(({ id }) => audiences.includes(id));
+    const fallback = oauthVerifyAudience ? undefined : this.servers.find(({ id }) => id === oauthResourceServerId);
+    const server = named[0] ?? fallback;
+    if (server !== undefined && named.length <= 1) return server;
+    throw new Error(`expected exactly one of these in the claim "aud": ${this.servers.map(({ id }) => id).join(', ')}`);
+  }
+}
+
+/** Tries each key that has the token's key id. @throws Error, for several keys that of the last one */
+async function verifiedClaims(text: string, server: ResourceServer, options: JWTVerifyOptions): Promise<JWTPayload> {
+  const { kid } = decodeProtectedHeader(text);
+  let refusal: unknown;
+  for (const key of await server.keysFor(kid)) {
+    try {
+      const weakness = weaknessOf(key);
+      if (weakness !== null)
+        throw new Error(`the signing key ${JSON.stringify(kid ?? 'default')} is refused: ${weakness}`);
+      return (await jwtVerify(text, key, options)).payload;
+    } catch (error) {
+      // Claims are checked after the signature, so this was the right key.
+      if (error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed) throw error;
+      refusal = error;
+    }
+  }
+  throw refusal;
+}
+
+/** The rights of one connection. They change when it renews its token. */
+class TokenRights implements Rights {
+  private readonly backend: Oauth2Backend;
+  private token: Token;
+
+  constructor(backend: Oauth2Backend, token: Token) {
+    this.backend = backend;
+    this.token = token;
+  }
+
+  get expiresAtMs(): number {
+    return this.token.expiresAtMs;
+  }
+
+  private get isValid(): boolean {
+    return this.backend.context.clock.wallMs() < this.token.expiresAtMs;
+  }
+
+  mayEnterVhost(vhost: string): boolean {
+    return this.isValid && this.token.scopes.hasVhost(vhost);
+  }
+
+  isAllowed(vhost: string, kind: PermissionKind, _resource: 'exchange' | 'queue', name: string): boolean {
+    return this.isValid && this.token.scopes.allows(vhost, kind, name, null);
+  }
+
+  isTopicAllowed(vhost: string, exchange: string, kind: 'write' | 'read', routingKey: string): boolean {
+    return this.isValid && this.token.scopes.allows(vhost, kind, exchange, routingKey);
+  }
+
+  async renew(secret: string): Promise<string | null> {
+    const next = await this.backend.verify(secret);
+    if (next.type === 'refused') return next.reason;
+    const { user, scopes } = this.token;
+    if (next.user !== user) return `the new token is for user '${next.user}', expected '${user}'`;
+    // A connection keeps the tags of its login, so a new token must have all of them.
+    const lostTag = scopes.tags.find((tag) => !next.scopes.tags.includes(tag));
+    if (lostTag !== undefined) return `the new token lacks the tag '${lostTag}'`;
+    this.token = next;
+    // Report only a change of the scopes, because the report empties the route caches of all publishers. Most renewals
+    // change only the expiry.
+    if (!isDeepStrictEqual(next.scopes, scopes)) this.backend.context.onRightsChanged();
+    return null;
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * The signing keys that a provider publishes (RFC 7517), found by URL or by OpenID Connect Discovery.
+ *
+ * The keys are downloaded for the first token, when they are old, and when a token names an unknown key. While the provider
+ * is unreachable, the last keys stay in use. URLs never come from a token.
+ */
+import type { KeyObject } from 'node:crypto';
+import { isObject } from '../../../proto/base/json.ts';
+import { type BackendContext, messageOf } from '../../access/backends/backend.ts';
+import { HttpClient } from '../../access/backends/http-client.ts';
+import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
+import { attempt, parseJwk } from './static-keys.ts';
+
+/** Maximum age of the downloaded keys. A key that the provider has withdrawn is still accepted for this long. */
+export const KEYS_AGE_MS_MAX = 600_000;
+/**
+ * Pause between downloads. Without it, tokens with invented key ids would cause a flood of requests to the provider.
+ */
+export const DOWNLOAD_PAUSE_MS = 5000;
+/** Maximum number of keys that are tried for one token. A token without a key id could have been signed by any. */
+const CANDIDATES_MAX = 16;
+const LIMITS = { connectionTimeoutMs: 5000, requestTimeoutMs: 5000, bytesMax: 1024 * 1024 };
+
+export interface Provider {
+  readonly issuer: string | null;
+  readonly jwksUrl: string | null;
+  /** The path of the OpenID configuration below the issuer, and the parameters of its URL. */
+  readonly discoveryPath: string;
+  readonly discoveryParameters: ReadonlyMap<string, string>;
+  readonly tls: TlsClientOptions;
+}
+
+/** Several keys may have the same id. */
+interface PublishedKey {
+  readonly id: unknown;
+  readonly key: KeyObject;
+}
+
+export class ProviderKeys {
+  private readonly context: BackendContext;
+  private readonly client: HttpClient;
+  /** The URL of the keys, or of the OpenID configuration that names it. */
+  private readonly url: URL;
+  private readonly isDiscovery: boolean;
+  private keys: readonly PublishedKey[] = [];
+  private triedAtMs = Number.NEGATIVE_INFINITY;
+  private hasFailed = false;
+  private downloading: Promise<void> | null = null;
+
+  /** @throws Error for a URL without https */
+  constructor(context: BackendContext, { issuer, jwksUrl, discoveryPath, discoveryParameters, tls }: Provider) {
+    this.context = context;
+    this.client = new HttpClient(tls, LIMITS);
+    this.isDiscovery = jwksUrl === null;
+    this.url = httpsUrl(jwksUrl ?? issuer, `auth_oauth2: ${this.isDiscovery ? 'issuer' : 'jwks_url'}`);
+    if (!this.isDiscovery) return;
+    this.url.pathname = `${this.url.pathname.replace(/\/$/, '')}/${discoveryPath.replace(/^\//, '')}`;
+    for (const [name, value] of discoveryParameters) this.url.searchParams.append(name, value);
+  }
+
+  /** Returns the keys that may have signed a token. @param keyId null if the token names no key */
+  async keysFor(keyId: string | null): Promise<readonly KeyObject[]> {
+    // During an outage, logins do not wait for the retries.
+    if (this.hasFailed) void this.refresh(DOWNLOAD_PAUSE_MS);
+    else await this.refresh(KEYS_AGE_MS_MAX);
+    const select = () => this.keys.filter(({ id }) => keyId === null || id === keyId).slice(0, CANDIDATES_MAX);
+    if (select().length === 0) await this.refresh(DOWNLOAD_PAUSE_MS);
+    return select().map(({ key }) => key);
+  }
+
+  private async refresh(afterMs: number): Promise<void> {
+    if (this.context.clock.monotonicMs() - this.triedAtMs < afterMs) return;
+    this.downloading ??= this.download();
+    await this.downloading;
+  }
+
+  private async download(): Promise<void> {
+    try {
+      const url = this.isDiscovery ? httpsUrl(await this.fetchField(this.url, 'jwks_uri'), 'jwks_uri') : this.url;
+      const keys = await this.fetchField(url, 'keys');
+      if (!Array.isArray(keys)) throw new Error("expected a list in the field 'keys'");
+      this.keys = keys.flatMap(signingKeyOf);
+      this.hasFailed = false;
+    } catch (error) {
+      // A fault of the provider or the network.
+      this.hasFailed = true;
+      this.context.onNote(`OAuth 2: the signing keys could not be downloaded: ${messageOf(error)}`);
+    }
+    this.triedAtMs = this.context.clock.monotonicMs();
+    this.downloading = null;
+  }
+
+  private async fetchField(url: URL, name: string): Promise<unknown> {
+    const { status, text } = await this.client.send({ method: 'GET', url, body: null });
+    if (status !== 200) throw new Error(`${url.origin}${url.pathname}: status ${status}, expected 200`);
+    const document: unknown = JSON.parse(text.trim());
+    return isObject(document) ? document[name] : null;
+  }
+}
+
+/** Skips keys of unknown types and keys for encryption. Also skips secrets, because everyone can download them. */
+function signingKeyOf(jwk: unknown): readonly PublishedKey[] {
+  if (!isObject(jwk) || jwk['use'] === 'enc') return [];
+  const operations = jwk['key_ops'];
+  if (Array.isArray(operations) && !operations.includes('verify') && !operations.includes('sign')) return [];
+  const key = attempt(() => parseJwk(jwk));
+  return key?.type === 'public' ? [{ id: jwk['kid'], key }] : [];
+}
+
+function httpsUrl(text: unknown, name: string): URL {
+  const url = typeof text === 'string' ? URL.parse(text) : null;
+  if (url?.protocol !== 'https:') throw new Error(`${name}: expected an https:// URL`);
+  return url;
+}

@@ -1,0 +1,120 @@
+/**
+ * Builds the resource servers from the settings. A resource server is one audience of tokens, with its rules for scopes
+ * and the keys of its provider. Most clusters have one; `auth_oauth2.resource_servers` adds more.
+ */
+import type { KeyObject } from 'node:crypto';
+import type { BackendContext } from '../../access/backends/backend.ts';
+import { below, groupsOf, listOf, type TextMap } from '../../config/setting-collections.ts';
+import { defaultTlsClientOptions, withTlsOption } from '../../config/settings/tls-client.ts';
+import type { ScopeRules } from './claims.ts';
+import { ProviderKeys } from './provider-keys.ts';
+import { providerOf } from './providers.ts';
+import { readStaticKeys } from './static-keys.ts';
+
+export interface ResourceServer extends ScopeRules {
+  /** The value that the claim `iss` must have; null for any. */
+  readonly issuer: string | null;
+  readonly usernameClaims: readonly string[];
+  /** Empty for all that fit the key. */
+  readonly algorithms: readonly string[];
+  /** Returns the keys that may have signed a token, at least one. @throws Error for an unknown key id */
+  keysFor(keyId: string | undefined): Promise<readonly KeyObject[]>;
+}
+
+/** The fields that have an effect. Providers have the fields for keys, and so does `key_config` of a resource server. */
+const KEY_FIELD = /^(default_key$|(algorithms|(inline_)?signing_keys)\.)/;
+const SERVER_FIELD =
+  /^(id|oauth_provider_id|resource_server_type|scope_prefix|additional_scopes_key|scope_aliases\..+|preferred_username_claims.*)$/;
+const PROVIDER_FIELD = /^(issuer|jwks_uri|discovery_endpoint_(path|params\..+))$/;
+
+/** @throws Error for missing or invalid settings */
+export async function resourceServersOf(context: BackendContext): Promise<readonly ResourceServer[]> {
+  const { config } = context;
+  const groups = new Map([...groupsOf(config.oauthResourceServers)].map(([name, own]) => [own.get('id') ?? name, own]));
+  const mainId = config.oauthResourceServerId;
+  if (mainId !== null && !groups.has(mainId)) groups.set(mainId, new Map());
+  if (groups.size === 0) throw new Error('auth_backends has oauth2: expected auth_oauth2.resource_server_id');
+  const texts = new Map(config.oauthInlineSigningKeys.map(([id, key]) => [id, key.expose()]));
+  const mainKeys = await readStaticKeys('auth_oauth2', { files: config.oauthSigningKeyFiles, texts }, context.onNote);
+  for (const [id, key] of mainKeys) context.signingKeys.set(id, key);
+  noteUnusedFields(context);
+  return Promise.all([...groups].map(([id, own]) => resourceServerOf(context, id, own)));
+}
+
+/** A setting of the resource server overrides that of its provider, which overrides the general one. */
+async function resourceServerOf(context: BackendContext, id: string, own: TextMap): Promise<ResourceServer> {
+  const { config } = context;
+  const providerName = own.get('oauth_provider_id') ?? config.oauthDefaultProvider;
+  const provider = providerOf(config, providerName);
+  if (config.oauthVerifyIssuer && provider.issuer === null) {
+    throw new Error(`auth_oauth2.verify_issuer is set: expected an issuer for '${id}'`);
+  }
+  const ofProvider: TextMap = providerName === null ? new Map() : below(config.oauthProviders, providerName);
+  const texts = (name: string) => [below(own, name), below(ofProvider, name)].find(({ size }) => size > 0) ?? null;
+  const list = (name: string, general: readonly string[]) => {
+    const found = texts(name);
+    return found === null ? general : listOf(found);
+  };
+  const sources = { files: texts('signing_keys') ?? new Map(), texts: texts('inline_signing_keys') ?? new Map() };
+  const hasMainKeys = providerName === null && sources.files.size + sources.texts.size === 0;
+  const prefix = `auth_oauth2.${providerName === null ? `resource_servers.${id}` : `oauth_providers.${providerName}`}`;
+  const staticKeys = hasMainKeys ? context.signingKeys : await readStaticKeys(prefix, sources, context.onNote);
+  const published = provider.issuer === null && provider.jwksUrl === null ? null : new ProviderKeys(context, provider);
+  if (published === null && staticKeys.size === 0) {
+    throw new Error('auth_backends has oauth2: expected auth_oauth2.issuer, jwks_url or signing_keys');
+  }
+  const defaultKey = own.get('default_key') ?? ofProvider.get('default_key') ?? config.oauthDefaultKey;
+  return {
+    id,
+    type: own.get('resource_server_type') ?? config.oauthResourceServerType,
+    scopePrefix: own.get('scope_prefix') ?? config.oauthScopePrefix ?? `${id}.`,
+    additionalScopesKey: own.get('additional_scopes_key') ?? config.oauthAdditionalScopesKey ?? '',
+    scopesByAlias: aliasesOf(texts('scope_aliases') ?? config.oauthScopeAliases),
+    issuer: config.oauthVerifyIssuer ? provider.issuer : null,
+    usernameClaims: [...list('preferred_username_claims', config.oauthUsernameClaims), 'sub', 'client_id'],
+    algorithms: list('algorithms', config.oauthAlgorithms),
+    keysFor: (keyId) => findKeys(keyId ?? defaultKey, staticKeys, published),
+  };
+}
+
+async function findKeys(
+  keyId: string | null,
+  staticKeys: ReadonlyMap<string, KeyObject>,
+  published: ProviderKeys | null,
+): Promise<readonly KeyObject[]> {
+  const key = staticKeys.get(keyId ?? 'default');
+  const keys = key === undefined ? ((await published?.keysFor(keyId)) ?? []) : [key];
+  if (keys.length > 0) return keys;
+  const known = [...staticKeys.keys(), ...(published === null ? [] : ["the provider's signing keys"])];
+  throw new Error(`unknown key id, expected one of ${known.join(', ')}`);
+}
+
+function noteUnusedFields({ config, onNote }: BackendContext): void {
+  const note = (prefix: string, settings: TextMap, isUsed: (field: string, text: string) => boolean): void => {
+    for (const [key, text] of settings) {
+      const field = key.slice(key.indexOf('.') + 1);
+      if (!KEY_FIELD.test(field) && !isUsed(field, text)) {
+        onNote(`auth_oauth2.${prefix}.${key} has no effect: the backend has no such setting or value`);
+      }
+    }
+  };
+  note('resource_servers', config.oauthResourceServers, (field) => SERVER_FIELD.test(field));
+  note('oauth_providers', config.oauthProviders, (field, text) =>
+    field.startsWith('https.')
+      ? withTlsOption(defaultTlsClientOptions, field.slice('https.'.length), text) !== null
+      : PROVIDER_FIELD.test(field),
+  );
+}
+
+/** Accepts `ALIAS = SCOPES`, and pairs of `N.alias` and `N.scope`. */
+function aliasesOf(settings: TextMap): TextMap {
+  const aliases = new Map(settings);
+  for (const [name, fields] of groupsOf(settings)) {
+    const [alias, scopes] = [fields.get('alias'), fields.get('scope')];
+    if (alias === undefined || scopes === undefined) continue;
+    aliases.delete(`${name}.alias`);
+    aliases.delete(`${name}.scope`);
+    aliases.set(alias, scopes);
+  }
+  return aliases;
+}

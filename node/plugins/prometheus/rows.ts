@@ -1,0 +1,134 @@
+/**
+ * Lists the objects of this node with their labels. A queue belongs to the node that leads it.
+ *
+ * The lists read the live collections of the broker, so a paused scrape holds no copy of them. They yield null for an
+ * object that is left out, so that the caller can pause there too.
+ */
+
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.ts';
+import type { Exchange } from '../../broker/exchange/exchange.ts';
+import type { ChannelStatus, ClientConnection } from '../../broker/front-end.ts';
+import { DEFAULT_PROTOCOL } from '../../broker/meters/broker-meters.ts';
+import type { LiveQueue } from '../../broker/queue/live-queue.ts';
+import type { QueueStatus } from '../../broker/queue/queue.ts';
+import type { Labels } from './metric.ts';
+import type { MetricSources } from './sources.ts';
+
+/** The names that a scrape asks for. An empty set selects all. */
+export interface Selection {
+  readonly vhosts: ReadonlySet<string>;
+  readonly queues: ReadonlySet<string>;
+}
+
+export const EVERYTHING: Selection = { vhosts: new Set(), queues: new Set() };
+
+export interface Row {
+  readonly labels: Labels;
+}
+
+export type RowList<R extends Row> = (sources: MetricSources, selection: Selection) => Iterable<R | null>;
+
+export interface ConnectionRow extends Row {
+  readonly connection: ClientConnection;
+}
+
+export interface ChannelRow extends Row {
+  readonly status: ChannelStatus;
+  readonly protocol: string;
+}
+
+export interface ExchangeRow extends Row {
+  readonly exchange: Exchange;
+}
+
+/** Reads each status at most once, and only if a metric needs it. */
+export class QueueRow implements Row {
+  readonly queue: LiveQueue;
+  private readonly peers: MetricSources['peers'];
+  private knownStatus: QueueStatus | null = null;
+  private knownReplicas: ReplicasStatus | null = null;
+
+  constructor(queue: LiveQueue, peers: MetricSources['peers']) {
+    this.queue = queue;
+    this.peers = peers;
+  }
+
+  get labels(): Labels {
+    return { vhost: this.queue.definition.vhost, queue: this.queue.definition.name };
+  }
+
+  get status(): QueueStatus {
+    this.knownStatus ??= this.queue.status();
+    return this.knownStatus;
+  }
+
+  /** Null if the queue has no record of replicas. */
+  get replicas(): ReplicasStatus | null {
+    this.knownReplicas ??= this.peers?.replicas.status(this.queue.definition) ?? null;
+    return this.knownReplicas;
+  }
+}
+
+/** Includes the queues that other nodes lead. */
+export function* clusterQueues({ broker }: MetricSources): Generator<LiveQueue> {
+  for (const { queue } of valuesOf(broker.topology.queuesById)) if (!isInternalQueue(queue.definition)) yield queue;
+}
+
+export function* queueRows(sources: MetricSources, selection: Selection): Generator<QueueRow | null> {
+  for (const queue of clusterQueues(sources)) {
+    const { vhost, name } = queue.definition;
+    const isListed = queue.isLed && selects(selection.vhosts, vhost) && selects(selection.queues, name);
+    yield isListed ? new QueueRow(queue, sources.peers) : null;
+  }
+}
+
+export function* connectionRows({ broker }: MetricSources, { vhosts }: Selection): Generator<ConnectionRow | null> {
+  for (const connection of first(broker.connections.count, broker.connections.all())) {
+    const { vhost, connectionName } = connection.identity;
+    // RabbitMQ calls this label `channel` for connections too.
+    yield selects(vhosts, vhost) ? { connection, labels: { channel: connectionName } } : null;
+  }
+}
+
+export function* channelRows(sources: MetricSources, selection: Selection): Generator<ChannelRow | null> {
+  for (const row of connectionRows(sources, selection)) {
+    const protocol = row?.connection.identity.protocol ?? DEFAULT_PROTOCOL;
+    for (const channel of [...(row?.connection.channels() ?? [])]) {
+      const status = channel.status();
+      yield { status, protocol, labels: { channel: `${status.connectionName} (${status.number})` } };
+    }
+    yield null;
+  }
+}
+
+export function* vhostRows({ broker }: MetricSources, { vhosts }: Selection): Generator<Row | null> {
+  for (const { name } of valuesOf(broker.topology.vhosts))
+    yield selects(vhosts, name) ? { labels: { vhost: name } } : null;
+}
+
+export function* exchangeRows({ broker }: MetricSources, { vhosts }: Selection): Generator<ExchangeRow | null> {
+  for (const { name: vhost, exchanges } of valuesOf(broker.topology.vhosts)) {
+    for (const exchange of selects(vhosts, vhost) ? valuesOf(exchanges) : []) {
+      yield { exchange, labels: { vhost, exchange: exchange.definition.name } };
+    }
+    yield null;
+  }
+}
+
+function selects(names: ReadonlySet<string>, name: string): boolean {
+  return names.size === 0 || names.has(name);
+}
+
+function valuesOf<T>(map: ReadonlyMap<unknown, T>): Iterable<T> {
+  return first(map.size, map.values());
+}
+
+/** Yields at most `count` items, so that a list ends even if clients add objects faster than it is read. */
+function* first<T>(count: number, items: Iterable<T>): Generator<T> {
+  let left = count;
+  for (const item of items) {
+    if (left-- === 0) return;
+    yield item;
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * One STOMP connection: its login, its heart-beats, and the frames that it sends. After the login, StompClient executes
+ * the frames.
+ *
+ * Frames are executed one after the other. While one has to wait, for a declaration or for the end of an alarm, the
+ * parser is stopped. An error before CONNECTED always closes the connection.
+ */
+import { StompError } from '../../../../proto/stomp/errors.ts';
+import { type FrameHead, STOMP_VERSIONS, type StompVersion } from '../../../../proto/stomp/frame-head.ts';
+import { FrameParser, type FrameSink } from '../../../../proto/stomp/frame-parser.ts';
+import { frameText, type Header } from '../../../../proto/stomp/frame-writer.ts';
+import { Undecided, whenDecided } from '../../../access/access.ts';
+import { RABBITMQ_VERSION } from '../../../amqp091/server-properties.ts';
+import type { TimerHandle } from '../../../base/timers.ts';
+import { Refusal } from '../../../broker/refusal.ts';
+import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
+import { StreamInput } from '../../../network/input/stream-input.ts';
+import { printable, StreamConnection } from '../../../network/stream-connection.ts';
+import type { StompContext } from '../context.ts';
+import type { Headers } from '../mapping/header-values.ts';
+import { STOMP_LOGIN_BYTES_MAX } from '../settings.ts';
+import { StompClient } from './client.ts';
+import { type Login, LoginRefused, logIn, type Terms, termsOf } from './login.ts';
+
+/** A client is considered dead after this many heart-beat intervals without input. RabbitMQ waits for two to three. */
+const SILENT_INTERVALS_MAX = 3;
+/** Maximum number of non-fatal errors that are logged for one connection. */
+const LOGGED_ERRORS_MAX = 10;
+const HEARTBEAT = Buffer.from('\n');
+
+export class StompConnection extends StreamConnection implements FrameSink {
+  readonly context: StompContext;
+  readonly input: StreamInput<FrameParser>;
+  version: StompVersion = '1.0';
+  private client: StompClient | null = null;
+  private heartbeatTimer: TimerHandle | null = null;
+  private errorCount = 0;
+
+  constructor(context: StompContext, socket: ClientSocket) {
+    super(context.node, socket);
+    this.context = context;
+    this.input = new StreamInput(context.node, new FrameParser(this, STOMP_LOGIN_BYTES_MAX), this);
+  }
+
+  // Input.
+
+  /** Hot path. */
+  onFrame(head: FrameHead, bytes: Buffer, start: number, end: number): void {
+    this.counters.receivedFrames++;
+    this.input.gate.countFrame();
+    try {
+      const work = this.execute(head, bytes, start, end);
+      if (work !== null) void this.waitFor(work, head);
+    } catch (error) {
+      this.refuse(error, head);
+    }
+  }
+
+  /**
+   * Executes a frame. Returns null if it is complete, and otherwise a promise.
+   * @throws StompError, Refusal
+   */
+  private execute(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
+    let obstacle: Promise<void>;
+    if (this.client !== null) {
+      try {
+        return this.client.execute(head, bytes, start, end);
+      } catch (error) {
+        if (!(error instanceof Undecided)) throw error;
+        obstacle = error.decided;
+      }
+    } else if (head.command === 'CONNECT' || head.command === 'STOMP') {
+      return this.connect(head.headers, true);
+    } else if (this.context.settings.isConnectImplicit) {
+      obstacle = this.connect(new Map(), false);
+    } else {
+      throw new StompError('Illegal command', 'You must log in using CONNECT first');
+    }
+    return this.executeAfter(obstacle, head, bytes, start, end);
+  }
+
+  /** Executes a frame after `obstacle` has resolved. */
+  async executeAfter(obstacle: Promise<void>, head: FrameHead, bytes: Buffer, start: number, end: number) {
+    await obstacle;
+    if (!this.isEnded) await this.execute(head, bytes, start, end);
+  }
+
+  private async waitFor(work: Promise<void>, head: FrameHead): Promise<void> {
+    this.input.pause('frame', 'an earlier frame');
+    try {
+      await work;
+    } catch (error) {
+      this.refuse(error, head);
+    }
+    this.input.resume('frame');
+  }
+
+  private async connect(headers: Headers, isAnswered: boolean): Promise<void> {
+    const { node, settings } = this.context;
+    this.state = 'connecting';
+    const terms = termsOf(headers);
+    const login = await logIn(this.context, this.socket, headers);
+    await whenDecided(() => this.isEnded || this.enterVhost(login, terms));
+    if (this.isEnded) return;
+    const { user, vhost, connectionName: name } = login.identity;
+    node.log.info(`${name}: user '${user}' connected to vhost '${vhost}' with STOMP ${terms.version}`);
+    const connected: Header[] = [
+      ['session', terms.sessionId],
+      ['heart-beat', `${terms.sendMs},${terms.receiveMs}`],
+      ['version', terms.version],
+    ];
+    if (!settings.isServerHidden) connected.unshift(['server', `RabbitMQ/${RABBITMQ_VERSION}`]);
+    if (isAnswered) this.sendFrame('CONNECTED', connected);
+    this.socket.onLoggedIn?.();
+    if (terms.sendMs > 0) this.sendHeartbeats(terms.sendMs);
+  }
+
+  /** Checks the connection limits and registers the client in one step, so that concurrent logins cannot exceed them. */
+  private enterVhost(login: Login, terms: Terms): void {
+    const { node, settings } = this.context;
+    try {
+      this.client = new StompClient(this, node.broker.openSession(login.identity), terms, login.mechanism);
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      if (error.kind === 'limit-reached') throw new StompError('Bad CONNECT', error.message);
+      this.warn(error.message);
+      throw new StompError('Bad CONNECT', `Virtual host '${login.identity.vhost}' access denied`);
+    }
+    node.broker.connections.add(this.client);
+    this.version = terms.version;
+    this.input.parser.agree(terms.version, settings.frameBytesMax);
+    this.beginRunning(terms.receiveMs * SILENT_INTERVALS_MAX);
+  }
+
+  // Output.
+
+  sendFrame(command: string, headers: readonly Header[], body = ''): void {
+    const text = frameText(command, headers, body, this.version);
+    this.send(Buffer.from(this.context.settings.hasTrailingLineFeed ? `${text}\n` : text));
+    this.endFrame(true);
+  }
+
+  /**
+   * Ends the WebSocket message after a frame, because many clients expect one frame in each WebSocket message. Hot
+   * path.
+   */
+  endFrame(isUtf8: boolean): void {
+    this.socket.endMessage?.(this.outbox.writtenBytes, isUtf8 && this.context.settings.webSocketFrame === 'text');
+  }
+
+  sendHeartbeat(): void {
+    this.send(HEARTBEAT);
+    this.endFrame(true);
+  }
+
+  /** Sends heart-beats. Checks twice per interval, so that no silence lasts longer than one interval. */
+  private sendHeartbeats(intervalMs: number): void {
+    const { outbox } = this;
+    const { writtenBytes } = outbox;
+    this.heartbeatTimer = this.context.node.timers.after(Math.floor(intervalMs / 2), () => {
+      if (outbox.writtenBytes === writtenBytes && outbox.unsentBytes === 0) this.sendHeartbeat();
+      this.sendHeartbeats(intervalMs);
+    });
+  }
+
+  onOutputFlow(): void {
+    this.client?.subscriptions.updateFlow();
+  }
+
+  // Errors and ending.
+
+  /**
+   * Sends ERROR. Only a non-fatal StompError leaves the connection open. Errors other than StompError and Refusal are
+   * bugs, and are rethrown.
+   */
+  sendError(cause: unknown, headers: readonly Header[] = []): void {
+    const error = cause instanceof Refusal ? errorOf(cause) : cause;
+    if (!(error instanceof StompError)) throw cause;
+    if (this.isEnded) return;
+    const isFatal = error.isFatal || this.state !== 'running';
+    const text = error instanceof LoginRefused ? error.detail : `${error.summary}: ${error.message.trimEnd()}`;
+    if (isFatal || ++this.errorCount <= LOGGED_ERRORS_MAX) this.warn(isFatal ? `closed: ${text}` : text);
+    const common: Header[] = [
+      ['message', error.summary],
+      ['content-type', 'text/plain'],
+      ['version', STOMP_VERSIONS.join()],
+    ];
+    this.sendFrame('ERROR', [...common, ...headers], error.message.replace(/[^\n]+/g, printable));
+    if (isFatal) this.end();
+  }
+
+  private refuse(cause: unknown, { headers }: FrameHead): void {
+    const receipt = headers.get('receipt');
+    this.sendError(cause, receipt === undefined ? [] : [['receipt-id', receipt]]);
+  }
+
+  fail(cause: unknown): void {
+    this.sendError(cause);
+    this.end();
+  }
+
+  warn(text: string): void {
+    this.context.node.log.warning(`${connectionName(this.socket)}: STOMP client: ${printable(text)}`);
+  }
+
+  onInputEnd(): void {
+    if (this.isEnded) this.socket.destroy();
+    else if (this.client !== null) this.client.onInputEnd();
+    else if (this.state === 'new' && this.input.isParsing) this.end();
+  }
+
+  onUnfinishedOverflow(text: string): void {
+    this.fail(new Refusal('unavailable', text));
+  }
+
+  protected onLoginTimeout(): void {
+    const text = `no login within ${this.context.settings.loginTimeoutMs} ms (stomp.login_timeout)`;
+    this.fail(new StompError('Bad CONNECT', text));
+  }
+
+  protected onSilence(): void {
+    const text = `no input for ${SILENT_INTERVALS_MAX} heart-beat intervals of ${this.client?.terms.receiveMs} ms`;
+    this.fail(new StompError('Heart-beat missed', text, true));
+  }
+
+  protected release(): void {
+    this.heartbeatTimer?.cancel();
+    void this.client?.release();
+  }
+}
+
+/**
+ * Converts a refusal to a StompError. As in RabbitMQ, the summary is the name of the reply code in AMQP, such as
+ * `not_found`, and the body is the reply text.
+ */
+function errorOf({ kind, message }: Refusal): StompError {
+  const summary = kind === 'limit-reached' ? 'precondition-failed' : kind === 'unavailable' ? 'resource-error' : kind;
+  const name = summary.replace('-', '_');
+  return new StompError(name, `${name.toUpperCase()} - ${message}`, true);
+}

@@ -1,0 +1,230 @@
+/**
+ * Executes the SEND frames of one client.
+ *
+ * A frame may have to wait: for the end of an alarm or of back-pressure, for the declaration of its queue, or for the
+ * queue of its `reply-to`. It has no effect until then, and is executed again from the start.
+ */
+
+import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
+import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import { type Message, NO_PARTS } from '../../../../proto/entry/message.ts';
+import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
+import { BLOCKED_PROBE_MS } from '../../../amqp091/alarm-blocker.ts';
+import type { TimerHandle } from '../../../base/timers.ts';
+import type { AlarmListener } from '../../../broker/front-end.ts';
+import { MessageValidator } from '../../../broker/message-validator.ts';
+import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
+import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
+import { PART_BUFFER_BYTES, partsOf } from '../../../network/buffer-pool.ts';
+import type { HoldReason } from '../../../network/input/reading-gate.ts';
+import type { StompClient } from '../connection/client.ts';
+import { CHANNEL_NUMBER } from '../context.ts';
+import { subscribeToReplies } from '../delivery/subscribing.ts';
+import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
+import { type Headers, shortHeader } from '../mapping/header-values.ts';
+import { propertiesOf } from '../mapping/properties.ts';
+import { hasQueueHeaders, queueOfSend } from '../mapping/queue-declaration.ts';
+
+/** Destinations that one client caches, about 1 KB each. A full cache is emptied. */
+const TARGETS_MAX = 4096;
+
+/** A destination that the client has used. */
+interface Target {
+  readonly destination: Destination;
+  route: Route | null;
+  /** For `/queue`: true after the declaration, until the next message was published. */
+  isJustDeclared: boolean;
+  /** For `/queue`: the route with which the queue was last found. */
+  checkedRoute: Route | null;
+}
+
+export class Publishing implements PublisherSink, AlarmListener {
+  readonly publisher: Publisher;
+  /** The alarm or back-pressure for which a frame waits. */
+  heldBy: HoldReason | null = null;
+  private readonly client: StompClient;
+  private readonly validator: MessageValidator;
+  private readonly targets = new LazyMap<string, Target>();
+  /** The head of the previous SEND, with its destination and its encoded properties. */
+  private last: { readonly head: FrameHead; readonly target: Target; readonly properties: Buffer } | null = null;
+  private isFlowOpen = true;
+  private onWake: (() => void) | null = null;
+  private probe: TimerHandle | null = null;
+
+  constructor(client: StompClient) {
+    const { session } = client;
+    this.client = client;
+    this.publisher = session.createPublisher(this, CHANNEL_NUMBER);
+    this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
+  }
+
+  /**
+   * Executes a SEND. Returns null if it is complete, and otherwise a promise. Hot path.
+   * @throws StompError, Refusal, Undecided
+   */
+  send(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
+    const obstacle = this.whenUnblocked() ?? this.prepare(head) ?? this.trySend(head.headers, bytes, start, end);
+    return obstacle === null ? null : this.sendAfter(obstacle, head, bytes, start, end);
+  }
+
+  private sendAfter(obstacle: Promise<void>, head: FrameHead, bytes: Buffer, start: number, end: number) {
+    const { connection } = this.client;
+    connection.input.setWaitingBytes(end - start);
+    const waited = obstacle.finally(() => connection.input.setWaitingBytes(0));
+    return connection.executeAfter(waited, head, bytes, start, end);
+  }
+
+  /** Hot path. */
+  publish(route: Route, message: Message): void {
+    const { receipts, channel } = this.client;
+    const result = this.publisher.publish(route, message, receipts.nextToken);
+    receipts.onPublish(result);
+    channel.counters.publish++;
+    if (result === PublishResult.unroutable) channel.counters.dropped++;
+  }
+
+  /**
+   * Returns null if messages may be published. Otherwise, the promise resolves when that may have changed. A client
+   * that has closed its side does not wait: its remaining input is already in memory.
+   * @throws Refusal for such a client if memory is critically low
+   */
+  whenUnblocked(): Promise<void> | null {
+    const { alarms, clock } = this.client.context.node.broker;
+    if (this.isFlowOpen && alarms.reason === null) return null;
+    if (this.client.connection.input.endCause !== null) {
+      this.client.session.checkRoom('message');
+      return null;
+    }
+    this.heldBy = { what: alarms.reason ?? 'back-pressure from a queue', sinceMs: clock.wallMs() };
+    alarms.subscribe(this);
+    this.probeLater();
+    return new Promise((resolve) => {
+      this.onWake = resolve;
+    });
+  }
+
+  /** Writes heart-beats while the socket is not read, because only a failed write reveals that the client has gone. */
+  private probeLater(): void {
+    const { connection, context } = this.client;
+    if (connection.version === '1.0' && !context.settings.hasTrailingLineFeed) return; // it expects no line ends
+    this.probe = context.node.timers.after(BLOCKED_PROBE_MS, () => {
+      if (connection.input.isSocketPaused) connection.sendHeartbeat();
+      this.probeLater();
+    });
+  }
+
+  /** Lets a blocked frame try again. */
+  wake(): void {
+    if (this.onWake === null) return;
+    this.client.context.node.broker.alarms.unsubscribe(this);
+    this.probe?.cancel();
+    this.onWake();
+    this.onWake = null;
+    this.heldBy = null;
+  }
+
+  close(): void {
+    this.publisher.close();
+    this.wake();
+  }
+
+  onAlarm(reason: string | null): void {
+    if (reason === null) this.wake();
+  }
+
+  onPublisherFlow(isOpen: boolean): void {
+    this.isFlowOpen = isOpen;
+    if (isOpen) this.wake();
+  }
+
+  onPublishDone(token: number, isAccepted: boolean): void {
+    this.client.receipts.onPublishDone(token, isAccepted);
+  }
+
+  /** Sets `last` to this head. Returns a promise if the queue for replies has to be created first. */
+  private prepare(head: FrameHead): Promise<void> | null {
+    if (this.last?.head === head) return null;
+    const { headers } = head;
+    const target = this.targetOf(headers.get('destination'));
+    const replyTo = shortHeader(headers, 'reply-to');
+    let replyQueue: string | null = null;
+    if (replyTo?.startsWith(TEMP_QUEUE_PREFIX)) {
+      const subscription = this.client.subscriptions.find(replyTo);
+      if (subscription === null) return subscribeToReplies(this.client, replyTo);
+      replyQueue = subscription.queue.definition.name;
+    }
+    this.last = { head, target, properties: propertiesOf(headers, replyQueue) };
+    return null;
+  }
+
+  /** Forgets the previous SEND, because its queue for replies may have ended. */
+  forgetLast(): void {
+    this.last = null;
+  }
+
+  /** Returns a promise if the queue has to be declared first. */
+  private trySend(headers: Headers, bytes: Buffer, start: number, end: number): Promise<void> | null {
+    const { transactions, receipts } = this.client;
+    const { target, properties } = this.last!;
+    const transaction = transactions.of(headers);
+    const route = this.routeOf(target);
+    const message = this.messageOf(route, properties, bytes, start, end);
+    if (target.destination.kind === 'queue' && target.checkedRoute !== route) {
+      const isDescribed = target.checkedRoute === null && hasQueueHeaders(headers);
+      const isDue = !target.isJustDeclared && (isDescribed || !this.publisher.wouldRoute(route, message));
+      if (isDue) return this.declare(target, headers);
+      target.checkedRoute = route;
+      target.isJustDeclared = false;
+    }
+    const receipt = headers.get('receipt') ?? null;
+    if (transaction !== null) {
+      transactions.addPublish(transaction, message, receipt);
+    } else {
+      this.publish(route, message);
+      if (receipt !== null) receipts.add(receipt, true);
+    }
+    return null;
+  }
+
+  private async declare(target: Target, headers: Headers): Promise<void> {
+    await this.client.session.declareQueue(queueOfSend(target.destination, headers));
+    target.isJustDeclared = true;
+  }
+
+  private targetOf(text: string | undefined): Target {
+    const known = text === undefined ? undefined : this.targets.get(text);
+    if (known !== undefined) return known;
+    // Copy the text, because a substring would keep the whole head in memory.
+    const key = text === undefined ? text : Buffer.from(text).toString();
+    const destination = parseDestination('SEND', key, this.client.context.settings.topicExchange);
+    const target = { destination, route: null, isJustDeclared: false, checkedRoute: null };
+    if (this.targets.size >= TARGETS_MAX) this.targets.clear();
+    this.targets.set(key!, target);
+    return target;
+  }
+
+  private routeOf(target: Target): Route {
+    if (target.route !== null && this.publisher.isCurrent(target.route)) return target.route;
+    const route = this.publisher.route(target.destination.exchange, target.destination.key);
+    if (route instanceof Refusal) throw route;
+    target.route = route;
+    return route;
+  }
+
+  /** Copies the properties and a small body into one buffer. The parts of a large body stay where they are. */
+  private messageOf({ address }: Route, properties: Buffer, body: Buffer, start: number, end: number): Message {
+    const { maxMessageBytes } = this.client.context.node.settings;
+    const bodyBytes = end - start;
+    if (bodyBytes > maxMessageBytes) {
+      throw preconditionFailed(`body of ${bodyBytes} bytes, expected at most ${maxMessageBytes} (max_message_size)`);
+    }
+    const headEnd = bodyBytes > PART_BUFFER_BYTES ? start : end;
+    const bytes = Buffer.allocUnsafe(properties.length + headEnd - start);
+    const at = copyBytes(bytes, 0, properties, 0, properties.length);
+    copyBytes(bytes, at, body, start, headEnd);
+    const tail = headEnd === end ? NO_PARTS : partsOf(body.subarray(start, end));
+    const message = this.validator.admit(address, bytes, 0, at, at, bytes.length, tail, bodyBytes, false);
+    if (message instanceof Refusal) throw message;
+    return message;
+  }
+}

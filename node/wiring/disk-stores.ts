@@ -1,0 +1,182 @@
+/**
+ * Opens the data directory of a node, with the stores for messages and for the metadata log.
+ *
+ * A fault of either store stops the node (`options.onFatal`). A full disk is reported once to the listener of
+ * `tellSpace`, even if it affects both stores. `stores.ts` loads this module on demand, because it imports LevelDB.
+ */
+import type { MetadataTables, NodeDefinition, TableName } from '../../cluster/metadata/definitions.ts';
+import { fromJson } from '../../cluster/metadata/json-text.ts';
+import { canBeLost, queueNames, rowsLeftBehind } from '../../cluster/metadata/lost-rows.ts';
+import type { TurnQueue } from '../../proto/base/turn-queue.ts';
+import { PAUSE_MS, type Patience } from '../../storage/database/commit-gathering.ts';
+import { StallWatch } from '../../storage/database/stall-watch.ts';
+import { DATA_DIR_DEFAULTS, type DataDir, openDataDir } from '../../storage/directory/data-dir.ts';
+import { TimeFile } from '../../storage/directory/time-notes.ts';
+import { LevelMessageStore } from '../../storage/messages/level-message-store.ts';
+import type { MessageStoreEvents } from '../../storage/messages/message-store.ts';
+import { LevelRaftStore } from '../../storage/raft/level-raft-store.ts';
+import type { RaftLoaded, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
+import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
+import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
+import type { NodeOptions } from './node-options.ts';
+import { type NodeStores, type SpaceListener, withRemedy } from './stores.ts';
+
+/** Delay before the reserve file is written, so that it does not slow down the start and the first messages. */
+const RESERVE_AFTER_MS = 1000;
+
+const patience: Patience = {
+  pause: (run) => void setTimeout(run, PAUSE_MS),
+  nowMs: () => performance.now(),
+};
+
+/** Locks the data directory and opens its stores. @throws DamageError, DatabaseLocked, or an I/O error */
+export async function openDiskStores(
+  options: NodeOptions,
+  turn: TurnQueue,
+  note: MembershipNote | null,
+): Promise<NodeStores> {
+  const { dataDir: path, acceptDamage } = options.config.values;
+  const dataDir = await openDataDir(path, { ...DATA_DIR_DEFAULTS, acceptDamage, hasReserve: false });
+  try {
+    return await openIn(dataDir, options, turn, note);
+  } catch (error) {
+    await closeAll(dataDir); // a fault or damage: release all locks
+    throw error;
+  }
+}
+
+async function openIn(
+  dataDir: DataDir,
+  options: NodeOptions,
+  turn: TurnQueue,
+  note: MembershipNote | null,
+): Promise<NodeStores> {
+  const { acceptDamage } = options.config.values;
+  const { writeBufferBytes } = DATA_DIR_DEFAULTS;
+  let names: ReadonlyMap<number, string> = new Map();
+  const onLoss = (text: string, queueId: number | null): void => {
+    const name = queueId === null ? undefined : names.get(queueId);
+    options.log.error(`damage accepted: ${text}${name === undefined ? '' : ` (queue ${name})`}`);
+  };
+  for (const text of dataDir.accepted) onLoss(text, null);
+  const reserve = setTimeout(() => void dataDir.messagesSpace.prepare(), RESERVE_AFTER_MS);
+  const space = new FullDisk();
+  const messageEvents: MessageStoreEvents = {
+    onFatal: (error) => options.onFatal(withRemedy(error, acceptDamage)),
+    onNoSpace: (error) => space.begin('messages', error),
+    onSpaceBack: () => space.end('messages'),
+  };
+  let raftListener: Pick<RaftStoreEvents, 'onFatal'> | null = null;
+  const raftEvents: RaftStoreEvents = {
+    onFatal: (error) => (raftListener === null ? options.onFatal(error) : raftListener.onFatal(error)),
+    onNoSpace: (error) => space.begin('raft', error),
+    onSpaceBack: () => space.end('raft'),
+  };
+  const damage = { writeBufferBytes, acceptDamage, onLoss };
+  const raftOptions = { ...damage, name: 'raft' };
+  const raft = await LevelRaftStore.open(dataDir.raft, turn, raftEvents, dataDir.raftSpace, raftOptions, canBeLost);
+  if (acceptDamage) {
+    dropLeftBehind(raft, onLoss);
+    names = queueNames(raft.loadedRows);
+  }
+  const database = options.testing?.wrapDatabase?.(dataDir.messages) ?? dataDir.messages;
+  const messageOptions = { ...damage, name: 'messages', patience };
+  const messages = await LevelMessageStore.open(
+    database,
+    turn,
+    messageEvents,
+    dataDir.messagesSpace,
+    messageOptions,
+    dataDir.incarnation,
+  );
+  const replicas = await LevelReplicaStore.open(database, messages);
+  let raising = Promise.resolve();
+  const timeNotes = await TimeFile.open(dataDir.path);
+  return {
+    nodeId: dataDir.diskId,
+    incarnation: dataDir.incarnation,
+    kind: 'disc',
+    dataDir: dataDir.path,
+    cluster: knownCluster(raft.loadedRows, dataDir.diskId, note),
+    keepMembers: () => {}, // not needed: the metadata has the members
+    keepFeatureLevel: (level) => {
+      raising = dataDir.raiseVersion(level).catch((error: unknown) => {
+        // A fault of the disk. The directory still works, but it is not marked as newer, so an older release could open
+        // it.
+        options.log.warn(`the format of ${dataDir.path} was not written down: ${String(error)}`);
+      });
+    },
+    timeNotes,
+    writeBufferBytes,
+    messages,
+    replicas,
+    raft,
+    databases: [dataDir.raft, dataDir.messages],
+    stalls: new StallWatch([messages.database, raft.database]),
+    messageCommits: messages.database,
+    tellRaftFaults: (events) => {
+      raftListener = events;
+    },
+    tellSpace: (listener) => space.tell(listener),
+    close: async () => {
+      clearTimeout(reserve);
+      await raising;
+      await timeNotes.whenSaved();
+      await messages.close();
+      await raft.close();
+      await dataDir.messagesSpace.whenIdle();
+      await dataDir.unlock();
+    },
+  };
+}
+
+function knownCluster(rows: RaftLoaded['rows'], diskId: string, note: MembershipNote | null): KnownCluster {
+  // The casts are safe: this node wrote the rows, and the store has verified their checksums.
+  const parsed = (table: TableName): unknown[] => [...(rows.get(table)?.values() ?? [])].map(fromJson);
+  const nodes = parsed('nodes') as NodeDefinition[];
+  const [cluster] = parsed('cluster') as MetadataTables['cluster'][];
+  return clusterOfRows(cluster?.clusterId ?? null, nodes, diskId, note);
+}
+
+async function closeAll(dataDir: DataDir): Promise<void> {
+  dataDir.messagesSpace.stop();
+  dataDir.raftSpace.stop();
+  for (const database of [dataDir.messages, dataDir.raft]) {
+    await new Promise<void>((resolve) => database.close(() => resolve()));
+  }
+  await dataDir.unlock();
+}
+
+/** Drops the metadata rows that refer to lost rows, and reports each one. */
+function dropLeftBehind(raft: LevelRaftStore, onLoss: (text: string, queueId: null) => void): void {
+  const rows = rowsLeftBehind(raft.loadedRows);
+  if (rows.length === 0) return;
+  raft.dropRows(rows);
+  for (const { table, key, why } of rows) onLoss(`metadata: the row ${key} of ${table} goes too: ${why}`, null);
+}
+
+/** Combines the reports of both stores: the disk is full from the first report until both can write again. */
+class FullDisk {
+  private readonly stores = new Set<string>();
+  private listener: SpaceListener | null = null;
+  private error: Error | null = null;
+
+  tell(listener: SpaceListener): void {
+    this.listener = listener;
+    if (this.error !== null) listener.onNoSpace(this.error);
+  }
+
+  begin(store: string, error: Error): void {
+    this.stores.add(store);
+    if (this.error !== null) return;
+    this.error = error;
+    this.listener?.onNoSpace(error);
+  }
+
+  end(store: string): void {
+    this.stores.delete(store);
+    if (this.stores.size > 0 || this.error === null) return;
+    this.error = null;
+    this.listener?.onSpaceBack();
+  }
+}

@@ -1,0 +1,46 @@
+/** Reads the files that links between nodes need: the cookie and, with TLS, the certificates. */
+
+import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
+import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../../cluster/drivers/peer/tls.ts';
+import { errorText } from '../../proto/base/error-text.ts';
+import type { NodeConfig } from '../config/config.ts';
+import type { GrpcTls } from '../network/tls/grpc-tls.ts';
+import { StartError } from './node-options.ts';
+
+export interface LinkFiles {
+  readonly cookie: string;
+  readonly secondaryCookie: string | null;
+  /** Null: links are not encrypted. */
+  readonly tls: GrpcTls<PeerTls> | null;
+}
+
+/** @throws StartError for a cookie or certificates that can't be used */
+export async function readLinkFiles(config: NodeConfig): Promise<LinkFiles> {
+  const { cookieFile, cookie, dataDir } = config;
+  try {
+    const { text } = await loadCookie({ dataDir, file: cookieFile, environment: cookie?.expose() ?? null });
+    const secondaryCookie = await loadSecondaryCookie(
+      config.secondaryCookieFile,
+      config.secondaryCookie?.expose() ?? null,
+    );
+    const files = peerTlsFilesOf(config);
+    if (files === null) return { cookie: text, secondaryCookie, tls: null };
+    const { GrpcTls } = await import('../network/tls/grpc-tls.ts');
+    const tls = await GrpcTls.load({ prefix: 'cluster.tls', ...files, read: () => readPeerTls(files) });
+    return { cookie: text, secondaryCookie, tls };
+  } catch (error) {
+    // A fault: a file is missing or invalid.
+    throw new StartError(errorText(error), error);
+  }
+}
+
+/** Returns the paths of the TLS files, or null without TLS. @throws StartError if only some of the three are set */
+export function peerTlsFilesOf(config: NodeConfig): PeerTlsFiles | null {
+  const { clusterTlsCaFile: caFile, clusterTlsCertFile: certFile, clusterTlsKeyFile: keyFile } = config;
+  if (caFile === null && certFile === null && keyFile === null) return null;
+  if (caFile !== null && certFile !== null && keyFile !== null) return { caFile, certFile, keyFile };
+  const missing = Object.entries({ cacertfile: caFile, certfile: certFile, keyfile: keyFile })
+    .filter(([, file]) => file === null)
+    .map(([name]) => `cluster.tls.${name}`);
+  throw new StartError(`TLS between nodes needs an authority, a certificate and a key: ${missing.join(', ')} not set`);
+}

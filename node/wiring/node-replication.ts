@@ -1,0 +1,109 @@
+/**
+ * Creates and runs the replication of queues on this node: replica policies, placement of new queues, and the
+ * replication driver. Only members of a cluster load it.
+ */
+import type { ClusterMember } from '../../cluster/drivers/cluster-member.ts';
+import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
+import type { PeerNetwork } from '../../cluster/peer-network.ts';
+import { MetadataPolicySource } from '../../cluster/policy-source.ts';
+import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
+import { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
+import { REPLICATION_TICK_MS, ReplicationDriver } from '../../cluster/replicas/replication-driver.ts';
+import { withSessionReplicas } from '../../cluster/replicas/session-replicas.ts';
+import type { TurnQueue } from '../../proto/base/turn-queue.ts';
+import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
+import type { Warnings } from '../alarms/warnings.ts';
+import { inCategory } from '../logging/category.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { NodeStores } from './stores.ts';
+
+/** Bytes at the end of each queue's log that stay in memory, so that followers can catch up after a short absence. */
+const TAIL_BYTES_MAX = 1024 * 1024;
+/** Ticks between two updates of the warnings about replicas: one second. */
+const WARNING_TICKS = 1000 / REPLICATION_TICK_MS;
+
+export interface NodeReplicationParts {
+  readonly options: NodeOptions;
+  readonly stores: NodeStores;
+  readonly turn: TurnQueue;
+  readonly node: NodeDefinition;
+  readonly member: ClusterMember;
+  readonly network: PeerNetwork;
+  readonly warnings: Warnings;
+}
+
+export class NodeReplication {
+  readonly policies: MetadataPolicySource;
+  readonly placement: QueuePlacement;
+  readonly driver: ReplicationDriver;
+  private readonly parts: NodeReplicationParts;
+  private stopTicks: () => void = () => {};
+
+  /** Subscribes to the metadata and the network. Must run before the first link and before the broker is created. */
+  constructor(parts: NodeReplicationParts) {
+    this.parts = parts;
+    const { options, stores, turn, node, member, network } = parts;
+    const { log, clock, config } = options;
+    const { metadata, liveness } = member;
+    this.policies = new MetadataPolicySource(metadata.view, (text) => log.info(text));
+    metadata.subscribe(this.policies);
+    const { values, isSet } = config;
+    const hasSingleCopies = isSet.has('mqtt.durableQueueType') && values['mqtt.durableQueueType'] === 'classic';
+    const policies = hasSingleCopies ? this.policies : withSessionReplicas(this.policies);
+    this.placement = new QueuePlacement(metadata.view, policies, values.queueLeaderLocator);
+    metadata.subscribe(this.placement);
+    this.driver = new ReplicationDriver({
+      node,
+      metadata,
+      network,
+      store: stores.replicas,
+      turn,
+      clock,
+      after: (ms, run) => void setTimeout(run, ms),
+      liveness,
+      policies,
+      placement: this.placement,
+      replicaLagMaxMs: config.values.clusterReplicaLagMaxMs,
+      tailBytesMax: TAIL_BYTES_MAX,
+      isSpreadingLeaders: config.values.clusterSpreadLeaders,
+      events: {
+        info: (text) => log.info(text, inCategory('mirroring')),
+        warn: (text) => log.warn(text, inCategory('mirroring')),
+      },
+    });
+  }
+
+  /** Starts to lead and follow queues. Call it when the broker has loaded. */
+  begin(listener: LeadershipListener): void {
+    this.driver.begin(listener);
+    const { warnings, member, options } = this.parts;
+    const replicaWarnings = new ReplicaWarnings(warnings, member.metadata.view);
+    let ticks = 0;
+    const timer = setInterval(() => {
+      this.watchDisk();
+      this.driver.tick();
+      if (++ticks % WARNING_TICKS !== 0) return;
+      const vacant = this.driver.promotions.late(options.clock.monotonicMs());
+      replicaWarnings.show(vacant, this.driver.disputes.list());
+      replicaWarnings.showDamaged(this.driver.damaged.list().map(({ queue }) => queue));
+      replicaWarnings.showBlocked(this.driver.blockedJoins.list(options.clock.monotonicMs()));
+    }, REPLICATION_TICK_MS);
+    this.stopTicks = () => clearInterval(timer);
+  }
+
+  private watchDisk(): void {
+    const { options, stores, member } = this.parts;
+    const stalledMs = stores.stalls.look(options.clock.monotonicMs());
+    member.liveness.setDiskStalled(stalledMs > options.config.values.clusterDiskStallMaxMs);
+  }
+
+  /** Transfers the leadership of this node's queues where possible, within a time limit. */
+  handOver(): Promise<void> {
+    return new Promise((resolve) => this.driver.handOver(resolve));
+  }
+
+  stop(): void {
+    this.stopTicks();
+    this.driver.stop();
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Opens the stores of a node (messages, replicas and the metadata log), in the data directory or in memory.
+ *
+ * LevelDB is loaded on demand, so that an ephemeral broker starts faster and uses less memory.
+ */
+
+import { randomBytes } from 'node:crypto';
+import type { TurnQueue } from '../../proto/base/turn-queue.ts';
+import type { CommitMeters } from '../../storage/database/database.ts';
+import { DamageError, type Remedy } from '../../storage/database/key-value.ts';
+import { StallWatch } from '../../storage/database/stall-watch.ts';
+import type { ScrubbedDatabase } from '../../storage/directory/scrub.ts';
+import { NO_TIME_NOTES, type TimeNotes } from '../../storage/directory/time-notes.ts';
+import { MemoryMessageStore } from '../../storage/messages/memory-message-store.ts';
+import type { MessageStore } from '../../storage/messages/message-store.ts';
+import { MemoryRaftStore } from '../../storage/raft/memory-raft-store.ts';
+import type { RaftStore, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
+import { MemoryReplicaStore } from '../../storage/replicas/memory-replica-store.ts';
+import type { ReplicaStore } from '../../storage/replicas/replica-store.ts';
+import { type NodeName, resolveNodeName } from '../base/node-name.ts';
+import { wantedName } from '../discovery/stateful-set.ts';
+import { type KnownCluster, NO_CLUSTER, parseNote } from './membership-note.ts';
+import type { NodeOptions } from './node-options.ts';
+import { StartError } from './node-options.ts';
+
+const REMEDIES: Readonly<Record<Remedy, string>> = {
+  accept: '--accept-damage starts without what is lost',
+  try: '--accept-damage starts without what is lost, if the rest is enough',
+  restore:
+    'nothing starts without it: put a backup of the whole directory in its place, or move it away, start anew and import the definitions',
+};
+
+export interface SpaceListener {
+  onNoSpace(error: Error): void;
+  onSpaceBack(): void;
+}
+
+export interface NodeStores {
+  /** The disk id, which identifies this member. */
+  readonly nodeId: string;
+  readonly incarnation: number;
+  readonly kind: 'disc' | 'ram';
+  /** Null for an ephemeral node. */
+  readonly dataDir: string | null;
+  /** The cluster as it was recorded when the stores were opened. */
+  readonly cluster: KnownCluster;
+  /** Saves the other members (name@host:port) for the next start. Only a ram node needs this. */
+  keepMembers(members: readonly string[]): void;
+  /** Prevents older releases from opening the data directory once the cluster uses newer features. */
+  keepFeatureLevel(level: number): void;
+  /** Stores the message time across restarts. */
+  readonly timeNotes: TimeNotes;
+  readonly writeBufferBytes: number;
+  readonly messages: MessageStore;
+  /** The logs of queues that have a record of their replicas. They are written in the same commits as `messages`. */
+  readonly replicas: ReplicaStore;
+  readonly raft: RaftStore;
+  /** The databases on disk, for the scrub. */
+  readonly databases: readonly ScrubbedDatabase[];
+  /** Detects a disk that does not complete its writes. */
+  readonly stalls: StallWatch;
+  /** Null if messages are kept in memory only. */
+  readonly messageCommits: CommitMeters | null;
+  /** Sets the listener for faults of the metadata store. */
+  tellRaftFaults(events: Pick<RaftStoreEvents, 'onFatal'>): void;
+  tellSpace(listener: SpaceListener): void;
+  /**
+   * Writes pending data and closes the stores. The message store is closed first, because messages refer to the
+   * metadata.
+   */
+  close(): Promise<void>;
+}
+
+/** Opens the stores that the configuration and the membership note select. @throws StartError with a remedy */
+export async function openStores(options: NodeOptions, turn: TurnQueue): Promise<NodeStores> {
+  if (options.config.values.isEphemeral) return memoryStores(turn);
+  const [{ openDiskStores }, { readMembership }] = await Promise.all([
+    import('./disk-stores.ts'),
+    import('../../storage/directory/reset-data-dir.ts'),
+  ]);
+  try {
+    const note = parseNote(await readMembership(options.config.values.dataDir));
+    if (note?.kind !== 'ram') return await openDiskStores(options, turn, note);
+    return await (await import('./ram-stores.ts')).openRamStores(options, turn, note);
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    // A fault: an I/O error, damaged data, or a directory that another process has locked.
+    throw new StartError(withRemedy(error, options.config.values.acceptDamage).message, error);
+  }
+}
+
+/** Returns the name of this node: see `node-name.ts`. */
+export function nameOf({ config, hostName }: NodeOptions, { dataDir, cluster }: NodeStores): NodeName {
+  return resolveNodeName(
+    wantedName(config.values, hostName),
+    dataDir,
+    hostName,
+    cluster.formerName,
+    config.values.hasLongName,
+  );
+}
+
+/** Adds advice for the operator to a `DamageError`. Returns other errors unchanged. */
+export function withRemedy(error: Error, isDamageAccepted: boolean): Error {
+  if (!(error instanceof DamageError)) return error;
+  const remedy = isDamageAccepted ? 'restore' : error.remedy;
+  return new Error(`${error.message}; ${REMEDIES[remedy]}`, { cause: error });
+}
+
+export function memoryStores(turn: TurnQueue): NodeStores {
+  const messages = new MemoryMessageStore(turn);
+  return {
+    nodeId: randomBytes(16).toString('hex'),
+    incarnation: 1,
+    kind: 'ram',
+    dataDir: null,
+    cluster: NO_CLUSTER,
+    keepMembers: () => {},
+    keepFeatureLevel: () => {},
+    timeNotes: NO_TIME_NOTES,
+    writeBufferBytes: 0,
+    messages,
+    replicas: new MemoryReplicaStore(turn, messages),
+    raft: new MemoryRaftStore(turn),
+    databases: [],
+    stalls: new StallWatch([]),
+    messageCommits: null,
+    tellRaftFaults: () => {},
+    tellSpace: () => {},
+    close: () => Promise.resolve(),
+  };
+}
