@@ -5,7 +5,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { Sampler } from '../../node/admin/statistics/sampler.ts';
-import { FakeBroker, type FakeQueue } from '../../test/management/statistics/fake-broker.ts';
+import { FakeBroker, type FakeQueue } from '../../test/admin/statistics/fake-broker.ts';
 import { answerHelp } from './usage.ts';
 
 answerHelp('', 'Measures one pass of the sampler over 10,000 queues.');

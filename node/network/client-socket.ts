@@ -1,6 +1,6 @@
 /**
  * The byte stream of one client, independent of the protocol. `TcpClientSocket` implements it for TCP, a subclass for
- * TLS, `WebSocketClient` for WebSocket, and test/protocols/support has an implementation in memory.
+ * TLS, `WebSocketClient` for WebSocket, and test/amqp091/support has an implementation in memory.
  *
  * Rules for an implementation:
  * - A chunk passed to `onData` belongs to the listener. Messages refer to it, so it must never be overwritten.

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import amqp from 'amqplib';
 import { LoginAttempts, SOURCES_MAX } from '../../node/access/login-attempts.ts';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { AuthServer } from './support/auth-server.ts';
 
 test('login attempts are counted by protocol and by source until they are reset', async (t) => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import amqp from 'amqplib';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 
 test('channel_max_per_node counts the open channels of all connections', async (t) => {
   const { amqpUrl } = await startApiNode(t, { config: { channel_max_per_node: 2 } });

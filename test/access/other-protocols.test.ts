@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
-import { amqpClient } from '../management/objects/support.ts';
-import { disconnectReason, startLoggedNode } from '../mqtt/support/logged-node.ts';
-import { type Headers, RawStompClient } from '../stomp/support/client.ts';
+import { amqpClient } from '../plugins/management/objects/support.ts';
+import { disconnectReason, startLoggedNode } from '../plugins/mqtt/support/logged-node.ts';
+import { type Headers, RawStompClient } from '../plugins/stomp/support/client.ts';
 
 const { api, node, connect } = await startLoggedNode({ after }, { stomp: true });
 

@@ -13,7 +13,7 @@ import { type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
 import { withoutSecrets } from '../../node/base/process-title.ts';
 import { plainLine } from '../../node/logging/log.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import amqp from 'amqplib';
 import { readRules } from '../../node/admin/defaults/rules.ts';
 import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
-import { type ApiClient, startApiNode } from '../management/support/api.ts';
+import { type ApiClient, startApiNode } from '../plugins/management/support/api.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const config = {

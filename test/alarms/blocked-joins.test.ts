@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { control } from '../clustered/support/local-cluster.ts';
-import { amqpClient } from '../management/objects/support.ts';
+import { amqpClient } from '../plugins/management/objects/support.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';

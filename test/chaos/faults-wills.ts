@@ -3,8 +3,8 @@
  * returns, it must neither publish their wills again nor take their sessions back.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { RawMqttClient } from '../mqtt/support/client.ts';
-import { persistent, receiveTexts, willOf } from '../mqtt/support/sessions.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
+import { persistent, receiveTexts, willOf } from '../plugins/mqtt/support/sessions.ts';
 import { patiently } from './patiently.ts';
 import { dial, type Endpoint } from './protocols/endpoint.ts';
 import { between, type Fault, pause, READY_MS, shuffled, type World } from './world.ts';

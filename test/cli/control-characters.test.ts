@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from 'amqplib';
-import { RawMqttClient } from '../mqtt/support/client.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
 import { startControlledNode } from './support/real-node.ts';
 
 /** Contains the sequence that clears the screen: with ESC, and with the single character CSI. */

@@ -1,7 +1,7 @@
 /** The commands for messages, against the operations of a real node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { drainTexts, fill, numbers, startWithChannel } from '../management/messages/support.ts';
+import { drainTexts, fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
 import { createFakeOperations } from './support/fake-operations.ts';
 import { run } from './support/run-line.ts';
 

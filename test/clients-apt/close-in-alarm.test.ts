@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { connect } from 'amqplib';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { python } from './program.ts';
 

@@ -12,7 +12,7 @@ import { type Resource, readResources, readYaml } from '../deploy/support/manife
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { server } from '../tls/support/tls-node.ts';
+import { server } from '../network/tls/support/tls-node.ts';
 
 const chart = join(repositoryRoot, 'deploy/helm');
 

@@ -7,7 +7,7 @@ import amqp from 'amqplib';
 import { whenDecided } from '../../node/access/access.ts';
 import { classicSettings, openTestAccess } from '../access/support/test-access.ts';
 import { TestView } from '../access/support/test-view.ts';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { Slapd } from './slapd.ts';
 
 type Settings = Readonly<Record<string, string>>;

@@ -1,7 +1,7 @@
 /** The MQTT clients of Debian's python3-paho-mqtt and mosquitto-clients, with each protocol version. */
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
-import { startMqttNode } from '../mqtt/support/node.ts';
+import { startMqttNode } from '../plugins/mqtt/support/node.ts';
 import { Program, python } from './program.ts';
 
 const node = await startMqttNode({ after });

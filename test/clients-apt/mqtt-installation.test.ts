@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { RawMqttClient } from '../mqtt/support/client.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';

@@ -1,7 +1,7 @@
 /** The STOMP client of Debian's python3-stomp, with each protocol version. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { startStompNode } from '../stomp/support/node.ts';
+import { startStompNode } from '../plugins/stomp/support/node.ts';
 import { python } from './program.ts';
 
 const { port } = await startStompNode({ after });

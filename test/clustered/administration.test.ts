@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SAMPLE_DEFINITIONS } from '../management/administration/sample-definitions.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { SAMPLE_DEFINITIONS } from '../plugins/management/administration/sample-definitions.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { control, LocalCluster } from './support/local-cluster.ts';
 

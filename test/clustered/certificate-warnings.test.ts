@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ApiClient } from '../management/support/api.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { eventually } from '../support/wait-for.ts';
 import { control, LocalCluster } from './support/local-cluster.ts';

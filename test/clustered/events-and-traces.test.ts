@@ -1,7 +1,7 @@
 /** Traces and events in a cluster of three processes, also with one of them down. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ApiClient } from '../management/support/api.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster, publish } from './support/local-cluster.ts';
 

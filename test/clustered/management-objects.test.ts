@@ -1,8 +1,8 @@
 /** Every node answers the HTTP API for the whole cluster, and names a member that is down. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { amqpClient, valuesOf } from '../management/objects/support.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { amqpClient, valuesOf } from '../plugins/management/objects/support.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { LocalCluster, publish } from './support/local-cluster.ts';
 

@@ -13,8 +13,8 @@ import {
   peekAll,
   peekTexts,
   transfer,
-} from '../management/messages/support.ts';
-import { ApiClient } from '../management/support/api.ts';
+} from '../plugins/management/messages/support.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster } from './support/local-cluster.ts';
 

@@ -1,7 +1,7 @@
 /** The Prometheus metrics of three real nodes, before and after nodes are killed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { scrape, scrapeUntil } from '../metrics/support/scrape.ts';
+import { scrape, scrapeUntil } from '../plugins/prometheus/support/scrape.ts';
 import { eventually } from '../support/wait-for.ts';
 import { bodies, clientOf, LocalCluster, type LocalNode, publish } from './support/local-cluster.ts';
 

@@ -1,8 +1,8 @@
 /** Sessions of the web UI on three real nodes, which fail one after the other. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIn, uiRequest, whoami } from '../management/sessions/support.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { logIn, uiRequest, whoami } from '../plugins/management/sessions/support.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { control, LocalCluster } from './support/local-cluster.ts';
 

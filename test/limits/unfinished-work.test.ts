@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { generate } from 'mqtt-packet';
-import { RawMqttClient } from '../mqtt/support/client.ts';
-import { RawStompClient } from '../stomp/support/client.ts';
-import { startStompNode } from '../stomp/support/node.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
+import { RawStompClient } from '../plugins/stomp/support/client.ts';
+import { startStompNode } from '../plugins/stomp/support/node.ts';
 import { eventually } from '../support/wait-for.ts';
 import { LimitedWarren } from './support/limited-warren.ts';
 import { encodePublishes, publishAll } from './support/messages.ts';

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { generate } from 'mqtt-packet';
-import { RawMqttClient } from '../mqtt/support/client.ts';
-import { RawStompClient } from '../stomp/support/client.ts';
-import { startStompNode } from '../stomp/support/node.ts';
-import { openWebSocket } from '../stomp/support/websocket.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
+import { RawStompClient } from '../plugins/stomp/support/client.ts';
+import { startStompNode } from '../plugins/stomp/support/node.ts';
+import { openWebSocket } from '../plugins/stomp/support/websocket.ts';
 import { eventually } from '../support/wait-for.ts';
 
 const config = { max_message_size: 1_000_000, 'warren.unfinished_content_bytes': 1_000_000 };

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { HttpPublisher, pathOf } from '../http-publish/support/client.ts';
-import { amqpClient } from '../management/objects/support.ts';
-import { startApiNode } from '../management/support/api.ts';
-import { RawMqttClient } from '../mqtt/support/client.ts';
-import { RawStompClient } from '../stomp/support/client.ts';
+import { HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts';
+import { amqpClient } from '../plugins/management/objects/support.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
+import { RawStompClient } from '../plugins/stomp/support/client.ts';
 import { waitFor } from '../support/wait-for.ts';
 
 const BODY = 'c0nfidential';

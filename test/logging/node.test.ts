@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import amqp from 'amqplib';
 import { connectAsync } from 'mqtt';
 import { type LogFields, plainText, silentLog } from '../../node/logging/log.ts';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 
 test('a refused login is logged with user, address and reason, and without the password', async (t) => {
   const lines: string[] = [];

@@ -11,7 +11,7 @@ import { type TestContext, test } from 'node:test';
 import { type StartedNode, startNode } from '../../node/index.ts';
 import { PerfExit, runPerf } from '../../node/perf/main.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
-import { authority, startTlsNode } from '../tls/support/tls-node.ts';
+import { authority, startTlsNode } from '../network/tls/support/tls-node.ts';
 
 interface Ended {
   readonly code: number;

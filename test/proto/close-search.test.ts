@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CloseSearch } from '../../proto/amqp091/close-search.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
-import { bodyFrame, publishFrames } from '../protocols/support/client.ts';
+import { bodyFrame, publishFrames } from '../amqp091/support/client.ts';
 
 const close = methodFrame(0, { name: 'connection.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 });
 const channelClose = methodFrame(1, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 });

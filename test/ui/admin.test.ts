@@ -4,7 +4,7 @@ import { json } from 'node:stream/consumers';
 import { after, before, type TestContext, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { bodies, clientOf, publish } from '../clustered/support/local-cluster.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi, type Ui } from './support/ui.ts';
 

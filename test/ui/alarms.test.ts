@@ -1,8 +1,8 @@
 /** How the web UI shows an alarm. The node runs in this process, so that the test can raise the alarm. */
 import { test } from 'node:test';
 import type { AlarmSetter } from '../../node/alarms/alarm-setter.ts';
-import { amqpClient } from '../management/objects/support.ts';
-import { startApiNode } from '../management/support/api.ts';
+import { amqpClient } from '../plugins/management/objects/support.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { startBrowser } from './support/ui.ts';
 
 test('an alarm appears as the cause of a blocked connection, as the state of its node, and in charts', async (context) => {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bodies, publish } from '../clustered/support/local-cluster.ts';
-import { userWithTag } from '../management/administration/steps.ts';
-import { amqpClient } from '../management/objects/support.ts';
+import { userWithTag } from '../plugins/management/administration/steps.ts';
+import { amqpClient } from '../plugins/management/objects/support.ts';
 import { eventually } from '../support/wait-for.ts';
 import { GUEST, startUi } from './support/ui.ts';
 

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { control, LocalCluster } from '../clustered/support/local-cluster.ts';
-import { addUser } from '../management/messages/support.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { addUser } from '../plugins/management/messages/support.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startBrowser } from './support/ui.ts';
 

@@ -1,7 +1,7 @@
 /** The pages of exchanges, with bindings and publishing, and "Where would this message go?". */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { peekAll } from '../management/messages/support.ts';
+import { peekAll } from '../plugins/management/messages/support.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi } from './support/ui.ts';
 

@@ -1,7 +1,7 @@
 /** The parts that all pages share: navigation, lists, Find, preferences, and the warnings about missing data. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { addQueues, addSample } from './support/sample.ts';
 import { startUi } from './support/ui.ts';

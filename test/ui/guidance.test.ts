@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { addUser } from '../management/messages/support.ts';
-import { amqpClient } from '../management/objects/support.ts';
+import { addUser } from '../plugins/management/messages/support.ts';
+import { amqpClient } from '../plugins/management/objects/support.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi } from './support/ui.ts';
 

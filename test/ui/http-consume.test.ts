@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { startConsumeNode } from '../http-consume/support/node.ts';
+import { startConsumeNode } from '../plugins/http-consume/support/node.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { startBrowser } from './support/ui.ts';
 

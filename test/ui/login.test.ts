@@ -1,7 +1,7 @@
 /** The login page, with a password and with OAuth 2. The node has a path prefix, which all redirects must keep. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { OauthProvider } from './support/oauth-provider.ts';
 import { startBrowser } from './support/ui.ts';

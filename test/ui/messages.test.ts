@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, test } from 'node:test';
-import { addUser, messagesPath, peekAll } from '../management/messages/support.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { addUser, messagesPath, peekAll } from '../plugins/management/messages/support.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi } from './support/ui.ts';
 

@@ -1,7 +1,7 @@
 /** MQTT connections in the web UI. */
 import { test } from 'node:test';
-import { RawMqttClient } from '../mqtt/support/client.ts';
-import { startMqttNode } from '../mqtt/support/node.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
+import { startMqttNode } from '../plugins/mqtt/support/node.ts';
 import { startBrowser } from './support/ui.ts';
 
 test('a connection is listed by its client id, and its page follows its subscriptions', async (context) => {

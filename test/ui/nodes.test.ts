@@ -1,9 +1,9 @@
 /** The pages of a node, the cluster and the log, also while nodes fail. The tests share one cluster. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { userWithTag } from '../management/administration/steps.ts';
-import { amqpClient, valuesOf } from '../management/objects/support.ts';
-import { ApiClient } from '../management/support/api.ts';
+import { userWithTag } from '../plugins/management/administration/steps.ts';
+import { amqpClient, valuesOf } from '../plugins/management/objects/support.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { isFree } from '../support/broker/ports.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi, type Ui } from './support/ui.ts';

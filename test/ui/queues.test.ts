@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { Locator } from 'playwright-core';
 import { bodies, publish } from '../clustered/support/local-cluster.ts';
-import { amqpClient } from '../management/objects/support.ts';
+import { amqpClient } from '../plugins/management/objects/support.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startUi } from './support/ui.ts';
 

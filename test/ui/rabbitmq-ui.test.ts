@@ -8,7 +8,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { connect } from 'amqplib';
-import { startApiNode } from '../management/support/api.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { OauthProvider } from './support/oauth-provider.ts';
 import { launchChromium } from './support/ui.ts';

@@ -3,9 +3,9 @@
  * each response must have a status that is documented for its request.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { ConsumeClient, type HttpMessage, bodyOf as payloadOf } from '../../http-consume/support/client.ts';
-import { HttpPublisher, pathOf } from '../../http-publish/support/client.ts';
-import { ApiClient } from '../../management/support/api.ts';
+import { ConsumeClient, type HttpMessage, bodyOf as payloadOf } from '../../plugins/http-consume/support/client.ts';
+import { HttpPublisher, pathOf } from '../../plugins/http-publish/support/client.ts';
+import { ApiClient } from '../../plugins/management/support/api.ts';
 import { bodyOf, recordDelivery } from '../bodies.ts';
 import type { Endpoint } from './endpoint.ts';
 import { LOOK_MS, RoamingClient } from './roaming-client.ts';

@@ -6,7 +6,7 @@
  * Source: MQTT 5, sections 4.3 and 4.4.
  */
 import type { IPublishPacket, Packet } from 'mqtt-packet';
-import { RawMqttClient } from '../../mqtt/support/client.ts';
+import { RawMqttClient } from '../../plugins/mqtt/support/client.ts';
 import { bodyOf, recordDelivery } from '../bodies.ts';
 import type { Endpoint } from './endpoint.ts';
 import { type Job, RoamingClient, WINDOW } from './roaming-client.ts';

@@ -7,7 +7,7 @@ import { connect } from 'amqplib';
 import { LinkFault } from '../../../node/cli/admin-link.ts';
 import { commandsDoc } from '../../../node/cli/commands-doc.ts';
 import { unavailableCommands } from '../../../node/cli/unavailable.ts';
-import { startApiNode } from '../../management/support/api.ts';
+import { startApiNode } from '../../plugins/management/support/api.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { startControlledNode } from '../support/real-node.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import { connectAsync, type IClientOptions, type IPublishPacket } from 'mqtt';
-import { startMqttNode } from '../../mqtt/support/node.ts';
+import { startMqttNode } from '../../plugins/mqtt/support/node.ts';
 import { Inbox } from '../../support/raw-client/inbox.ts';
 import { WAIT_MS_MAX, waitFor } from '../../support/wait-for.ts';
 

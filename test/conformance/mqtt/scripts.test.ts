@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { after, describe, type TestContext, test } from 'node:test';
 import { Aedes } from 'aedes';
-import { RawMqttClient } from '../../mqtt/support/client.ts';
-import { startMqttNode } from '../../mqtt/support/node.ts';
+import { RawMqttClient } from '../../plugins/mqtt/support/client.ts';
+import { startMqttNode } from '../../plugins/mqtt/support/node.ts';
 import { SCRIPTS, type Stage } from './scripts.ts';
 
 const { port: strictPort } = await startMqttNode({ after }, { config: { 'mqtt.strict_packets': true } });

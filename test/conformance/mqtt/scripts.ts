@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import type { IConnectPacket, IPublishPacket, QoS } from 'mqtt-packet';
-import type { RawMqttClient } from '../../mqtt/support/client.ts';
+import type { RawMqttClient } from '../../plugins/mqtt/support/client.ts';
 
 export interface Stage {
   /** Unique to this run of a script. Used as topic, topic prefix and client id. */

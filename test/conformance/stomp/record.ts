@@ -6,7 +6,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ApiClient } from '../../management/support/api.ts';
+import { ApiClient } from '../../plugins/management/support/api.ts';
 import { Conversation, readTranscripts, TRANSCRIPTS_FILE } from './transcript.ts';
 
 /** A step is complete when no further answer has arrived for this long. */

@@ -13,8 +13,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { connect } from 'amqplib';
-import type { ApiClient } from '../../management/support/api.ts';
-import { type Frame, RawStompClient } from '../../stomp/support/client.ts';
+import type { ApiClient } from '../../plugins/management/support/api.ts';
+import { type Frame, RawStompClient } from '../../plugins/stomp/support/client.ts';
 
 export const TRANSCRIPTS_FILE = new URL('../../../../test/conformance/stomp/transcripts.txt', import.meta.url);
 

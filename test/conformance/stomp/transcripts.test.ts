@@ -1,7 +1,7 @@
 /** Warren answers the conversations in transcripts.txt as RabbitMQ 3.13.7 has answered them. Behaviour [160]. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startStompNode } from '../../stomp/support/node.ts';
+import { startStompNode } from '../../plugins/stomp/support/node.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { Conversation, readTranscripts } from './transcript.ts';
 

@@ -10,8 +10,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { type Log, type StartedNode, startNode } from '../../../node/index.ts';
 import type { Operable } from '../../../node/wiring/node-options.ts';
-import { RawMqttClient } from '../../mqtt/support/client.ts';
-import { RawStompClient } from '../../stomp/support/client.ts';
+import { RawMqttClient } from '../../plugins/mqtt/support/client.ts';
+import { RawStompClient } from '../../plugins/stomp/support/client.ts';
 import { connect } from '../../support/raw-client/connect.ts';
 
 const SESSIONS_PER_VISIT = 100;

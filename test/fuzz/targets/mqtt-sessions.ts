@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { MqttError } from '../../../proto/mqtt/errors.ts';
 import { PACKET_BYTES_MAX } from '../../../proto/mqtt/packets.ts';
-import { RawMqttClient } from '../../mqtt/support/client.ts';
+import { RawMqttClient } from '../../plugins/mqtt/support/client.ts';
 import { RecordingParser, randomSession, VERSIONS } from '../../proto/mqtt/samples.ts';
 import { changed } from '../core/mutate.ts';
 import type { Random } from '../core/random.ts';

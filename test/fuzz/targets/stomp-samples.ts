@@ -2,7 +2,7 @@
  * Random STOMP frames with correct syntax. They use only a few names, so frames often refer to the results of earlier
  * ones.
  */
-import { frameBytes } from '../../stomp/support/client.ts';
+import { frameBytes } from '../../plugins/stomp/support/client.ts';
 import type { Random } from '../core/random.ts';
 
 /** In an ACK or NACK, the session target replaces this text by the id of a message that it has received. */

@@ -11,7 +11,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StompError } from '../../../proto/stomp/errors.ts';
 import { HEADER_COUNT_MAX } from '../../../proto/stomp/frame-head.ts';
 import { FrameParser } from '../../../proto/stomp/frame-parser.ts';
-import { RawStompClient } from '../../stomp/support/client.ts';
+import { RawStompClient } from '../../plugins/stomp/support/client.ts';
 import { changed } from '../core/mutate.ts';
 import { Random } from '../core/random.ts';
 import { isTaken, REFUSED, seedOf, type Target } from '../core/target.ts';

@@ -9,9 +9,9 @@ import type { TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { clientOf, type LocalNode } from '../../clustered/support/local-cluster.ts';
-import { ConsumeClient } from '../../http-consume/support/client.ts';
-import { HttpPublisher, pathOf, publishOnce } from '../../http-publish/support/client.ts';
-import { ResumingClient } from '../../mqtt/exactly-once/resuming-client.ts';
+import { ConsumeClient } from '../../plugins/http-consume/support/client.ts';
+import { HttpPublisher, pathOf, publishOnce } from '../../plugins/http-publish/support/client.ts';
+import { ResumingClient } from '../../plugins/mqtt/exactly-once/resuming-client.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { waitFor } from '../../support/wait-for.ts';
 

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'amqplib';
 import { publish } from '../../clustered/support/local-cluster.ts';
-import type { ApiClient } from '../../management/support/api.ts';
+import type { ApiClient } from '../../plugins/management/support/api.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { eventually } from '../../support/wait-for.ts';
 import type { Lifetime, Ui } from './ui.ts';

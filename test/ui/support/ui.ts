@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { LocalCluster, type LocalNode, PATIENT_CLUSTER } from '../../clustered/support/local-cluster.ts';
-import { ApiClient } from '../../management/support/api.ts';
+import { ApiClient } from '../../plugins/management/support/api.ts';
 import { nextFrame } from './screenshots.ts';
 
 /** The context of a test, or `{ after }` of node:test. */

@@ -1,0 +1,94 @@
+/** Sessions on three real nodes. The tests share the cluster, and the last ones freeze and kill a node. */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { ReasonCode } from '../../../proto/mqtt/errors.ts';
+import { LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { ApiClient } from '../management/support/api.ts';
+import { eventually, waitFor } from '../../support/wait-for.ts';
+import { RawMqttClient } from './support/client.ts';
+import {
+  connect5,
+  persistent,
+  publishAll,
+  queueNames,
+  receiveTexts,
+  subscriberOf,
+  willOf,
+} from './support/sessions.ts';
+
+const cluster = new LocalCluster({ after });
+const start = () => cluster.start('--set', 'mqtt.durable_queue_type=quorum');
+const [first, second, third] = await start();
+assert.ok(first !== undefined && second !== undefined && third !== undefined);
+const [a, b, c] = [first.ports.mqtt, second.ports.mqtt, third.ports.mqtt];
+
+test('after SUBACK, a message that is published on another node arrives', async () => {
+  const publisher = await connect5(c);
+  for (let round = 0; round < 10; round++) {
+    const client = await subscriberOf(round % 2 === 0 ? a : b, `fresh/${round}`, { clientId: 'fresh' });
+    await publisher.publish(`fresh/${round}`, 'a');
+    assert.deepEqual(await receiveTexts(client, 1), ['a']);
+  }
+});
+
+test('a session moves between nodes with its unacknowledged messages in order', async () => {
+  let client = await subscriberOf(a, 'move', persistent('move'));
+  const texts = Array.from({ length: 30 }, (_, i) => String(i));
+  await publishAll(b, 'move', ...texts);
+  for (const port of [b, c, a, c]) {
+    assert.equal(String((await client.next('publish')).payload), '0');
+    const old = client;
+    client = await connect5(port, persistent('move'));
+    assert.equal((await old.next('disconnect')).reasonCode, ReasonCode.sessionTakenOver);
+  }
+  assert.deepEqual(await receiveTexts(client, texts.length), texts);
+});
+
+test('exactly one of several simultaneous connections with the same client id remains', async () => {
+  for (let round = 0; round < 20; round++) {
+    const clients = await Promise.all([a, b, c, a, b, c].map((port) => RawMqttClient.open(port, 5)));
+    await Promise.allSettled(clients.map((client) => client.login(persistent('twin', round % 4 < 2 ? 0 : 60))));
+    const open = () => clients.filter((client) => !client.isClosed);
+    await waitFor(() => open().length <= 1);
+    assert.equal(await open()[0]?.subscribe('twin', 1), 1, `round ${round}`);
+  }
+});
+
+test('a reconnect on another node cancels a delayed will', async () => {
+  const watcher = await subscriberOf(c, 'cancelled');
+  (await connect5(a, { ...persistent('roaming'), will: willOf('cancelled', 'first', 600) })).destroy();
+  (await connect5(b, { ...persistent('roaming', 0), will: willOf('cancelled', 'second') })).destroy();
+  assert.deepEqual(await receiveTexts(watcher, 1), ['second']);
+});
+
+test('a frozen node does not block a takeover, and disconnects its clients when it continues', async () => {
+  const watcher = await subscriberOf(a, 'frozen');
+  const old = [await connect5(b, { clientId: 'frozen' }), await connect5(b, { will: willOf('frozen', 'will') })];
+  process.kill(second.pid, 'SIGSTOP');
+  const client = await receiveTexts(watcher, 1)
+    .then(() => connect5(a, { clientId: 'frozen' }))
+    .finally(() => process.kill(second.pid, 'SIGCONT'));
+  await Promise.all(old.map((each) => each.closed()));
+  await client.ping();
+});
+
+test('the other nodes take over the wills, sessions and shared subscriptions of a killed node', async () => {
+  await subscriberOf(c, '$share/g/work', { will: willOf('work', 'will') });
+  await subscriberOf(c, '$share/alone/work');
+  await (await subscriberOf(c, 'work', persistent('survivor'))).disconnect();
+  const member = await subscriberOf(a, '$share/g/work');
+  process.kill(third.pid, 'SIGKILL');
+  assert.deepEqual(await receiveTexts(member, 1), ['will']);
+  await eventually([], () => queueNames(new ApiClient(first.ports.management), '$share/alone'));
+  await publishAll(a, 'work', 'later');
+  assert.deepEqual(await receiveTexts(await connect5(b, persistent('survivor')), 2), ['will', 'later']);
+});
+
+test('a will is published after the restart if all nodes are killed', async () => {
+  await (await subscriberOf(a, 'outage', persistent('witness'))).disconnect();
+  await connect5(b, { will: willOf('outage', 'will') });
+  for (const { pid } of [first, second]) process.kill(pid, 'SIGKILL');
+  await cluster.stop();
+  const [restarted] = await start();
+  assert.deepEqual(await receiveTexts(await connect5(restarted!.ports.mqtt, persistent('witness')), 1), ['will']);
+});
