@@ -10,6 +10,7 @@
  */
 import { hostname } from 'node:os';
 import { SystemClock } from '../proto/base/clock.ts';
+import { StartError } from './base/start-error.ts';
 import { resolveConfig } from './config/config.ts';
 import { type Entry, Layer } from './config/setting.ts';
 import type { LogLevel } from './config/settings/log.ts';
@@ -19,11 +20,12 @@ import type { LogOutput } from './logging/node-log.ts';
 import { openLog } from './logging/open-log.ts';
 import { pluginsOfSettings } from './plugin-host/catalogue.ts';
 import { Plugins } from './plugin-host/plugins.ts';
-import { type NodePorts, type NodeTesting, type RunningNode, StartError } from './wiring/node-options.ts';
+import type { NodePorts, NodeTesting, RunningNode } from './wiring/node-options.ts';
 
+export { StartError } from './base/start-error.ts';
 export { ConfigError } from './config/config.ts';
 export type { Log } from './logging/log.ts';
-export { type NodePorts, StartError } from './wiring/node-options.ts';
+export type { NodePorts } from './wiring/node-options.ts';
 
 export interface StartNodeOptions {
   /** The data directory. By default, the node stores nothing on disk. */

@@ -4,8 +4,8 @@
  */
 import { type KeyObject, randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import { StartError } from '../base/start-error.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';
-import { StartError } from '../wiring/node-options.ts';
 import type { Access, AuthResult } from './access.ts';
 import { AnswerCache } from './answer-cache.ts';
 import type { InternalPermissions } from './internal-permissions.ts';

@@ -2,8 +2,9 @@
  * Describes calls of the admin service for the audit log: `SetPermissions vhost=/ user=alice configure=.*`. Passwords,
  * their hashes and definitions are left out. They are recognised by their field names in admin.proto.
  */
+
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Fields } from './admin-codec.ts';
-import { AdminRefusal } from './operations.ts';
 
 const secretFields = /password|json/i;
 

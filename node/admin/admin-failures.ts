@@ -3,8 +3,8 @@
  * kind.
  */
 import { Metadata, status } from '@grpc/grpc-js';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Log } from '../logging/log.ts';
-import { AdminRefusal } from './operations.ts';
 
 export const refusalKey = 'warren-refusal';
 

@@ -11,13 +11,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
 import { readPem } from '../../cluster/drivers/peer/pem.ts';
+import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';
+import type { ListenerStatus } from '../network/listener-status.ts';
 import type { GrpcTls } from '../network/tls/grpc-tls.ts';
 import type { WatchedTls } from '../network/tls/node-tls.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';
-import { StartError } from '../wiring/node-options.ts';
 import type { AdminServer, AdminTls } from './admin-server.ts';
-import type { AdminOperations, ListenerStatus } from './operations.ts';
+import type { AdminOperations } from './operations.ts';
 
 interface EncryptedServer {
   readonly server: AdminServer;

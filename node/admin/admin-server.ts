@@ -17,6 +17,7 @@ import { GuardedListener, type StrangerBounds } from '../../cluster/drivers/peer
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { gateStreams } from '../../cluster/drivers/peer/stream-gate.ts';
 import { ListenerCredentials } from '../../cluster/drivers/peer/tls.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Log } from '../logging/log.ts';
 import { describeCall, resultOf } from './admin-audit.ts';
 import type { AdminAuth } from './admin-auth.ts';
@@ -25,7 +26,7 @@ import { failureOf } from './admin-failures.ts';
 import { AdminGate, userKey } from './admin-gate.ts';
 import { type AdminMethod, adminMethods } from './admin-service.ts';
 import { AuditLog } from './audit.ts';
-import { type AdminOperations, AdminRefusal, type Table } from './operations.ts';
+import type { AdminOperations, Table } from './operations.ts';
 
 const rowsPerPage = 200;
 const definitionsBytesMax = 64 * 1024 * 1024;

@@ -1,12 +1,13 @@
 /** The methods of the admin service for parameters, features, password hashes, vhost metadata and imports. */
 
 import { sortedJson } from '../../proto/amqp091/plain-table.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { type Fields, flagOf, textOf, textsOf } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
 import type { ImportOptions } from './definitions/definition-operations.ts';
 import type { DefinitionChange } from './definitions/preview.ts';
 import { action } from './method-kinds.ts';
-import { AdminRefusal, type Table } from './operations.ts';
+import type { Table } from './operations.ts';
 import type { GlobalParameter, ParameterKey } from './parameters/stored-parameters.ts';
 import { summaryLines } from './previews/previewable-methods.ts';
 import type { VhostChanges } from './vhost-operations.ts';

@@ -15,9 +15,10 @@ import type { NodeDefinition, QueueDefinition } from '../../cluster/metadata/def
 import { membersOf } from '../../cluster/metadata/members.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { Clock } from '../../proto/base/clock.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Log } from '../logging/log.ts';
 import { propose } from './metadata-proposer.ts';
-import { AdminRefusal, type DrainOperations, type DrainRequest } from './operations.ts';
+import type { DrainOperations, DrainRequest } from './operations.ts';
 import type { ClusterPeers } from './peers/cluster-operations.ts';
 import type { ReplicaStatusSource } from './replica-rows.ts';
 

@@ -4,7 +4,7 @@
  */
 import { type FeatureName, type FeatureStatus, featureStatuses, hasFeature } from '../../cluster/metadata/features.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
-import { AdminRefusal } from './operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 
 /** A deprecated feature, with RabbitMQ's field names. */
 export type DeprecatedFeature = Readonly<

@@ -5,7 +5,7 @@
  * expect to read it back, so a negative limit is stored one lower than it was given.
  */
 import type { UserDefinition, VhostDefinition } from '../../cluster/metadata/definitions.ts';
-import { AdminRefusal } from './operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { parseOperatorJson } from './operator-json.ts';
 
 export type NamedLimits = Readonly<Record<string, number>>;

@@ -9,9 +9,9 @@ import type { RefusedLogin } from '../access/access.ts';
 import type { AttemptReport } from '../access/login-attempts.ts';
 import type { OpenAccess } from '../access/open-access.ts';
 import { isLoginOf, sessionIdsOf } from '../access/user-names.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { BrokerConnectionRegistry } from '../broker/connection-registry.ts';
 import { propose } from './metadata-proposer.ts';
-import { AdminRefusal } from './operations.ts';
 import type { PeerQuestions, Report } from './peers/peer-questions.ts';
 
 export interface Revocation {

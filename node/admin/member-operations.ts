@@ -10,14 +10,9 @@ import { type MemberChange, membersOf } from '../../cluster/metadata/members.ts'
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { PlannedMove } from '../../cluster/replicas/leader-balance.ts';
 import type { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { propose } from './metadata-proposer.ts';
-import {
-  AdminRefusal,
-  type GrowRequest,
-  type MemberOperations,
-  type MemberOutcome,
-  type QuorumMember,
-} from './operations.ts';
+import type { GrowRequest, MemberOperations, MemberOutcome, QuorumMember } from './operations.ts';
 import { type ClusterPeers, isRunning } from './peers/cluster-operations.ts';
 import type { Report } from './peers/peer-questions.ts';
 import { patternOf } from './replica-operations.ts';

@@ -4,7 +4,7 @@
 
 import type { Command, CommandReply } from '../../cluster/metadata/commands.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../cluster/metadata-client.ts';
-import { AdminRefusal } from './operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 
 /**
  * @throws AdminRefusal `unavailable` if the log accepts no changes at the moment, `invalid` if the command is refused

@@ -1,7 +1,7 @@
 /**
  * Parses JSON from an operator, such as the definition of a policy or of limits.
  */
-import { AdminRefusal, type AdminRefusalKind } from './operations.ts';
+import { AdminRefusal, type AdminRefusalKind } from '../base/admin-refusal.ts';
 
 /** Maximum length of a definition, which normally has only a few keys. */
 const DEFINITION_CHARS_MAX = 64 * 1024;

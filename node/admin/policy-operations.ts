@@ -5,8 +5,9 @@
 import type { PolicyDefinition } from '../../cluster/metadata/definitions.ts';
 import { whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import { AdminRefusal, noVhost } from '../base/admin-refusal.ts';
 import { propose } from './metadata-proposer.ts';
-import { AdminRefusal, type NewPolicy, noVhost, type PolicyOperations } from './operations.ts';
+import type { NewPolicy, PolicyOperations } from './operations.ts';
 import { parseOperatorJson } from './operator-json.ts';
 
 export class MetadataPolicyOperations implements PolicyOperations {

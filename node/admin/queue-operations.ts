@@ -1,9 +1,11 @@
 /**
  * Purges and deletes queues for operators. Makes the same calls on the queue as a channel does, wrapped in promises.
  */
+
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
 import type { Refusal } from '../broker/refusal.ts';
-import { AdminRefusal, type QueueOperations } from './operations.ts';
+import type { QueueOperations } from './operations.ts';
 
 /** Where live queues are found. */
 export interface QueueFinder {

@@ -8,9 +8,10 @@ import { type QueueDefinition, rowKey } from '../../cluster/metadata/definitions
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { PlannedMove } from '../../cluster/replicas/leader-balance.ts';
 import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { Refusal } from '../broker/refusal.ts';
 import type { MessageSource } from '../broker/republishing.ts';
-import { AdminRefusal, type LeaderCount, type RebalanceRequest, type ReplicaOperations } from './operations.ts';
+import type { LeaderCount, RebalanceRequest, ReplicaOperations } from './operations.ts';
 import { isMirrored, type ReplicaRows, type ReplicaStatusSource } from './replica-rows.ts';
 import type { PolicyNames } from './table-operations.ts';
 

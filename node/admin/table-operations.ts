@@ -13,6 +13,7 @@ import type {
 } from '../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy } from '../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
+import { AdminRefusal, noVhost } from '../base/admin-refusal.ts';
 import type { ChannelStatus, ClientConnection, ConnectionRegistry, ConnectionStatus } from '../broker/front-end.ts';
 import type { Queue, QueueStatus } from '../broker/queue/queue.ts';
 import {
@@ -38,15 +39,7 @@ import {
   vhostLimitColumns,
 } from './columns.ts';
 import { featureFlags } from './feature-operations.ts';
-import {
-  AdminRefusal,
-  type Cell,
-  noVhost,
-  type QueueScope,
-  type Table,
-  type TableKind,
-  type TableOperations,
-} from './operations.ts';
+import type { Cell, QueueScope, Table, TableKind, TableOperations } from './operations.ts';
 import type { QueueFinder } from './queue-operations.ts';
 import type { QueueReplicas, ReplicaRows } from './replica-rows.ts';
 import { listedUser } from './user-operations.ts';

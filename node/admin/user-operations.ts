@@ -11,9 +11,10 @@ import {
   newPasswordHash,
   type PasswordHash,
 } from '../access/password-hash.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { givenUserLimits, parseUserLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
-import { AdminRefusal, type NewPassword, type UserOperations } from './operations.ts';
+import type { NewPassword, UserOperations } from './operations.ts';
 
 /** How this node hashes passwords and compiles patterns. */
 export interface AccessRules {

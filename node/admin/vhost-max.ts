@@ -1,6 +1,6 @@
 /** The setting `vhost_max`. The node that gets a request checks it, so simultaneous requests can exceed it. */
 import type { MetadataView } from '../../cluster/metadata-client.ts';
-import { AdminRefusal } from './operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 
 /** @throws AdminRefusal invalid if creating the missing vhosts would exceed the limit */
 export function checkVhostMax(view: MetadataView, names: readonly string[], vhostsMax: number): void {

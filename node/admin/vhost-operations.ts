@@ -5,10 +5,11 @@
 import type { Command } from '../../cluster/metadata/commands.ts';
 import type { VhostDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import { AdminRefusal, noVhost } from '../base/admin-refusal.ts';
 import type { VhostDefaults } from './defaults/vhost-defaults.ts';
 import { namedVhostLimits, parseVhostLimits, vhostLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
-import { AdminRefusal, type NewVhost, noVhost, type VhostOperations } from './operations.ts';
+import type { NewVhost, VhostOperations } from './operations.ts';
 import { checkVhostMax } from './vhost-max.ts';
 
 const ATTEMPTS_MAX = 10;

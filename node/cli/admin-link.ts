@@ -3,7 +3,7 @@
  * commands can be tested without one.
  */
 import type { Fields } from '../admin/admin-codec.ts';
-import type { AdminRefusalKind } from '../admin/operations.ts';
+import type { AdminRefusalKind } from '../base/admin-refusal.ts';
 
 export interface LinkOptions {
   /** HOST:PORT. */

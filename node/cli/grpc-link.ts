@@ -9,7 +9,7 @@ import { deriveKey, isProofOf, makeProof } from '../../cluster/drivers/peer-auth
 import { invariant } from '../../proto/base/invariant.ts';
 import { adminChallenge } from '../admin/admin-auth.ts';
 import { type AdminMethodDefinition, bytesOf, type Fields, loadAdminMethods, textOf } from '../admin/admin-codec.ts';
-import type { AdminRefusalKind } from '../admin/operations.ts';
+import type { AdminRefusalKind } from '../base/admin-refusal.ts';
 import { type AdminLink, LinkFault, type LinkOptions, NodeRefusal } from './admin-link.ts';
 
 const tokenKey = 'warren-token';

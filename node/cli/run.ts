@@ -4,9 +4,9 @@
  */
 
 import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.ts';
-import { withoutSecrets } from '../base/process-title.ts';
 import { rabbitmqVersion, warrenVersion } from '../base/version.ts';
 import { nearest } from '../config/did-you-mean.ts';
+import { withoutSecrets } from '../host/process-title.ts';
 import { retainedCommands } from '../plugins/mqtt/commands.ts';
 import { traceCommands } from '../plugins/tracing/commands.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';

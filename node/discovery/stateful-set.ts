@@ -7,8 +7,9 @@
  * Source: Kubernetes, StatefulSet, "Stable Network ID"; RabbitMQ's rabbitmq_peer_discovery_k8s with address_type =
  * hostname.
  */
+
+import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';
-import { StartError } from '../wiring/node-options.ts';
 
 const POD = /^([^@]+@)(.+?)-(\d+)((?:\..+)?)$/;
 

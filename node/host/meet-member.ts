@@ -7,7 +7,7 @@ import { addressText, type PeerAddress } from '../../cluster/drivers/peer/addres
 import { PeerLinks } from '../../cluster/drivers/peer-links.ts';
 import type { PeerIdentity } from '../../cluster/peer-network.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
-import { AdminRefusal } from '../admin/operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { warrenVersion } from '../base/version.ts';
 import { readLinkFiles } from '../wiring/link-files.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';

@@ -17,7 +17,7 @@ import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { resetDataDir } from '../../storage/directory/reset-data-dir.ts';
-import { AdminRefusal } from '../admin/operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { addressesOf, type MembershipNote, memberText, noteText } from '../wiring/membership-note.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';
 import { type NodeStores, nameOf, openStores } from '../wiring/stores.ts';

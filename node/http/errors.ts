@@ -2,7 +2,7 @@
 
 import { MetadataUnavailable } from '../../cluster/metadata-client.ts';
 import { errorText } from '../../proto/base/error-text.ts';
-import { AdminRefusal, type AdminRefusalKind } from '../admin/operations.ts';
+import { AdminRefusal, type AdminRefusalKind } from '../base/admin-refusal.ts';
 import { MissingCredentials } from './login.ts';
 import { type Answer, ApiError, json, notFound } from './route.ts';
 

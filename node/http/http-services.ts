@@ -7,13 +7,15 @@
 import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { AuditLog } from '../admin/audit.ts';
-import type { BrokerOperations, ListenerStatus } from '../admin/operations.ts';
+import type { BrokerOperations } from '../admin/operations.ts';
 import { ListenFault } from '../base/listen-fault.ts';
+import { StartError } from '../base/start-error.ts';
 import { SystemTimers } from '../base/timers.ts';
 import type { NodeConfig } from '../config/config.ts';
+import type { ListenerStatus } from '../network/listener-status.ts';
 import type { NodeTls } from '../network/tls/node-tls.ts';
 import type { OpenSessions } from '../plugins/management/sessions/open-sessions.ts';
-import { type NodeOptions, StartError } from '../wiring/node-options.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
 import { type BrowserPolicy, DEFAULT_POLICY, managementPolicy } from './browser-policy.ts';
 import type { RequestHandler } from './http-listener.ts';
 import { type AccessOfUsers, Login } from './login.ts';

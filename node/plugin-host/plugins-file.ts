@@ -19,7 +19,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorText } from '../../proto/base/error-text.ts';
-import { AdminRefusal } from '../admin/operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { type ErlangTerm, parseErlangTerm } from '../config/classic/erlang-terms.ts';
 import { DEFAULT_PLUGINS } from './catalogue.ts';
 import { type PluginStore, Plugins } from './plugins.ts';

@@ -6,7 +6,7 @@
  * and exclude the plugins that Warren does not support.
  */
 import { errorText } from '../../proto/base/error-text.ts';
-import { AdminRefusal } from '../admin/operations.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
 import { effectivePlugins, isKnownPlugin, withDependencies } from './catalogue.ts';
 
 export type PluginAction = 'enable' | 'disable' | 'set';

@@ -4,17 +4,18 @@
  * A port that cannot be opened at the start of the node causes a warning: the node still serves its other clients and
  * its replicas. A command that enables a plugin fails instead, unless the port is a default one.
  */
-import type { ListenerStatus } from '../admin/operations.ts';
+
 import type { Warnings } from '../alarms/warnings.ts';
 import { ListenFault } from '../base/listen-fault.ts';
+import { StartError } from '../base/start-error.ts';
 import type { AcceptSteps } from '../network/accept/acceptor.ts';
+import type { ListenerStatus } from '../network/listener-status.ts';
 import { PluginPort } from '../network/ports/plugin-port.ts';
 import type { PortPlan } from '../network/ports/port-plans.ts';
 import type { PortService, ServiceParts } from '../network/ports/service.ts';
 import type { NodeTls } from '../network/tls/node-tls.ts';
 import type { ServerTls } from '../network/tls/server-tls.ts';
 import type { WebSocketPort } from '../network/websocket/example-ports.ts';
-import { StartError } from '../wiring/node-options.ts';
 import type { Plugins } from './plugins.ts';
 import type { PluginProtocol, ProtocolPlugin } from './protocol-registry.ts';
 

@@ -18,7 +18,8 @@ import { MetadataDefinitionOperations } from '../admin/definitions/definition-op
 import { type DefinitionsFile, usersIn } from '../admin/definitions/reader.ts';
 import { type DefinitionsSource, sourceOf } from '../admin/definitions/sources.ts';
 import type { Warnings } from '../alarms/warnings.ts';
-import { type NodeOptions, StartError } from './node-options.ts';
+import { StartError } from '../base/start-error.ts';
+import type { NodeOptions } from './node-options.ts';
 import type { NodeStores } from './stores.ts';
 
 /**

@@ -24,6 +24,7 @@ import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
 import { PeerQuestions } from '../admin/peers/peer-questions.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { referencedTimers } from '../base/referenced-timers.ts';
+import { StartError } from '../base/start-error.ts';
 import { searchNodes } from '../discovery/dns-search.ts';
 import { inCategory } from '../logging/category.ts';
 import type { WatchedTls } from '../network/tls/node-tls.ts';
@@ -31,7 +32,6 @@ import { type ClusterSettings, mergeAddresses, peerAddressesOf } from './cluster
 import { readLinkFiles } from './link-files.ts';
 import { addressesOf, memberText } from './membership-note.ts';
 import type { NodeOptions } from './node-options.ts';
-import { StartError } from './node-options.ts';
 import { NodeReplication } from './node-replication.ts';
 import type { NodeStores } from './stores.ts';
 

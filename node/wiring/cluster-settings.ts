@@ -15,10 +15,10 @@ import {
   parsePeerAddress,
   USUAL_PEER_PORT,
 } from '../../cluster/drivers/peer/address.ts';
+import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';
 import { isPod, podsOf } from '../discovery/stateful-set.ts';
 import type { KnownCluster } from './membership-note.ts';
-import { StartError } from './node-options.ts';
 
 export interface PeerListening {
   /** Null: all interfaces. */

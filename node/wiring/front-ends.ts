@@ -10,13 +10,13 @@
 import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Access } from '../access/access.ts';
-import type { ListenerStatus } from '../admin/operations.ts';
 import { systemRepeater } from '../alarms/alarm-setter.ts';
 import { type DescriptorStatus, RoomWatch, systemDescriptors } from '../alarms/room-watch.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { ChannelPace } from '../amqp091/channel-pace.ts';
 import { StartFrame } from '../amqp091/start-frame.ts';
 import { ListenFault } from '../base/listen-fault.ts';
+import { StartError } from '../base/start-error.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { warrenVersion } from '../base/version.ts';
 import type { Broker } from '../broker/broker.ts';
@@ -33,6 +33,7 @@ import type { FrontEndContext } from '../network/front-end-context.ts';
 import { HANDSHAKES_MAX, Handshakes } from '../network/handshakes.ts';
 import { InputTurn } from '../network/input/input-turn.ts';
 import { Listener } from '../network/listener.ts';
+import type { ListenerStatus } from '../network/listener-status.ts';
 import type { NodeServices } from '../network/ports/service.ts';
 import type { NodeTls } from '../network/tls/node-tls.ts';
 import type { ServerTls } from '../network/tls/server-tls.ts';
@@ -41,7 +42,6 @@ import type { UnfinishedContents } from '../network/unfinished-contents.ts';
 import { ProtocolPorts } from '../plugin-host/protocol-ports.ts';
 import { pluginProtocols } from '../plugin-host/protocol-registry.ts';
 import type { ClientPorts, NodeOptions } from './node-options.ts';
-import { StartError } from './node-options.ts';
 import { protocols } from './protocols.ts';
 
 /** How long clients have to answer connection.close. After that, their sockets close when the process ends. */

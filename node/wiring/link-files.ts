@@ -3,9 +3,9 @@
 import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
 import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../../cluster/drivers/peer/tls.ts';
 import { errorText } from '../../proto/base/error-text.ts';
+import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { GrpcTls } from '../network/tls/grpc-tls.ts';
-import { StartError } from './node-options.ts';
 
 export interface LinkFiles {
   readonly cookie: string;

@@ -88,11 +88,3 @@ export interface RunningNode {
   /** Resolves when all confirmed messages are on disk. A second call returns the same promise. */
   stop(): Promise<void>;
 }
-
-/** A failed start that the operator can fix. The message says how. */
-export class StartError extends Error {
-  constructor(reason: string, cause: unknown = null) {
-    super(reason, { cause });
-    this.name = 'StartError';
-  }
-}

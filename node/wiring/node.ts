@@ -42,7 +42,6 @@ import { NodeTls, type WatchedTls } from '../network/tls/node-tls.ts';
 import { UnfinishedContents, unfinishedLimits } from '../network/unfinished-contents.ts';
 import { Announcements } from '../plugins/events/announcements.ts';
 import { withLogExchange } from '../plugins/events/log-exchange.ts';
-import { stampOf } from '../plugins/events/stamp-settings.ts';
 import { OnDemandHttpConsumers } from '../plugins/http-consume/on-demand.ts';
 import { OnDemandRetained } from '../plugins/mqtt/retained/on-demand.ts';
 import { startSpanExport } from '../plugins/opentelemetry/span-export.ts';
@@ -54,6 +53,7 @@ import { foundingOf } from './founding.ts';
 import { FrontEnds } from './front-ends.ts';
 import { adminOperations } from './node-operations.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
+import { stampOf } from './stamp-settings.ts';
 import { type NodeStores, nameOf, openStores } from './stores.ts';
 
 /** Stops one part of the node. */

@@ -18,10 +18,10 @@ import type { RaftStore, RaftStoreEvents } from '../../storage/raft/raft-store-a
 import { MemoryReplicaStore } from '../../storage/replicas/memory-replica-store.ts';
 import type { ReplicaStore } from '../../storage/replicas/replica-store.ts';
 import { type NodeName, resolveNodeName } from '../base/node-name.ts';
+import { StartError } from '../base/start-error.ts';
 import { wantedName } from '../discovery/stateful-set.ts';
 import { type KnownCluster, NO_CLUSTER, parseNote } from './membership-note.ts';
 import type { NodeOptions } from './node-options.ts';
-import { StartError } from './node-options.ts';
 
 const REMEDIES: Readonly<Record<Remedy, string>> = {
   accept: '--accept-damage starts without what is lost',

@@ -7,6 +7,7 @@ import type { Duplex } from 'node:stream';
 import { after, type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
 import { type StartNodeOptions, startNode } from '../../node/index.ts';
+import { startRelay } from '../network/tls/support/relay.ts';
 import { HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
@@ -15,7 +16,6 @@ import { RawStompClient } from '../plugins/stomp/support/client.ts';
 import { openWebSocket } from '../plugins/stomp/support/websocket.ts';
 import { version1 } from '../support/proxy-headers.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
-import { startRelay } from '../network/tls/support/relay.ts';
 import { TestSigner } from './support/tokens.ts';
 
 type Credentials = readonly [user: string, password: string];

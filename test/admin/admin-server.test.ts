@@ -18,7 +18,7 @@ import {
   textsOf,
 } from '../../node/admin/admin-codec.ts';
 import { AdminServer, adminStrangers, servedMethods, usualAdminPort } from '../../node/admin/admin-server.ts';
-import { AdminRefusal } from '../../node/admin/operations.ts';
+import { AdminRefusal } from '../../node/base/admin-refusal.ts';
 import { LinkFault, NodeRefusal } from '../../node/cli/admin-link.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
 import { silentLog } from '../../node/logging/log.ts';

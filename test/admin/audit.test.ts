@@ -7,7 +7,7 @@ import { AdminAuth } from '../../node/admin/admin-auth.ts';
 import { type Fields, loadAdminMethods } from '../../node/admin/admin-codec.ts';
 import { AdminServer, adminStrangers } from '../../node/admin/admin-server.ts';
 import { AuditLog } from '../../node/admin/audit.ts';
-import { AdminRefusal } from '../../node/admin/operations.ts';
+import { AdminRefusal } from '../../node/base/admin-refusal.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
 import { type LogFields, silentLog } from '../../node/logging/log.ts';
 import { createFakeOperations } from '../cli/support/fake-operations.ts';

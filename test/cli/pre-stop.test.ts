@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { AdminRefusal } from '../../node/admin/operations.ts';
+import { AdminRefusal } from '../../node/base/admin-refusal.ts';
 import { departureOf, podOf } from '../../node/cli/pod/departure.ts';
 import { askWantedPods, type WantedPods } from '../../node/cli/pod/stateful-set.ts';
 import { type KubernetesApi, startKubernetesApi, statefulSet } from '../support/kubernetes-api.ts';

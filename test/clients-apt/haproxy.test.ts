@@ -8,9 +8,9 @@ import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { clientOptions, listedAs, startTlsNode } from '../network/tls/support/tls-node.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { clientOptions, listedAs, startTlsNode } from '../network/tls/support/tls-node.ts';
 
 /** Returns the port of an HAProxy that reports all clients as 192.0.2.7. */
 async function startHaproxy(context: TestContext, targetPort: number, option: string): Promise<number> {

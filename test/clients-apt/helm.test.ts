@@ -9,10 +9,10 @@ import type { ConfigMap } from 'kubernetes-types/core/v1.js';
 import { parseAllDocuments } from 'yaml';
 import { warrenVersion } from '../../node/base/version.ts';
 import { type Resource, readResources, readYaml } from '../deploy/support/manifests.ts';
+import { server } from '../network/tls/support/tls-node.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { server } from '../network/tls/support/tls-node.ts';
 
 const chart = join(repositoryRoot, 'deploy/helm');
 

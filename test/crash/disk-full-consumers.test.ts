@@ -10,7 +10,14 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'amqplib';
 import { take } from '../clustered/support/local-cluster.ts';
-import { connect5, persistent, publishAll, receiveTexts, subscriberOf, willOf } from '../plugins/mqtt/support/sessions.ts';
+import {
+  connect5,
+  persistent,
+  publishAll,
+  receiveTexts,
+  subscriberOf,
+  willOf,
+} from '../plugins/mqtt/support/sessions.ts';
 import { RawStompClient } from '../plugins/stomp/support/client.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { waitFor } from '../support/wait-for.ts';

@@ -6,10 +6,10 @@ import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from 'no
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { tlsFiles } from '../network/tls/support/tls-node.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { tlsFiles } from '../network/tls/support/tls-node.ts';
 
 const warren = new URL('../../node/main.js', import.meta.url).href;
 const warrenctl = new URL('../../node/cli/warrenctl.js', import.meta.url).href;

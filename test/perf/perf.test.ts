@@ -10,8 +10,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { type StartedNode, startNode } from '../../node/index.ts';
 import { PerfExit, runPerf } from '../../node/perf/main.ts';
-import { repositoryRoot } from '../support/repository-root.ts';
 import { authority, startTlsNode } from '../network/tls/support/tls-node.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
 
 interface Ended {
   readonly code: number;

@@ -14,13 +14,13 @@ import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { alternateOf, checkExchangeEquivalent } from '../../broker/declare/declare-exchange.ts';
 import { checkNotDefaultExchange, checkNotReserved } from '../../broker/declare/names.ts';
 import { policyProblem, userProblem } from '../../broker/definition-problems.ts';
 import { exchangeTypes, missingFeature } from '../../broker/exchange/registry.ts';
 import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import { AdminRefusal } from '../operations.ts';
 import { clusterNameOf } from '../parameters/parameter-operations.ts';
 import { checkUserName, invalidPatternText } from '../user-operations.ts';
 

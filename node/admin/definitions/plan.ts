@@ -15,8 +15,8 @@ import {
 } from '../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { exchangeTypes } from '../../broker/exchange/registry.ts';
-import { AdminRefusal } from '../operations.ts';
 import { hasHiddenCredentials, withStoredCredentials } from '../parameters/stored-parameters.ts';
 import {
   bindingProblems,

@@ -5,7 +5,7 @@
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { count } from '../../base/words.ts';
-import { propertiesKey } from '../../plugins/management/objects/properties-key.ts';
+import { propertiesKey } from '../objects/properties-key.ts';
 import { policyJson } from '../records.ts';
 import type { Fix, FixRequest } from './finding-types.ts';
 import type { ConsumerState, LimitPolicy } from './queue/queue-state.ts';

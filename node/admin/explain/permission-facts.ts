@@ -5,8 +5,8 @@ import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { expandVariables } from '../../access/topic-variables.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/declare/names.ts';
-import { AdminRefusal } from '../operations.ts';
 import type { PermissionState } from './queue/queue-state.ts';
 
 /** @throws AdminRefusal no-user */

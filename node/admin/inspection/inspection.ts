@@ -4,10 +4,10 @@
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { ResolvedConfig } from '../../config/config.ts';
 import { type EffectiveSetting, effectiveSettings } from '../../config/effective-settings.ts';
 import { LINE_LEVELS, LINES_MAX, type LogFilter, type LogLine, type RecentLog } from '../../logging/recent-log.ts';
-import { AdminRefusal } from '../operations.ts';
 import { type ClusterPeers, isRunning } from '../peers/cluster-operations.ts';
 import type { Report } from '../peers/peer-questions.ts';
 import { countReplicas, entriesBehind, type ReplicaCounts } from './replica-counts.ts';

@@ -1,11 +1,11 @@
 /** The methods of the admin service for the log of this node. */
 
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { severity } from '../../config/settings/log.ts';
 import { printable } from '../../logging/log.ts';
 import { LINES_MAX, type LogLine } from '../../logging/recent-log.ts';
 import { numberOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
-import { AdminRefusal } from '../operations.ts';
 
 export const logMethods: Readonly<Record<string, AdminMethod>> = {
   TailLog: {

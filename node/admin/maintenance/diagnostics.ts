@@ -2,11 +2,11 @@
 import { addressText } from '../../../cluster/drivers/peer/address.ts';
 import { type PolicyDefinition, type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
+import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { findNodes, systemResolver } from '../../discovery/dns-search.ts';
 import { podsOf } from '../../discovery/stateful-set.ts';
 import type { NodeParts } from '../../wiring/node-operations.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import { AdminRefusal, noVhost } from '../operations.ts';
 import { criticalQueues } from './critical-queues.ts';
 import { EventTail } from './event-tail.ts';
 

@@ -2,9 +2,9 @@
 import { getDefaultResultOrder, getServers } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
-import { withoutSecrets } from '../../base/process-title.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { HIDDEN, hideUrlSecrets, isSecretName } from '../../config/secret.ts';
-import { AdminRefusal } from '../operations.ts';
+import { withoutSecrets } from '../../host/process-title.ts';
 
 export type HostFacts = Readonly<Record<'commandLine' | 'variables' | 'interfaces' | 'resolver', readonly string[]>>;
 

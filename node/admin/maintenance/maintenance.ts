@@ -9,6 +9,7 @@ import { diskLimit } from '../../alarms/disk-monitor.ts';
 import { memoryLimits } from '../../alarms/memory-monitor.ts';
 import type { ScrubStatus } from '../../alarms/scrubber.ts';
 import { totalMemoryBytes } from '../../alarms/total-memory.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { ListenFault } from '../../base/listen-fault.ts';
 import { Slices } from '../../base/slices.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
@@ -16,7 +17,6 @@ import { byteSize, type ValueType } from '../../config/values.ts';
 import { parseKey } from '../../plugins/oauth2/static-keys.ts';
 import type { NodeParts } from '../../wiring/node-operations.ts';
 import { propose } from '../metadata-proposer.ts';
-import { AdminRefusal } from '../operations.ts';
 
 export class Maintenance {
   private readonly parts: NodeParts;

@@ -1,8 +1,9 @@
 /** The methods of the admin service for peeks and transfers. */
+
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Fields, flagOf, numberOf, textOf, textsOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
-import { AdminRefusal } from '../operations.ts';
 import { peekedJson } from './content.ts';
 import {
   type Actor,

@@ -4,9 +4,9 @@
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type Rights, whenDecided } from '../../access/access.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { preconditionFailed, resourceText } from '../../broker/refusal.ts';
 import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../../broker/session.ts';
-import { AdminRefusal } from '../operations.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
 import { LiveQueueOperations } from '../queue-operations.ts';
 import type { ObjectParts } from './object-operations.ts';

@@ -7,8 +7,8 @@
 
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
+import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
-import { AdminRefusal, noVhost } from '../operations.ts';
 import { parseOperatorJson } from '../operator-json.ts';
 import { MetadataPolicyOperations, policyFromJson, validationFailed } from '../policy-operations.ts';
 import { MetadataVhostOperations } from '../vhost-operations.ts';

@@ -6,16 +6,11 @@
  */
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import type { ListenerStatus } from '../../network/listener-status.ts';
 import { featureFlags } from '../feature-operations.ts';
 import type { MemberPlacement } from '../member-operations.ts';
-import {
-  AdminRefusal,
-  type ClusterOperations,
-  type ClusterStatus,
-  type ListenerStatus,
-  type MemberReport,
-  type MemberStatus,
-} from '../operations.ts';
+import type { ClusterOperations, ClusterStatus, MemberReport, MemberStatus } from '../operations.ts';
 import type { ReplicaControl } from '../replica-operations.ts';
 import type { PeerQuestions, Report } from './peer-questions.ts';
 

@@ -5,8 +5,8 @@
 import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { totalQueueCount } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { NodeConfig } from '../../config/config.ts';
-import { AdminRefusal } from '../operations.ts';
 import { type AskedCluster, ClusterQuestions } from './cluster-questions.ts';
 import { type HistoryTimes, historyTimes, noTimes } from './history-times.ts';
 import { churnNames, layouts } from './layouts.ts';

@@ -2,7 +2,7 @@
  * Computes the times of the samples in a history. They are multiples of the increment, so they are the same on all
  * nodes.
  */
-import { AdminRefusal } from '../operations.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { History, SampleRange } from './operations.ts';
 
 /** Samples in one history. RabbitMQ has the same limit. */

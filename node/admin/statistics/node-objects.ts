@@ -2,7 +2,7 @@
 
 import type { JsonObject } from '../../../proto/base/json.ts';
 import { exchangeTypes } from '../../broker/exchange/registry.ts';
-import type { ListenerStatus } from '../operations.ts';
+import type { ListenerStatus } from '../../network/listener-status.ts';
 
 export function exchangeTypeObjects(): readonly JsonObject[] {
   return [...exchangeTypes.keys()].map((name) => ({ name, description: `${name} exchange`, enabled: true }));

@@ -2,8 +2,9 @@
  * `warrenctl plugins`, which is also installed as `rabbitmq-plugins`. It asks the running node, or works on the plugins
  * file if the node is down or `--offline` is given. Output and exit codes are those of rabbitmq-plugins 3.13.
  */
-import { AdminRefusal } from '../../admin/operations.ts';
+
 import { PLUGIN_ACTIONS } from '../../admin/plugin-methods.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { availablePlugins, isKnownPlugin, pluginWarnings } from '../../plugin-host/catalogue.ts';
 import type { PluginAction } from '../../plugin-host/plugins.ts';
 import { PluginsFile } from '../../plugin-host/plugins-file.ts';

@@ -1,12 +1,12 @@
 /** One open port of a protocol plugin. The first client loads the code that serves it. */
 import type { Socket } from 'node:net';
-import type { ListenerStatus } from '../../admin/operations.ts';
 import type { Accepted, Acceptor, AcceptSteps } from '../accept/acceptor.ts';
 import { PendingSocket } from '../accept/pending-socket.ts';
 import { streamAcceptor } from '../accept/stream-acceptor.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { Listener } from '../listener.ts';
+import type { ListenerStatus } from '../listener-status.ts';
 import type { WebSocketPort } from '../websocket/example-ports.ts';
 import type { PortPlan } from './port-plans.ts';
 import type { PortService } from './service.ts';

@@ -5,10 +5,10 @@
  * Loads the code for TLS when the first listener needs it.
  */
 import type { Warnings } from '../../alarms/warnings.ts';
+import { StartError } from '../../base/start-error.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
 import type { TlsSettings } from '../../config/settings/tls.ts';
 import type { Log } from '../../logging/log.ts';
-import { StartError } from '../../wiring/node-options.ts';
 import type { CertificateStatus, ServerTls } from './server-tls.ts';
 import type { TrustStore } from './trust-store.ts';
 

@@ -8,8 +8,8 @@
 
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
-import { AdminRefusal, type AdminRefusalKind } from '../../admin/operations.ts';
 import type { PeerQuestions, Report } from '../../admin/peers/peer-questions.ts';
+import { AdminRefusal, type AdminRefusalKind } from '../../base/admin-refusal.ts';
 import type { LocalTraces, TraceParts } from './local-traces.ts';
 import { checkTrace, type NodeTraces, TRACING_PLUGIN, type TraceOperations } from './trace.ts';
 

@@ -5,7 +5,7 @@
  */
 
 import { join } from 'node:path';
-import { AdminRefusal, noVhost } from '../../admin/operations.ts';
+import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import type { FirehoseTap, TracedMessage } from '../../broker/firehose.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';

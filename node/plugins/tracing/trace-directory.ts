@@ -8,7 +8,7 @@
 import { constants } from 'node:fs';
 import { lstat, mkdir, open, readdir, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { AdminRefusal } from '../../admin/operations.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { isSafeName, type TraceFile } from './trace.ts';
 
 export const FILE_SUFFIX = '.log';

@@ -4,7 +4,7 @@
  *
  * Source: HTTP API of RabbitMQ 3.13.7 with the plugin rabbitmq_tracing.
  */
-import { AdminRefusal } from '../../admin/operations.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 
 export const TRACING_PLUGIN = 'rabbitmq_tracing';
 /** Longer payloads are always truncated, because formatting them would block the event loop. */

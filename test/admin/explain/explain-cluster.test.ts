@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOf, control, LocalCluster } from '../../clustered/support/local-cluster.ts';
-import { eventually } from '../../support/wait-for.ts';
 import { addUser, fill, numbers, startWithChannel } from '../../plugins/management/messages/support.ts';
 import { ApiClient } from '../../plugins/management/support/api.ts';
+import { eventually } from '../../support/wait-for.ts';
 import { applyFix, findingsOf, fixesOf, outline } from './support.ts';
 
 test('the worst three findings of a kind are shown, and only to users of their virtual host', async (context) => {

@@ -3,7 +3,8 @@
  */
 import { cellToMessage, type Fields } from '../../../node/admin/admin-codec.ts';
 import { adminMethods } from '../../../node/admin/admin-service.ts';
-import { type AdminOperations, AdminRefusal } from '../../../node/admin/operations.ts';
+import type { AdminOperations } from '../../../node/admin/operations.ts';
+import { AdminRefusal } from '../../../node/base/admin-refusal.ts';
 import { type AdminLink, NodeRefusal } from '../../../node/cli/admin-link.ts';
 
 export function createFakeLink(operations: AdminOperations): AdminLink {

@@ -11,8 +11,8 @@ import { WAITING_MAX } from '../../../node/broker/announcer.ts';
 import { type StartNodeOptions, startNode } from '../../../node/index.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { TABLE_VALUES_MAX } from '../../../proto/amqp091/field-table-codec.ts';
-import { startApiNode } from '../management/support/api.ts';
 import { eventually } from '../../support/wait-for.ts';
+import { startApiNode } from '../management/support/api.ts';
 
 /** Headers of each event in RabbitMQ, without those about its internals. */
 const recorded: Readonly<Record<string, readonly string[]>> = {

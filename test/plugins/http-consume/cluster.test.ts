@@ -9,8 +9,8 @@ import {
   type LocalNode,
   publish,
 } from '../../clustered/support/local-cluster.ts';
-import { ApiClient } from '../management/support/api.ts';
 import { eventually } from '../../support/wait-for.ts';
+import { ApiClient } from '../management/support/api.ts';
 import { ConsumeClient, seen } from './support/client.ts';
 
 const cluster = new LocalCluster({ after });

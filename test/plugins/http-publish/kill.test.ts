@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { clientOf, control, LocalCluster, type LocalNode } from '../../clustered/support/local-cluster.ts';
-import { amqpClient } from '../management/objects/support.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';
+import { amqpClient } from '../management/objects/support.ts';
 import { HttpPublisher, headOf, pathOf, publishOnce, RawHttp } from './support/client.ts';
 import { takeAll } from './support/node.ts';
 

@@ -6,8 +6,8 @@ import { generate } from 'mqtt-packet';
 import { ReasonCode } from '../../../proto/mqtt/errors.ts';
 import { AuthServer } from '../../access/support/auth-server.ts';
 import { TestSigner } from '../../access/support/tokens.ts';
-import { eventually } from '../../support/wait-for.ts';
 import { authority, clientOptions, tlsFiles } from '../../network/tls/support/tls-node.ts';
+import { eventually } from '../../support/wait-for.ts';
 import { type ConnectFields, RawMqttClient } from './support/client.ts';
 import { disconnectReason, startLoggedNode } from './support/logged-node.ts';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalCluster } from '../../clustered/support/local-cluster.ts';
-import { ApiClient } from '../management/support/api.ts';
 import { eventually } from '../../support/wait-for.ts';
+import { ApiClient } from '../management/support/api.ts';
 import { RawMqttClient } from './support/client.ts';
 
 test('a subscriber stays connected while its queue gets replicas and loses its leader', async (t) => {

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { ReasonCode } from '../../../proto/mqtt/errors.ts';
 import { LocalCluster } from '../../clustered/support/local-cluster.ts';
-import { ApiClient } from '../management/support/api.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
+import { ApiClient } from '../management/support/api.ts';
 import { RawMqttClient } from './support/client.ts';
 import {
   connect5,

@@ -12,11 +12,11 @@ import { hashPassword } from '../../../node/access/password-hash.ts';
 import { SCOPES_MAX } from '../../../node/plugins/oauth2/claims.ts';
 import { DOWNLOAD_PAUSE_MS, KEYS_AGE_MS_MAX } from '../../../node/plugins/oauth2/provider-keys.ts';
 import { Scopes } from '../../../node/plugins/oauth2/scopes.ts';
-import { TestAuthority } from '../../support/certificates.ts';
-import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { classicSettings, openTestAccess } from '../../access/support/test-access.ts';
 import { TestView } from '../../access/support/test-view.ts';
 import { TestSigner, VALID_CLAIMS } from '../../access/support/tokens.ts';
+import { TestAuthority } from '../../support/certificates.ts';
+import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 type Settings = Readonly<Record<string, string>>;
 type Claims = Readonly<Record<string, unknown>>;

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import amqp from 'amqplib';
-import { startApiNode } from '../management/support/api.ts';
 import { TestSigner } from '../../access/support/tokens.ts';
+import { startApiNode } from '../management/support/api.ts';
 
 const signer = new TestSigner();
 const config = { ...signer.settings, 'auth_backends.2': 'internal', 'management.disable_basic_auth': true };

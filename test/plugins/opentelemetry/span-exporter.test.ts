@@ -5,7 +5,11 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Warnings } from '../../../node/alarms/warnings.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import type { Span } from '../../../node/plugins/opentelemetry/otlp.ts';
-import { BATCH_SPANS_MAX, type CollectorAnswer, SpanExporter } from '../../../node/plugins/opentelemetry/span-exporter.ts';
+import {
+  BATCH_SPANS_MAX,
+  type CollectorAnswer,
+  SpanExporter,
+} from '../../../node/plugins/opentelemetry/span-exporter.ts';
 
 const SPANS_MAX = 600;
 

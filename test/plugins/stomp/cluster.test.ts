@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalCluster } from '../../clustered/support/local-cluster.ts';
-import { ApiClient } from '../management/support/api.ts';
 import { eventually } from '../../support/wait-for.ts';
+import { ApiClient } from '../management/support/api.ts';
 import { frameBytes, RawStompClient } from './support/client.ts';
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => `${i}`);

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOf, control, LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { eventually } from '../../support/wait-for.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { scrape } from '../prometheus/support/scrape.ts';
-import { eventually } from '../../support/wait-for.ts';
 import { RawStompClient } from './support/client.ts';
 import { openWebSocket } from './support/websocket.ts';
 

@@ -9,8 +9,8 @@ import { traceRoutes } from '../../../node/plugins/tracing/routes.ts';
 import { PAYLOAD_BYTES_MAX } from '../../../node/plugins/tracing/trace.ts';
 import { FILES_MAX, TraceDirectory, UNWRITTEN_BYTES_MAX } from '../../../node/plugins/tracing/trace-directory.ts';
 import { matchesTopic } from '../../../node/plugins/tracing/trace-record.ts';
-import { startApiNode } from '../management/support/api.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { startApiNode } from '../management/support/api.ts';
 
 const ALL = { format: 'json', pattern: '#' };
 const root = temporaryFolder('traces');

@@ -1,9 +1,9 @@
 /** Routes that report problems before they affect clients: the warnings of nodes, and expiring certificates. */
 
 import type { JsonObject } from '../../../../proto/base/json.ts';
-import type { ListenerStatus } from '../../../admin/operations.ts';
 import { withSilentNodes } from '../../../http/list-query.ts';
 import { badRequest, json, type Route } from '../../../http/route.ts';
+import type { ListenerStatus } from '../../../network/listener-status.ts';
 import { expiryText, MS_BY_UNIT } from '../../../network/tls/certificate-expiry.ts';
 import { textFilter } from '../objects/node-texts.ts';
 

@@ -1,7 +1,7 @@
 /** Lists and deletes retained messages for operators. Both work on any node, one page at a time. */
 import { filterProblem } from '../../../../proto/mqtt/topics.ts';
 import { ANSWER_MS } from '../../../admin/messages/waiting.ts';
-import { AdminRefusal } from '../../../admin/operations.ts';
+import { AdminRefusal } from '../../../base/admin-refusal.ts';
 import { within } from '../../../base/within.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type RecordSummary, summaryOf } from './record.ts';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { type IncomingMessage, request } from 'node:http';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { ApiClient, type ApiResponse } from '../../management/support/api.ts';
 import { eventually, waitFor } from '../../../support/wait-for.ts';
+import { ApiClient, type ApiResponse } from '../../management/support/api.ts';
 
 type Headers = Readonly<Record<string, string>>;
 type Query = Readonly<Record<string, string | number>>;

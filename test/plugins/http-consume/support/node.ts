@@ -2,8 +2,8 @@
 import { connect, type Options } from 'amqplib';
 import type { StartNodeOptions } from '../../../../node/index.ts';
 import { publish } from '../../../clustered/support/local-cluster.ts';
-import { startApiNode } from '../../management/support/api.ts';
 import { eventually } from '../../../support/wait-for.ts';
+import { startApiNode } from '../../management/support/api.ts';
 import { ConsumeClient, type Login } from './client.ts';
 
 export async function startConsumeNode(context: Parameters<typeof startApiNode>[0], options: StartNodeOptions = {}) {

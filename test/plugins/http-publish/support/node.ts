@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import type { ConfirmChannel, Options } from 'amqplib';
 import type { StartNodeOptions } from '../../../../node/index.ts';
 import type { Operable } from '../../../../node/wiring/node-options.ts';
+import { WarrenAdmin } from '../../../support/broker/warren-admin.ts';
 import { amqpClient } from '../../management/objects/support.ts';
 import { startApiNode } from '../../management/support/api.ts';
-import { WarrenAdmin } from '../../../support/broker/warren-admin.ts';
 import { HttpPublisher, pathOf } from './client.ts';
 
 export async function startHttpNode(

@@ -15,9 +15,10 @@ const ABSENT =
   /^(idle_since|net_ticktime|open_files|readers|segments|storage_version|operator_policy|.*slave.*|.*_dlx|LastLog Index|Last Log Index)$/;
 
 function recordedShapes(): ReadonlyMap<string, Shape> {
-  const [, ...blocks] = readFileSync(join(repositoryRoot, 'test/plugins/management/objects/recorded-keys.tsv'), 'utf8').split(
-    '\n\n',
-  );
+  const [, ...blocks] = readFileSync(
+    join(repositoryRoot, 'test/plugins/management/objects/recorded-keys.tsv'),
+    'utf8',
+  ).split('\n\n');
   const shapes = new Map<string, Shape>();
   for (const [paths = '', ...lines] of blocks.map((block) => block.split('\n'))) {
     const entries = lines.map((line) => line.split('\t')).flatMap(([type, ...keys]) => keys.map((key) => [key, type]));

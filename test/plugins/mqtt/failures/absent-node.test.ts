@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { connectAsync } from 'mqtt';
 import { clientOf, control, LocalCluster, publish } from '../../../clustered/support/local-cluster.ts';
-import { ApiClient } from '../../management/support/api.ts';
 import { eventually, waitFor } from '../../../support/wait-for.ts';
+import { ApiClient } from '../../management/support/api.ts';
 import { RawMqttClient } from '../support/client.ts';
 import { connect5, persistent, publishAll, receiveTexts, subscriberOf, willOf } from '../support/sessions.ts';
 

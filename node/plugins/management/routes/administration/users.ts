@@ -1,6 +1,7 @@
 /** Routes for the users of the internal authentication backend. */
-import { AdminRefusal, type BrokerOperations } from '../../../../admin/operations.ts';
+import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { userJson } from '../../../../admin/records.ts';
+import { AdminRefusal } from '../../../../base/admin-refusal.ts';
 import { objectList } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../../../http/route.ts';
 import { existing, putAnswer, sortedByName } from './answers.ts';

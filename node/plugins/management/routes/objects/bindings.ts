@@ -4,12 +4,12 @@ import type { MetadataView } from '../../../../../cluster/metadata-client.ts';
 import { plainTable } from '../../../../../proto/amqp091/plain-table.ts';
 import type { JsonObject } from '../../../../../proto/base/json.ts';
 import { compareTexts } from '../../../../admin/objects/order.ts';
+import { hasPropertiesKey, propertiesKey } from '../../../../admin/objects/properties-key.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { defaultBinding } from '../../../../admin/table-operations.ts';
 import { Slices } from '../../../../base/slices.ts';
 import { listAnswer, objectAnswer, withoutPaging } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';
-import { hasPropertiesKey, propertiesKey } from '../../objects/properties-key.ts';
 import { argumentsField, changeAsUser, exchangeName, listedVhosts, textField } from '../../objects/requests.ts';
 import { listedQueues } from './queues.ts';
 
