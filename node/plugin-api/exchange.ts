@@ -1,0 +1,108 @@
+/**
+ * The interface of an exchange type that a plugin adds with `host.exchangeType`.
+ *
+ * The broker stores the exchanges and bindings, and replicates them. The plugin only chooses the bindings that get a
+ * message. Every node builds its own table for each exchange, and a message is routed on the node of its publisher.
+ * All functions are synchronous, and block the node while they run.
+ */
+
+/**
+ * A value of a header or an argument. A 64-bit integer is a `bigint` if a number cannot hold it exactly. A byte array,
+ * or a string that is not UTF-8, is a `Buffer`. A timestamp is a number of seconds.
+ */
+export type FieldValue = string | number | bigint | boolean | null | Buffer | readonly FieldValue[] | Fields;
+
+/** Headers or arguments by name. The object has no prototype, so every name is safe to look up. */
+export interface Fields {
+  readonly [name: string]: FieldValue | undefined;
+}
+
+export interface ExchangeType {
+  /** The type that clients declare. It begins with `x-`. */
+  readonly name: string;
+  /** Checks a new exchange. A returned text refuses it, and is sent to the client with code 406. */
+  checkExchange?(exchange: Exchange): string | null | undefined;
+  /** Checks a new binding. A returned text refuses it, and is sent to the client with code 406. */
+  checkBinding?(binding: Binding, exchange: Exchange): string | null | undefined;
+  /**
+   * Creates the empty table of an exchange. If this function, `add` or `remove` throws, the plugin fails on this node.
+   * @param createIndex creates an index that matches keys as a built-in type does
+   */
+  createTable(exchange: Exchange, createIndex: (type: 'direct' | 'topic') => BindingIndex): BindingTable;
+}
+
+export interface Exchange {
+  readonly vhost: string;
+  readonly name: string;
+  readonly arguments: Fields;
+}
+
+export interface Binding {
+  /** The name of the bound queue or exchange. */
+  readonly destination: string;
+  /** The type of the bound queue, or `exchange`. */
+  readonly destinationType: 'classic' | 'quorum' | 'exchange';
+  readonly routingKey: string;
+  readonly arguments: Fields;
+}
+
+/** The bindings of one exchange on one node. */
+export interface BindingTable {
+  /**
+   * Set it to true if the result of `match` depends only on the routing key and the bindings. The broker then caches
+   * the result for each key. It does not cache a call that reads the message or uses `takeRandom`.
+   */
+  readonly isCacheable?: boolean;
+  /** Adds a binding. Bindings are added in the order of their creation, on every node and after every restart. */
+  add(binding: Binding): void;
+  /** Removes a binding. It is the same object that `add` got. */
+  remove(binding: Binding): void;
+  /**
+   * Chooses the bindings that get a message. If it takes none, the message goes to the alternate exchange, or is
+   * unroutable. If it throws, no queue gets the message, and the publisher gets a nack.
+   *
+   * The broker also calls it to fill the cache and to explain a route, so it must have no side effects.
+   */
+  match(routingKey: string, route: Route): void;
+}
+
+/** The message that is being routed, and the choices of `match`. Valid only until `match` returns. */
+export interface Route {
+  /** The further routing keys in the headers CC and BCC. */
+  readonly extraRoutingKeys: readonly string[];
+  readonly headers: Fields;
+  readonly properties: Properties;
+  /** A copy of the body. */
+  readonly body: Buffer;
+  /** Sends the message to a binding of this table. A queue gets one copy, however often it is taken. */
+  take(binding: Binding): void;
+  /** Takes one of these bindings, each with the same probability. Takes nothing if the list is empty. */
+  takeRandom(bindings: readonly Binding[]): void;
+  /** Returns true if the destination is a queue that this node leads. */
+  isLocal(binding: Binding): boolean;
+}
+
+/** The properties of a message. An absent property is null. */
+export interface Properties {
+  readonly contentType: string | null;
+  readonly contentEncoding: string | null;
+  readonly deliveryMode: number | null;
+  readonly priority: number | null;
+  readonly correlationId: string | null;
+  readonly replyTo: string | null;
+  readonly expiration: string | null;
+  readonly messageId: string | null;
+  /** Seconds since 1970. Decimal digits if a number cannot hold the value exactly. */
+  readonly timestamp: number | string | null;
+  readonly type: string | null;
+  readonly userId: string | null;
+  readonly appId: string | null;
+}
+
+/** Finds bindings by routing key, as a direct or a topic exchange does. */
+export interface BindingIndex {
+  /** @param key the key or the pattern under which the binding is found. Default: its routing key */
+  add(binding: Binding, key?: string): void;
+  remove(binding: Binding): void;
+  find(routingKey: string): Binding[];
+}
