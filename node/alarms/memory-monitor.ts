@@ -14,7 +14,6 @@
  */
 import type { Watermark } from '../config/settings/limits.ts';
 import type { Log } from '../logging/log.ts';
-import type { UnfinishedContents } from '../network/unfinished-contents.ts';
 import type { AlarmSetter, Repeater } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 
@@ -42,7 +41,12 @@ const PROGRESS_BYTES = 1024 * 1024;
 /** Memory per counted byte of unfinished work, at most. Its buffers have room to grow. */
 const UNFINISHED_FACTOR = 2;
 
-type UnfinishedWork = Pick<UnfinishedContents, 'bytes' | 'setWatermark' | 'refuseHalf'>;
+/** Open transactions and partly received messages. */
+export interface UnfinishedWork {
+  readonly bytes: number;
+  setWatermark(bytes: number): void;
+  refuseHalf(): void;
+}
 
 export interface MemoryStatus extends MemoryReading {
   readonly limitBytes: number;

@@ -3,12 +3,11 @@
  * about alarms.
  */
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
-import type { UnfinishedContents } from '../network/unfinished-contents.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';
 import type { NodeStores } from '../wiring/stores.ts';
 import { type AlarmSetter, systemRepeater } from './alarm-setter.ts';
 import { DiskMonitor, diskLimit, systemDiskReader } from './disk-monitor.ts';
-import { MemoryMonitor, memoryLimits } from './memory-monitor.ts';
+import { MemoryMonitor, memoryLimits, type UnfinishedWork } from './memory-monitor.ts';
 import { SystemMemoryReaders } from './process-memory.ts';
 import { totalMemoryBytes } from './total-memory.ts';
 
@@ -38,7 +37,7 @@ export class NodeAlarms {
     options: NodeOptions,
     stores: NodeStores,
     board: BrokerAlarmBoard,
-    unfinished: UnfinishedContents,
+    unfinished: UnfinishedWork,
   ): Promise<NodeAlarms> {
     const { config, log } = options;
     const total = totalMemoryBytes();

@@ -14,7 +14,6 @@ import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from
 import { Refusal } from '../broker/refusal.ts';
 import type { Identity, Session } from '../broker/session.ts';
 import { type ClientSocket, connectionName, type SocketListener } from '../network/client-socket.ts';
-import type { FrontEndContext } from '../network/front-end-context.ts';
 import type { PendingHandshake } from '../network/handshakes.ts';
 import { ReadingGate } from '../network/input/reading-gate.ts';
 import { Outbox } from '../network/outbox.ts';
@@ -30,7 +29,7 @@ import { Handshake } from './handshake.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { Input } from './input.ts';
 import { DropConnection } from './method-errors.ts';
-import type { ProtocolVersion } from './protocol.ts';
+import type { AmqpContext, ProtocolVersion } from './protocol.ts';
 import { openRefusedError, refusalError } from './reply-codes.ts';
 
 /** Limit for frames that are held in one buffer, even if frame_max is higher or 0. */
@@ -39,7 +38,7 @@ const BUFFERED_FRAME_BYTES_MAX = 16 * 1024 * 1024;
 const BODY_FRAME_BYTES_MAX = 2 ** 30 - 1;
 
 export class Connection implements ConnectionRoles, SocketListener, ClientConnection, PendingHandshake {
-  readonly context: FrontEndContext;
+  readonly context: AmqpContext;
   readonly socket: ClientSocket;
   readonly handshake: Handshake;
   readonly gate: ReadingGate;
@@ -67,7 +66,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   private isReading = true;
   private isReleased = false;
 
-  constructor(socket: ClientSocket, version: ProtocolVersion, context: FrontEndContext) {
+  constructor(socket: ClientSocket, version: ProtocolVersion, context: AmqpContext) {
     const { broker, settings, access, product, buffers } = context;
     this.unfinished = new UnfinishedShare(context.unfinished, this);
     this.context = context;

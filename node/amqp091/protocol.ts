@@ -1,9 +1,19 @@
 /** The entry of AMQP 0-9-1 in the registry of protocols. Headers of earlier versions are accepted too (behaviour 6). */
+
+import type { FrontEndContext } from '../network/front-end-context.ts';
 import type { Protocol } from '../network/protocol.ts';
+import { ChannelPace } from './channel-pace.ts';
 import { Connection } from './connection.ts';
+import { StartFrame } from './start-frame.ts';
 
 /** The version in the client's protocol header. It determines the version in connection.start. */
 export type ProtocolVersion = '0-9-1' | '0-8';
+
+/** The services and settings that all AMQP 0-9-1 connections of a node share. */
+export interface AmqpContext extends FrontEndContext {
+  readonly channelPace: ChannelPace;
+  readonly startFrame: StartFrame;
+}
 
 const versionsByHeader: ReadonlyMap<string, ProtocolVersion> = new Map([
   ['AMQP\x00\x00\x09\x01', '0-9-1'],
@@ -12,13 +22,16 @@ const versionsByHeader: ReadonlyMap<string, ProtocolVersion> = new Map([
   ['AMQP\x01\x01\x09\x01', '0-8'], // the header of the first published 0-8 specification, which py-amqplib sends
 ]);
 
-export const amqp091: Protocol = {
-  name: 'AMQP 0-9-1',
-  matches: (header) => versionsByHeader.has(header.toString('latin1')),
-  serve: (socket, header, rest, handshakeMs, context) => {
-    const version = versionsByHeader.get(header.toString('latin1')) ?? '0-9-1';
-    const connection = new Connection(socket, version, context);
-    connection.start(handshakeMs);
-    if (rest.length > 0) connection.onData(rest);
-  },
-};
+/** Creates the protocol once for all listeners of a node. */
+export function amqp091(node: FrontEndContext): Protocol {
+  const context = { ...node, channelPace: new ChannelPace(node.broker.clock), startFrame: new StartFrame() };
+  return {
+    matches: (header) => versionsByHeader.has(header.toString('latin1')),
+    serve: (socket, header, rest, handshakeMs) => {
+      const version = versionsByHeader.get(header.toString('latin1')) ?? '0-9-1';
+      const connection = new Connection(socket, version, context);
+      connection.start(handshakeMs);
+      if (rest.length > 0) connection.onData(rest);
+    },
+  };
+}

@@ -77,7 +77,7 @@ export class FirstBytes implements SocketListener, PendingHandshake {
     const { broker, settings } = this.context;
     const usedMs = broker.clock.monotonicMs() - this.startedAtMs;
     const leftMs = Math.max(0, settings.handshakeTimeoutMs - usedMs);
-    protocol.serve(this.socket, header, this.bytes.subarray(PROTOCOL_HEADER_BYTES), leftMs, this.context);
+    protocol.serve(this.socket, header, this.bytes.subarray(PROTOCOL_HEADER_BYTES), leftMs);
   }
 
   private refuse(): void {

@@ -1,7 +1,5 @@
 /** The services and settings that the node passes to every client connection. Tests replace the timers and the log. */
 import type { Access } from '../access/access.ts';
-import type { ChannelPace } from '../amqp091/channel-pace.ts';
-import type { StartFrame } from '../amqp091/start-frame.ts';
 import type { Timers } from '../base/timers.ts';
 import type { BrokerForFrontEnds } from '../broker/front-end.ts';
 import type { BufferPool } from './buffer-pool.ts';
@@ -61,6 +59,4 @@ export interface FrontEndContext {
   readonly endings: Endings;
   readonly unfinished: UnfinishedContents;
   readonly inputTurn: InputTurn;
-  readonly channelPace: ChannelPace;
-  readonly startFrame: StartFrame;
 }

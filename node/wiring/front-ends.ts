@@ -11,10 +11,7 @@ import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Access } from '../access/access.ts';
 import { systemRepeater } from '../alarms/alarm-setter.ts';
-import { type DescriptorStatus, RoomWatch, systemDescriptors } from '../alarms/room-watch.ts';
 import type { Warnings } from '../alarms/warnings.ts';
-import { ChannelPace } from '../amqp091/channel-pace.ts';
-import { StartFrame } from '../amqp091/start-frame.ts';
 import { ListenFault } from '../base/listen-fault.ts';
 import { StartError } from '../base/start-error.ts';
 import { SystemTimers } from '../base/timers.ts';
@@ -24,7 +21,7 @@ import { SHUTDOWN_TEXT } from '../broker/front-end.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { ListenAddress } from '../config/values.ts';
 import { inCategory } from '../logging/category.ts';
-import type { ListenerTls } from '../network/accept/acceptor.ts';
+import type { Acceptor, ListenerTls } from '../network/accept/acceptor.ts';
 import { BufferPool } from '../network/buffer-pool.ts';
 import { ConnectionRoom } from '../network/connection-room.ts';
 import { Endings } from '../network/endings.ts';
@@ -35,6 +32,7 @@ import { InputTurn } from '../network/input/input-turn.ts';
 import { Listener } from '../network/listener.ts';
 import type { ListenerStatus } from '../network/listener-status.ts';
 import type { NodeServices } from '../network/ports/service.ts';
+import { type DescriptorStatus, RoomWatch, systemDescriptors } from '../network/room-watch.ts';
 import type { NodeTls } from '../network/tls/node-tls.ts';
 import type { ServerTls } from '../network/tls/server-tls.ts';
 import type { TrustStore } from '../network/tls/trust-store.ts';
@@ -42,7 +40,7 @@ import type { UnfinishedContents } from '../network/unfinished-contents.ts';
 import { ProtocolPorts } from '../plugin-host/protocol-ports.ts';
 import { pluginProtocols } from '../plugin-host/protocol-registry.ts';
 import type { ClientPorts, NodeOptions } from './node-options.ts';
-import { protocols } from './protocols.ts';
+import { protocolsOf } from './protocols.ts';
 
 /** How long clients have to answer connection.close. After that, their sockets close when the process ends. */
 const CLOSE_MS_MAX = 3000;
@@ -91,10 +89,11 @@ export class FrontEnds {
     const context = contextOf(parts, access.forProtocol('amqp091'), metadata.view, watch);
     const sharedCertificates = certificatesOnDemand(options, tls);
     const frontEnds = new FrontEnds(broker, context, watch);
+    const accept = protocolAcceptor(protocolsOf(context), context);
     const faults: string[] = [];
     try {
       for (const { address, listenerTls } of await placesOf(values, sharedCertificates)) {
-        const listener = await openListener(address, listenerTls, values, context);
+        const listener = await openListener(address, listenerTls, values, context, accept);
         if (listener instanceof ListenFault)
           faults.push(`${listener.message}: AMQP is not served there; ${hintOf(address)}`);
         else frontEnds.listeners.push(listener);
@@ -228,8 +227,6 @@ function contextOf(
     handshakes,
     endings: new Endings(broker.turn),
     inputTurn: new InputTurn(broker.turn, broker.clock),
-    channelPace: new ChannelPace(broker.clock),
-    startFrame: new StartFrame(),
     unfinished,
   };
 }
@@ -272,6 +269,7 @@ async function openListener(
   tls: ListenerTls | null,
   values: NodeConfig,
   context: FrontEndContext,
+  accept: Acceptor,
 ): Promise<Listener | ListenFault> {
   const proxy = values.hasProxyProtocol
     ? { trusted: values.trustedProxies, timeoutMs: values.handshakeTimeoutMs }
@@ -284,7 +282,7 @@ async function openListener(
     proxy,
   };
   try {
-    return await Listener.open(address, options, context, protocolAcceptor(protocols, context));
+    return await Listener.open(address, options, context, accept);
   } catch (error) {
     if (!(error instanceof ListenFault)) throw error;
     if (address.isExplicit) {

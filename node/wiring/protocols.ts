@@ -3,6 +3,9 @@
  * eight bytes. Protocols with their own ports are in `ports/registry.ts`.
  */
 import { amqp091 } from '../amqp091/protocol.ts';
+import type { FrontEndContext } from '../network/front-end-context.ts';
 import type { Protocol } from '../network/protocol.ts';
 
-export const protocols: readonly Protocol[] = [amqp091];
+export function protocolsOf(context: FrontEndContext): readonly Protocol[] {
+  return [amqp091(context)];
+}

@@ -8,19 +8,15 @@ import { test } from 'node:test';
 import { ListenFault } from '../../node/base/listen-fault.ts';
 import { protocolAcceptor } from '../../node/network/first-bytes.ts';
 import { Listener } from '../../node/network/listener.ts';
-import { protocols } from '../../node/wiring/protocols.ts';
+import { protocolsOf } from '../../node/wiring/protocols.ts';
 import { TestClient } from '../amqp091/support/client.ts';
 
 const options = { backlog: 16, tls: null, proxy: null };
 
 test('port 0 picks a free port that speaks AMQP, and a port in use is named in the error', async () => {
   const { context } = new TestClient();
-  const listener = await Listener.open(
-    { host: '127.0.0.1', port: 0 },
-    options,
-    context,
-    protocolAcceptor(protocols, context),
-  );
+  const accept = protocolAcceptor(protocolsOf(context), context);
+  const listener = await Listener.open({ host: '127.0.0.1', port: 0 }, options, context, accept);
   try {
     assert.ok(listener.port > 0);
     const socket = connect(listener.port, '127.0.0.1');
@@ -29,7 +25,7 @@ test('port 0 picks a free port that speaks AMQP, and a port in use is named in t
     assert.equal(answer.toString('latin1'), 'AMQP\x00\x00\x09\x01');
     socket.destroy();
     await assert.rejects(
-      Listener.open({ host: '127.0.0.1', port: listener.port }, options, context, protocolAcceptor(protocols, context)),
+      Listener.open({ host: '127.0.0.1', port: listener.port }, options, context, accept),
       (error: unknown) => {
         assert.ok(error instanceof ListenFault);
         assert.equal(error.code, 'EADDRINUSE');

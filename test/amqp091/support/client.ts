@@ -1,7 +1,5 @@
 /** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
-import { ChannelPace } from '../../../node/amqp091/channel-pace.ts';
-import { StartFrame } from '../../../node/amqp091/start-frame.ts';
 import { BufferPool } from '../../../node/network/buffer-pool.ts';
 import { ConnectionRoom } from '../../../node/network/connection-room.ts';
 import { Endings } from '../../../node/network/endings.ts';
@@ -10,7 +8,7 @@ import type { FrontEndContext, FrontEndSettings } from '../../../node/network/fr
 import { HANDSHAKES_MAX, Handshakes } from '../../../node/network/handshakes.ts';
 import { InputTurn } from '../../../node/network/input/input-turn.ts';
 import { UnfinishedContents, unfinishedLimits } from '../../../node/network/unfinished-contents.ts';
-import { protocols } from '../../../node/wiring/protocols.ts';
+import { protocolsOf } from '../../../node/wiring/protocols.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';
 import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../../proto/amqp091/frame-writer.ts';
@@ -86,8 +84,6 @@ export class TestClient {
       ),
       endings: new Endings(this.turns.turn),
       inputTurn: new InputTurn(this.turns.turn, this.broker.clock),
-      channelPace: new ChannelPace(this.broker.clock),
-      startFrame: new StartFrame(),
       unfinished: new UnfinishedContents(() => unfinishedLimits(UNFINISHED_BYTES_MAX, 0, 0)),
     };
     const { seen } = this;
@@ -109,7 +105,7 @@ export class TestClient {
       },
       131_072,
     );
-    FirstBytes.take(this.socket, protocols, this.context);
+    FirstBytes.take(this.socket, protocolsOf(this.context), this.context);
   }
 
   get session() {

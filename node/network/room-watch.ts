@@ -4,9 +4,9 @@
  */
 import { closeSync, openSync, readdirSync, statSync } from 'node:fs';
 import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
-import type { ConnectionRoom, Shortage } from '../network/connection-room.ts';
-import type { Repeater } from './alarm-setter.ts';
-import type { Warnings } from './warnings.ts';
+import type { Repeater } from '../alarms/alarm-setter.ts';
+import type { Warnings } from '../alarms/warnings.ts';
+import type { ConnectionRoom, Shortage } from './connection-room.ts';
 
 const LOOK_INTERVAL_MS = 1000;
 /**
