@@ -173,6 +173,7 @@ export function adminOperations(parts: NodeParts): BrokerOperations {
     replicas,
     peers: peers?.questions ?? null,
     cluster,
+    objects,
     clock: options.clock,
     startCommand: options.config.values.clusterStartCommand,
   });

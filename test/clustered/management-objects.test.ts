@@ -33,10 +33,16 @@ test('the HTTP API of a cluster', async (context) => {
     );
     await eventually(
       {
-        consumer_details: [{ channel_details: { node: b.nodeName } }],
+        consumer_details: [{ channel_details: { node: b.nodeName, user_provided_name: 'client of guest' } }],
       },
-      () => get('queues/%2F/on-c?columns=consumer_details.channel_details.node'),
+      () =>
+        get(
+          'queues/%2F/on-c?columns=consumer_details.channel_details.node,consumer_details.channel_details.user_provided_name',
+        ),
     );
+    assert.deepEqual(await get('channels?columns=connection_details.user_provided_name'), [
+      { connection_details: { user_provided_name: 'client of guest' } },
+    ]);
     await eventually([{ node: b.nodeName, message_stats: { publish: 3 } }], () =>
       get('channels?columns=node,message_stats.publish'),
     );

@@ -38,7 +38,9 @@ test('findings and close dialogs name the application', async () => {
     .waitFor();
 });
 
-test('lists of channels and consumers name the application', async () => {
+test('lists of channels and consumers, and the diagram, name the application without further requests', async () => {
+  const requests: string[] = [];
+  page.on('request', (request) => requests.push(request.url()));
   for (const address of ['#/channels', '#/queues/%2F/orders']) {
     await open(address);
     await page
@@ -46,6 +48,11 @@ test('lists of channels and consumers name the application', async () => {
       .getByRole('link', { name: /^client of guest, 127.* \(1\)$/ })
       .waitFor();
   }
+  await page.getByRole('figure').getByRole('link', { name: 'client of guest', exact: true }).waitFor();
+  assert.deepEqual(
+    requests.filter((url) => url.includes('/api/connections/')),
+    [],
+  );
 });
 
 test('the list marks an exchange with a wrong binding', async () => {

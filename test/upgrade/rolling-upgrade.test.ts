@@ -112,6 +112,7 @@ test('objects on a member of the first release are listed without rates, and the
   assert.deepEqual((await api.ok('GET', '/api/overview')).silent_nodes, [node]);
   assert.equal((await api.ok('GET', `/api/nodes/${node}`)).running, true);
   const [consumer] = await api.ok('GET', '/api/consumers');
+  assert.equal(consumer.channel_details.user_provided_name, 'client of guest');
   const connection = `/api/connections/${encodeURIComponent(consumer.channel_details.connection_name)}`;
   assert.deepEqual(await api.ok('GET', `${connection}/channels?columns=consumer_count`), [{ consumer_count: 1 }]);
   const { status, json } = await api.request('DELETE', connection);

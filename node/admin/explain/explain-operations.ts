@@ -24,6 +24,7 @@ import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
+import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { Cell, ClusterOperations } from '../operations.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
 import { oneConnection } from '../peers/report-answers.ts';
@@ -41,6 +42,7 @@ import {
   type RouteQuestion,
   type Viewer,
 } from './finding.ts';
+import { nameApplications } from './name-applications.ts';
 import { permissionOf, publisherOf } from './permission-facts.ts';
 import { explainPolicy } from './policy/explain-policy.ts';
 import { policyStateOf } from './policy/policy-facts.ts';
@@ -67,6 +69,7 @@ export interface ExplainParts {
   readonly replicas: ReplicaRows | null;
   readonly peers: PeerQuestions | null;
   readonly cluster: Pick<ClusterOperations, 'status'>;
+  readonly objects: Pick<ObjectOperations, 'survey'>;
   readonly clock: Clock;
   /** The setting `cluster.start_command`. */
   readonly startCommand: string;
@@ -81,8 +84,8 @@ export class NodeExplainOperations implements ExplainOperations {
     this.explainer = new ClusterExplainer(parts);
   }
 
-  cluster(viewer: Viewer | null): Promise<ClusterExplanation> {
-    return this.explainer.cluster(viewer);
+  async cluster(viewer: Viewer | null): Promise<ClusterExplanation> {
+    return nameApplications(await this.explainer.cluster(viewer), this.parts.objects);
   }
 
   node(name: string): Promise<Explanation> {
@@ -117,7 +120,7 @@ export class NodeExplainOperations implements ExplainOperations {
     const rows = { numbers: numbers?.[0] ?? null, consumers: consumers ?? [] };
     const subject = { kind: 'queue', type: definition.type, name } as const;
     const inVhost = (policy: PolicyDefinition): boolean => policy.vhost === vhostName;
-    return explainQueue({
+    const explanation = explainQueue({
       ...queueStateOf(this.parts, vhost, live, rows, new DeadLetterStores(vhost)),
       policies: verdictsOf(
         subject,
@@ -128,6 +131,7 @@ export class NodeExplainOperations implements ExplainOperations {
       alarms,
       permission,
     });
+    return nameApplications(explanation, this.parts.objects);
   }
 
   async connection(name: string): Promise<Explanation> {
@@ -158,10 +162,11 @@ export class NodeExplainOperations implements ExplainOperations {
     }
     const state = connectionStateOf(found.nodeName, found.cells, found.channels, this.parts.clock.wallMs());
     const alarms = await this.alarms();
-    return explainConnection({
+    const explanation = explainConnection({
       ...state,
       alarms: alarms.filter((node) => node.nodeName === state.nodeName),
     });
+    return nameApplications(explanation, this.parts.objects);
   }
 
   async policy(vhostName: string, name: string): Promise<Explanation> {

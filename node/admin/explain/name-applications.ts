@@ -1,35 +1,42 @@
 /**
- * Adds the names of applications to the connections that findings mention. The leader of a queue, which writes the
- * findings, knows only the address of a connection on another node.
+ * Adds the names of applications to the connections that an explanation mentions. The leader of a queue, which writes
+ * the findings, knows only the address of a connection on another node.
  */
-import type { Finding } from './finding-types.ts';
+import type { ObjectOperations } from '../objects/object-operations.ts';
+import { providedNames } from '../objects/provided-names.ts';
+import type { Explanation } from './finding.ts';
 
-const CONNECTION = /(?<=[Cc]onnection )\S+:\d+ -> \S+:\d+/g;
+/** A subject has the address in quotes, a finding has not. */
+const CONNECTION = /(?<=[Cc]onnection )('?)(\S+:\d+ -> \S+:\d+)\1/g;
 /** Clients choose the names, so they can have any length. */
 const NAME_LENGTH_MAX = 100;
 
-/** @param nameOf returns the name that a client has given to its connection, or '' */
-export async function nameApplications(
-  findings: readonly Finding[],
-  nameOf: (connection: string) => Promise<string>,
-): Promise<readonly Finding[]> {
-  const texts = findings.flatMap(({ sentence, evidence, fixes }) => [
-    sentence,
-    ...evidence,
-    ...fixes.flatMap((fix) => fix.consequences),
-  ]);
-  const connections = new Set(texts.flatMap((text) => text.match(CONNECTION) ?? []));
-  if (connections.size === 0) return findings;
-  const names = new Map(await Promise.all(Array.from(connections, async (one) => [one, await nameOf(one)] as const)));
-  const named = (text: string): string =>
-    text.replace(CONNECTION, (address) => {
+export async function nameApplications<T extends Explanation>(
+  explanation: T,
+  objects: Pick<ObjectOperations, 'survey'>,
+): Promise<T> {
+  const connections = new Set<string>();
+  withTexts(explanation, (text) => {
+    for (const [, , address] of text.matchAll(CONNECTION)) connections.add(address!);
+    return text;
+  });
+  if (connections.size === 0) return explanation;
+  const names = await providedNames(objects.survey(), [...connections]);
+  return withTexts(explanation, (text) =>
+    text.replace(CONNECTION, (mention, _quote, address: string) => {
       const name = names.get(address);
-      return name ? `'${name.slice(0, NAME_LENGTH_MAX)}' (${address})` : address;
-    });
-  return findings.map((finding) => ({
+      return name ? `'${name.slice(0, NAME_LENGTH_MAX)}' (${address})` : mention;
+    }),
+  );
+}
+
+/** Returns a copy in which `change` has replaced every text that can mention a connection. */
+function withTexts<T extends Explanation>(explanation: T, change: (text: string) => string): T {
+  const findings = explanation.findings.map((finding) => ({
     ...finding,
-    sentence: named(finding.sentence),
-    evidence: finding.evidence.map(named),
-    fixes: finding.fixes.map((fix) => ({ ...fix, consequences: fix.consequences.map(named) })),
+    sentence: change(finding.sentence),
+    evidence: finding.evidence.map(change),
+    fixes: finding.fixes.map((fix) => ({ ...fix, consequences: fix.consequences.map(change) })),
   }));
+  return { ...explanation, subject: change(explanation.subject), findings };
 }

@@ -18,7 +18,7 @@ test('the worst three findings of a kind are shown, and only to users of their v
   const outsider = await addUser(api, 'outsider', '', '');
   await api.ok('DELETE', '/api/permissions/%2F/outsider');
   const { summary, nodes, findings } = await outsider.ok('GET', '/api/explain/cluster');
-  assert.deepEqual([summary, nodes, findings], ['Healthy: 0 queues.', null, []]);
+  assert.deepEqual([summary, nodes, findings], ['You have no access to any virtual host.', null, []]);
 });
 
 test('waiting messages are a finding in a work queue, but not in a dead-letter or delay queue', async (context) => {

@@ -13,11 +13,11 @@ interface Setting {
   readonly admin: BrokerOperations;
 }
 
-async function startWithClient(context: TestContext): Promise<Setting> {
+async function startWithClient(context: TestContext, clientProperties = {}): Promise<Setting> {
   const operables: BrokerOperations[] = [];
   const node = await startNode({ testing: { onOperable: (operable) => operables.push(operable.admin) } });
   context.after(() => node.stop());
-  const connection = await connect(`amqp://127.0.0.1:${node.ports.amqp}?heartbeat=0`);
+  const connection = await connect(`amqp://127.0.0.1:${node.ports.amqp}?heartbeat=0`, { clientProperties });
   context.after(() => connection.close());
   return { channel: await connection.createChannel(), admin: operables[0]! };
 }
@@ -53,6 +53,21 @@ test('explain queue names the consumer that keeps the messages and the argument 
   assert.match(found['full'] ?? '', /^The queue is full: 3 of 3 messages\. /);
   assert.deepEqual(evidenceOf(explanation, 'full'), ['limit set by argument x-max-length']);
   assert.equal(evidenceOf(explanation, 'totals')?.[2], '4 dropped by a length limit');
+});
+
+test('explanations name the application of a connection', async (context) => {
+  const { channel, admin } = await startWithClient(context, { connection_name: 'billing' });
+  await channel.prefetch(1);
+  await channel.assertQueue('q');
+  for (const body of ['1', '2']) channel.sendToQueue('q', Buffer.from(body));
+  await new Promise((resolve) => void channel.consume('q', resolve));
+  await channel.checkQueue('q');
+  const address = await connectionName(admin);
+  const texts = [
+    sentences(await admin.explain.queue('/', 'q', null))['prefetch'],
+    (await admin.explain.connection(address)).subject,
+  ];
+  for (const text of texts) assert.ok(text?.includes(`connection 'billing' (${address})`), text);
 });
 
 test('explain queue finds dead letters that come back, and the policy that applies', async (context) => {

@@ -61,7 +61,8 @@ export class ClusterExplainer {
       queueCount: vhosts.reduce((sum, { queues }) => sum + queues.size, 0),
       longestWaitMs: Math.max(0, ...answers.map((survey) => survey.longestWaitMs)),
     };
-    return { ...facts, summary: summaryOf(facts) };
+    const seesNothing = status === null && vhosts.length === 0;
+    return { ...facts, summary: seesNothing ? 'You have no access to any virtual host.' : summaryOf(facts) };
   }
 
   async node(name: string): Promise<Explanation> {

@@ -9,8 +9,9 @@ import { channelColumns, connectionColumns, consumerColumns } from '../../../adm
 import { connectionOf } from '../../../admin/connection-operations.ts';
 import type { Fields } from '../../../admin/objects/cluster-survey.ts';
 import { byVhostAndName } from '../../../admin/objects/order.ts';
+import { PROVIDED_NAME_COLUMNS, providedNameOf } from '../../../admin/objects/provided-names.ts';
 import { Slices } from '../../../base/slices.ts';
-import { valueAt, type Wanted } from '../../../http/list-query.ts';
+import type { Wanted } from '../../../http/list-query.ts';
 import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';
 
 export type ClientKind = 'connections' | 'channels';
@@ -62,13 +63,6 @@ export async function subscriptionFields(reader: ObjectReader, { name }: Client)
   return { subscriptions: rows.get(name)?.['subscriptions'] ?? null };
 }
 
-/** Returns the name that the client gave to its connection. For MQTT, this is the client id. */
-function providedNameOf(connection: JsonObject): string | null {
-  const key = String(connection['protocol']).includes('MQTT') ? 'client_id' : 'connection_name';
-  const name = valueAt(connection, `client_properties.${key}`);
-  return typeof name === 'string' ? name : null;
-}
-
 export async function channelObjects(
   reader: ObjectReader,
   clients: readonly Client[],
@@ -77,7 +71,7 @@ export async function channelObjects(
   const names = clients.map(({ name }) => connectionOf(name));
   const [rows, connections, counters] = await Promise.all([
     rowsByName(reader, 'channels', CHANNEL_COLUMNS, names),
-    rowsByName(reader, 'connections', ['name', 'peer_host', 'peer_port'], names),
+    connectionDetails(reader, names),
     reader.counters('channels', clients, ({ name }) => name, wanted),
   ]);
   return clients.map((client, i) => ({
@@ -86,20 +80,6 @@ export async function channelObjects(
     pending_raft_commands: 0,
     ...counters[i],
   }));
-}
-
-/** Returns the names that clients have given to their connections, by the names of the connections. */
-export async function providedNames({ survey }: ObjectReader): Promise<ReadonlyMap<string, string>> {
-  const names = new Map<string, string>();
-  for await (const rows of new Slices().batches(
-    await survey.clients('connections', ['name', 'protocol', 'client_properties'], null),
-  )) {
-    for (const row of rows) {
-      const provided = providedNameOf(asJson(row));
-      if (provided !== null) names.set(String(row['name']), provided);
-    }
-  }
-  return names;
 }
 
 /** @param client only the consumers of the channel or connection with this name */
@@ -115,7 +95,7 @@ export async function consumerObjects(
     if (batch.length === 0) continue;
     const channels = batch.map(channelOfConsumer);
     const names = channels.map((found) => found.connection_name);
-    const connections = await rowsByName(reader, 'connections', ['name', 'peer_host', 'peer_port', 'user'], names);
+    const connections = await connectionDetails(reader, names, ['user']);
     for (const [i, row] of batch.entries()) {
       const { queue_name: name = '', vhost = '', channel_pid: _, ...own } = withoutNulls(row);
       objects.push({
@@ -161,6 +141,21 @@ function belongsTo(consumer: Fields, client: string): boolean {
 
 export function withoutNulls(row: Readonly<Record<string, unknown>>): JsonObject {
   return asJson(Object.fromEntries(Object.entries(row).filter(([, cell]) => cell !== null)));
+}
+
+/** Returns what channels and consumers say about their connections. `user_provided_name` is an addition to RabbitMQ. */
+async function connectionDetails(
+  { survey }: ObjectReader,
+  connections: readonly string[],
+  moreColumns: readonly string[] = [],
+): Promise<ReadonlyMap<string, JsonObject>> {
+  const columns = ['name', 'peer_host', 'peer_port', ...moreColumns, ...PROVIDED_NAME_COLUMNS];
+  const details = new Map<string, JsonObject>();
+  for (const row of await survey.clients('connections', columns, connections)) {
+    const { protocol: _, client_properties: __, ...own } = row;
+    details.set(String(row['name']), { ...asJson(own), ...withoutNulls({ user_provided_name: providedNameOf(row) }) });
+  }
+  return details;
 }
 
 async function rowsByName(

@@ -7,13 +7,11 @@
 import { isObject, type JsonObject } from '../../../../proto/base/json.ts';
 import { whenDecided } from '../../../access/access.ts';
 import type { Explanation, Finding, Viewer } from '../../../admin/explain/finding.ts';
-import { nameApplications } from '../../../admin/explain/name-applications.ts';
 import type { RouteWalk } from '../../../admin/explain/route/route-walk.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { removeWithoutLoss } from '../../../admin/peers/node-removal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../../broker/declare/names.ts';
 import { parseJson } from '../../../http/json-input.ts';
-import { wantedOf } from '../../../http/list-query.ts';
 import {
   type Answer,
   type ApiRequest,
@@ -23,7 +21,6 @@ import {
   notAuthorised,
   type Route,
 } from '../../../http/route.ts';
-import { connectionObjects, findClients } from '../objects/client-objects.ts';
 import { textFilter } from '../objects/node-texts.ts';
 import { ObjectReader } from '../objects/object-reader.ts';
 import { exchangeName, listedVhosts } from '../objects/requests.ts';
@@ -76,8 +73,7 @@ export const explainRoutes: readonly Route[] = [
     query: { user: USER },
     handle: async (request, operations) => {
       const { vhost = '', queue = '' } = request.params;
-      const found = await operations.explain.queue(vhost, queue, askedUser(request));
-      return answerOf({ ...found, findings: await namedFindings(found.findings, request, operations) });
+      return answerOf(await operations.explain.queue(vhost, queue, askedUser(request)));
     },
   },
   {
@@ -141,7 +137,7 @@ function clusterRoute(path: string, summary: string): Route {
         nodes: found.nodeCount,
         queues: found.queueCount,
         longest_wait_ms: found.longestWaitMs,
-        findings: await namedFindings(filtered(found.findings, request, operations), request, operations),
+        findings: filtered(found.findings, request, operations),
       });
     },
   };
@@ -155,16 +151,6 @@ function filtered(findings: readonly Finding[], { user }: ApiRequest, operations
     sentence: shown(one.sentence),
     evidence: [...new Set(one.evidence.map(shown))],
   }));
-}
-
-function namedFindings(findings: Explanation['findings'], { query }: ApiRequest, operations: BrokerOperations) {
-  const reader = new ObjectReader(query, operations);
-  const wanted = wantedOf(new URLSearchParams({ columns: 'user_provided_name' }));
-  return nameApplications(findings, async (connection) => {
-    const [found] = await connectionObjects(reader, await findClients(reader, 'connections', connection), wanted);
-    const name = found?.['user_provided_name'];
-    return typeof name === 'string' ? name : '';
-  });
 }
 
 async function viewerOf(request: ApiRequest, operations: BrokerOperations): Promise<Viewer> {

@@ -2,7 +2,9 @@
  * Routes for connections and channels. Users see and close their own connections. The tag `monitoring` sees all of
  * them, and `administrator` may close all of them.
  */
+
 import { connectionOf } from '../../../../admin/connection-operations.ts';
+import { providedNames } from '../../../../admin/objects/provided-names.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { Slices } from '../../../../base/slices.ts';
 import {
@@ -31,7 +33,6 @@ import {
   connectionObjects,
   consumerObjects,
   findClients,
-  providedNames,
   subscriptionFields,
   withoutNulls,
 } from '../../objects/client-objects.ts';
@@ -147,7 +148,7 @@ function clientList(kind: ClientKind, path: string, summary: string): Route {
     const seesAll = user.has('monitoring');
     const isListed = (client: Client): boolean =>
       (seesAll || client.user === user.name) && (vhost === undefined || client.vhost === vhost);
-    const aliases = kind === 'connections' && query.has('name') ? await providedNames(reader) : null;
+    const aliases = kind === 'connections' && query.has('name') ? await providedNames(reader.survey, null) : null;
     return listAnswer<Client>(
       {
         rows: (await findClients(reader, kind, connection)).filter(isListed),

@@ -10,16 +10,15 @@ import { formatCount } from '../../format.ts';
 import { modeOf } from './channels-page.tsx';
 import { ClientState, ownerFacts, throttleText, WhileOpen } from './client-parts.tsx';
 import { ConsumersTable, formatPrefetch } from './consumers-table.tsx';
-import { ConnectionLink, clientTitle, useApplication } from './links.tsx';
+import { ConnectionLink, clientTitle } from './links.tsx';
 import type { Channel, Connection } from './types.ts';
 
 export function ChannelPage({ name }: { readonly name: string }) {
-  const application = useApplication(name);
   const call = path`channels/${name}`;
   const resource = useApi<Channel>(withQuery(call, historyQuery('msg_rates')));
   return (
     <Page
-      title={<Name text={clientTitle(name, application)} />}
+      title={<Name text={clientTitle(name, resource.data?.connection_details.user_provided_name)} />}
       parent={['Channels', '#/channels']}
       note={<ClientState state={resource.data?.state} />}
       api={call}
@@ -48,9 +47,9 @@ export function ChannelPage({ name }: { readonly name: string }) {
 }
 
 function Details({ channel }: { readonly channel: Channel }) {
-  const { name } = channel.connection_details;
+  const { name, user_provided_name: application } = channel.connection_details;
   const connection = useApi<Connection>(path`connections/${name}`).data;
-  const link = <ConnectionLink name={name} text={connection?.user_provided_name} />;
+  const link = <ConnectionLink name={name} text={application} />;
   return (
     <Facts
       items={[

@@ -18,7 +18,14 @@ type Visibility = Pick<Column<Channel>, 'priority' | 'isOptional'>;
 const OPTIONAL: Visibility = { isOptional: true };
 
 const COLUMNS: readonly Column<Channel>[] = [
-  { title: 'Channel', sort: 'name', cell: ({ name }) => <ClientLink kind="channels" name={name} /> },
+  {
+    title: 'Channel',
+    sort: 'name',
+    fields: ['connection_details'],
+    cell: (row) => (
+      <ClientLink kind="channels" name={row.name} application={row.connection_details.user_provided_name} />
+    ),
+  },
   { title: 'State', sort: 'state', cell: ({ state }) => <ClientState state={state} /> },
   ...OWNER_COLUMNS,
   { title: 'Mode', sort: 'confirm', fields: ['confirm', 'transactional'], priority: 3, cell: modeOf },

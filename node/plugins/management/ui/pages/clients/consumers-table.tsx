@@ -6,7 +6,7 @@ import { type Column, Table } from '../../components/table.tsx';
 import { Count, Name, Pairs } from '../../components/text.tsx';
 import { formatCount, formatDuration, plural } from '../../format.ts';
 import { currentUser, hasTag } from '../../state/user.ts';
-import { ClientLink, shortName } from './links.tsx';
+import { ClientLink, clientTitle } from './links.tsx';
 import type { Consumer } from './types.ts';
 
 interface ConsumersTableProps {
@@ -73,11 +73,12 @@ function heldMinutes({ oldest_unacknowledged_ms: ms = 0 }: Consumer): number {
 }
 
 /** Links to the channel of a consumer. Channels are numbered from 1; a consumer without one links to its connection. */
-function clientLink({ channel_details: { name, connection_name, number, user } }: Consumer) {
-  if (!hasTag('monitoring') && user !== currentUser.value?.name) return shortName(name);
+function clientLink({ channel_details: channel }: Consumer) {
+  const { name, connection_name, number, user, user_provided_name: application } = channel;
+  if (!hasTag('monitoring') && user !== currentUser.value?.name) return <Name text={clientTitle(name, application)} />;
   return number > 0 ? (
-    <ClientLink kind="channels" name={name} />
+    <ClientLink kind="channels" name={name} application={application} />
   ) : (
-    <ClientLink kind="connections" name={connection_name} />
+    <ClientLink kind="connections" name={connection_name} application={application} />
   );
 }

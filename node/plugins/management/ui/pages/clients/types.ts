@@ -73,7 +73,7 @@ export type ChannelCount =
 export interface Channel extends Client, Readonly<Partial<Record<ChannelCount, number>>> {
   readonly confirm?: boolean;
   readonly transactional?: boolean;
-  readonly connection_details: { readonly name: string };
+  readonly connection_details: Pick<Connection, 'name' | 'user_provided_name'>;
   readonly message_stats?: Readonly<Record<`${string}_details`, Details>>;
   readonly consumer_details?: readonly Consumer[];
 }
@@ -86,6 +86,7 @@ export interface Consumer {
     readonly connection_name: string;
     readonly number: number;
     readonly user?: string;
+    readonly user_provided_name?: string;
   };
   readonly ack_required: boolean;
   readonly exclusive: boolean;

@@ -93,7 +93,8 @@ function consumers(queue: QueueDetails): Part {
 function consumerBox(consumer: Consumer, isStuck: boolean): Box {
   const { consumer_tag: tag, channel_details: channel, prefetch_count: prefetch, active } = consumer;
   const held = `${formatCount(consumer.messages_unacknowledged)}${prefetch > 0 ? ` of ${prefetch}` : ''} unacked`;
-  const box = { id: `consumer ${channel.name} ${tag}`, column: 2, title: tag, href: href`channels/${channel.name}` };
+  const title = channel.user_provided_name || tag;
+  const box = { id: `consumer ${channel.name} ${tag}`, column: 2, title, href: href`channels/${channel.name}` };
   if (!active) return { ...box, note: 'waiting' };
   if (isStuck) return { ...box, note: `stuck, ${held}`, tone: 'bad' };
   return { ...box, note: consumer.ack_required ? held : 'automatic ack' };
