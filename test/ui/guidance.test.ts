@@ -39,6 +39,7 @@ test('findings and close dialogs name the application', async () => {
 });
 
 test('lists of channels and consumers, and the diagram, name the application without further requests', async () => {
+  await open('#/'); // the page of a connection would go on polling
   const requests: string[] = [];
   page.on('request', (request) => requests.push(request.url()));
   for (const address of ['#/channels', '#/queues/%2F/orders']) {
