@@ -63,7 +63,7 @@ export const managementSettings = {
     key: 'management.rabbitmq_ui_dir',
     type: filledText,
     default: null,
-    doc: "Folder with the files of [RabbitMQ's web UI](../operating/rabbitmq-ui.md), which the node then serves instead of its own.",
+    doc: "Folder with the files of [RabbitMQ's web UI](../operating/web-ui.md#rabbitmqs-web-ui), which the node then serves instead of its own.",
   }),
   areOperatorPoliciesLocked: scalar({
     key: 'management.restrictions.operator_policy_changes.disabled',
