@@ -14,41 +14,20 @@
  * Source: behaviour 150.
  */
 import { CloseSearch } from '../../proto/amqp091/close-search.ts';
-import type { FrameParser } from '../../proto/amqp091/frame-parser.ts';
-import type { Method } from '../../proto/amqp091/methods.generated.ts';
-import type { TimerHandle, Timers } from '../base/timers.ts';
+import { every, type TimerHandle } from '../base/timers.ts';
 import type { AlarmBoard, AlarmListener } from '../broker/front-end.ts';
-import type { ClientCapabilities } from './channel-host.ts';
-
-/**
- * Interval of heartbeats to a blocked client that negotiated none. If the client has died, the second heartbeat fails.
- */
-export const BLOCKED_PROBE_MS = 2000;
+import { BLOCKED_PROBE_MS } from '../network/input/reading-gate.ts';
+import type { Connection } from './connection.ts';
 
 /** Maximum number of bytes that are read from a blocked client in search of `connection.close`. */
 const LOOK_AHEAD_BYTES_MAX = 64 * 1024;
 /** When this many bytes have passed before closing steps during one alarm, further steps wait. */
 const PASSED_BYTES_MAX = 64 * 1024;
 
-export interface AlarmBlockerOwner {
-  /** The negotiated interval; 0 for none. */
-  readonly heartbeatSeconds: number;
-  readonly parser: Pick<FrameParser, 'unparsed' | 'stopBefore'>;
-  readonly socket: { pause(): void; resume(): void };
-  readonly capabilities: ClientCapabilities;
-  readonly timers: Timers;
-  sendHeartbeat(): void;
-  sendMethod(method: Method): void;
-  pauseReading(reason: string, what: string): void;
-  resumeReading(reason: string): void;
-  /** Called when `isMemoryCritical` has changed. */
-  onMemory(): void;
-}
-
 export class AlarmBlocker implements AlarmListener {
   isBlocked = false;
   isMemoryCritical = false;
-  private readonly owner: AlarmBlockerOwner;
+  private readonly connection: Connection;
   private readonly board: AlarmBoard;
   private isAlarmed = false;
   private isBlockedSaid = false;
@@ -59,8 +38,8 @@ export class AlarmBlocker implements AlarmListener {
   private publishBytes = 0;
   private passedBytes = 0;
 
-  constructor(owner: AlarmBlockerOwner, board: AlarmBoard) {
-    this.owner = owner;
+  constructor(connection: Connection, board: AlarmBoard) {
+    this.connection = connection;
     this.board = board;
   }
 
@@ -83,14 +62,14 @@ export class AlarmBlocker implements AlarmListener {
     const { isMemoryCritical } = this.board;
     if (isMemoryCritical === this.isMemoryCritical) return;
     this.isMemoryCritical = isMemoryCritical;
-    this.owner.onMemory();
+    this.connection.channelSet.onMemory();
     this.letGoIfClosing();
   }
 
   /** Hot path: called for a complete message. If it returns false, the message is parsed again after the alarm. */
   mayTake(argsStart: number, bodyEnd: number): boolean {
     if (this.onPublishing(bodyEnd - argsStart)) return true;
-    this.owner.parser.stopBefore(argsStart);
+    this.connection.parser.stopBefore(argsStart);
     return false;
   }
 
@@ -116,7 +95,7 @@ export class AlarmBlocker implements AlarmListener {
   onUnparsed(chunk: Buffer): void {
     if (this.search === null) return;
     this.search.push(chunk);
-    if (this.search.bytes > LOOK_AHEAD_BYTES_MAX) this.owner.socket.pause();
+    if (this.search.bytes > LOOK_AHEAD_BYTES_MAX) this.connection.socket.pause();
     this.letGoIfClosing();
   }
 
@@ -127,7 +106,7 @@ export class AlarmBlocker implements AlarmListener {
   /** Returns false, without blocking, if the client is already closing. */
   private block(publishBytes: number): boolean {
     const search = new CloseSearch();
-    for (const bytes of this.owner.parser.unparsed) search.push(bytes);
+    for (const bytes of this.connection.parser.unparsed) search.push(bytes);
     this.publishBytes = publishBytes;
     if (this.passIfClosing(search)) return false;
     this.startBlocking(search);
@@ -143,32 +122,30 @@ export class AlarmBlocker implements AlarmListener {
   }
 
   private startBlocking(search: CloseSearch | null): void {
+    const { connection } = this;
     const reason = this.board.reason ?? '';
     this.isBlocked = true;
     this.search = search;
-    this.owner.pauseReading('alarm', reason);
-    if (search !== null && search.bytes <= LOOK_AHEAD_BYTES_MAX) this.owner.socket.resume();
-    if (this.owner.heartbeatSeconds === 0) this.probe = this.owner.timers.after(BLOCKED_PROBE_MS, this.onProbe);
-    if (!this.owner.capabilities.connectionBlocked || this.isBlockedSaid) return;
+    connection.pauseReading('alarm', reason);
+    if (search !== null && search.bytes <= LOOK_AHEAD_BYTES_MAX) connection.socket.resume();
+    if (connection.heartbeatSeconds === 0) {
+      this.probe = every(connection.timers, BLOCKED_PROBE_MS, () => connection.sendHeartbeat());
+    }
+    if (!connection.capabilities.connectionBlocked || this.isBlockedSaid) return;
     this.isBlockedSaid = true;
-    this.owner.sendMethod({ name: 'connection.blocked', reason });
+    connection.sendMethod({ name: 'connection.blocked', reason });
   }
-
-  private readonly onProbe = (): void => {
-    this.owner.sendHeartbeat();
-    this.probe = this.owner.timers.after(BLOCKED_PROBE_MS, this.onProbe);
-  };
 
   private unblock(): void {
     this.isBlocked = false;
     this.probe?.cancel();
-    this.owner.resumeReading('alarm');
+    this.connection.resumeReading('alarm');
   }
 
   private onAlarmEnd(): void {
     this.unblock();
     this.passedBytes = 0;
-    if (this.isBlockedSaid) this.owner.sendMethod({ name: 'connection.unblocked' });
+    if (this.isBlockedSaid) this.connection.sendMethod({ name: 'connection.unblocked' });
     this.isBlockedSaid = false;
   }
 }

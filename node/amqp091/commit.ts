@@ -3,7 +3,7 @@
  * operations.
  */
 import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
-import { MOVED_RETRIES_MAX } from './leader-question.ts';
+import { MOVED_RETRIES_MAX } from '../network/ask-queue.ts';
 
 export interface CommitOwner {
   findAgain(queue: Queue): Queue | null;

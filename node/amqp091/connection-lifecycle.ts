@@ -67,6 +67,7 @@ export class ConnectionLifecycle {
     else if (this.state === 'handshake') this.closeSilently(error.replyText);
   }
 
+  /** Sends connection.close before the connection is open (behaviour 9). @param reason for the log */
   refuseLogin(text: string, reason: string): void {
     this.warn(reason);
     this.sendClose(new AmqpError('connection', ReplyCode.accessRefused, text));

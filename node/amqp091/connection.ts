@@ -1,7 +1,7 @@
 /**
  * One client's AMQP 0-9-1 connection. It creates the parts of the connection and passes calls between them:
  *
- *   socket -> Input -> parser -> ConnectionFrames -> Handshake, Channels -> Outbox -> socket
+ *   socket -> parser -> ConnectionFrames -> Handshake, Channels -> Outbox -> socket
  *
  * ReadingGate and AlarmBlocker pause the input. ConnectionLifecycle has the state, and closes the connection.
  */
@@ -9,25 +9,26 @@ import { AmqpError, ReplyCode } from '../../proto/amqp091/errors.ts';
 import { FrameParser } from '../../proto/amqp091/frame-parser.ts';
 import { HEARTBEAT_FRAME_BYTES, methodFrame, writeHeartbeatFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
-import type { Timers } from '../base/timers.ts';
+import { plainTable } from '../../proto/amqp091/plain-table.ts';
+import type { TimerHandle, Timers } from '../base/timers.ts';
 import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from '../broker/front-end.ts';
 import { Refusal } from '../broker/refusal.ts';
 import type { Identity, Session } from '../broker/session.ts';
 import { type ClientSocket, connectionName, type SocketListener } from '../network/client-socket.ts';
+import { connectionStatus } from '../network/connection-status.ts';
 import type { PendingHandshake } from '../network/handshakes.ts';
 import { ReadingGate } from '../network/input/reading-gate.ts';
+import { type AcceptedLogin, identityOf } from '../network/login.ts';
 import { Outbox } from '../network/outbox.ts';
 import { UnfinishedShare } from '../network/unfinished-contents.ts';
 import { AlarmBlocker } from './alarm-blocker.ts';
 import type { Channel } from './channel.ts';
+import type { ChannelHost } from './channel-host.ts';
 import { Channels } from './channels.ts';
 import { ConnectionFrames } from './connection-frames.ts';
 import { ConnectionLifecycle, type ConnectionState } from './connection-lifecycle.ts';
-import type { ConnectionRoles } from './connection-roles.ts';
-import { connectionStatus } from './connection-status.ts';
 import { Handshake } from './handshake.ts';
-import { Heartbeat } from './heartbeat.ts';
-import { Input } from './input.ts';
+import { startHeartbeats } from './heartbeat.ts';
 import { DropConnection } from './method-errors.ts';
 import type { AmqpContext, ProtocolVersion } from './protocol.ts';
 import { openRefusedError, refusalError } from './reply-codes.ts';
@@ -36,8 +37,10 @@ import { openRefusedError, refusalError } from './reply-codes.ts';
 const BUFFERED_FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** Limit for body frames if frame_max is 0. It is above every max_message_size. */
 const BODY_FRAME_BYTES_MAX = 2 ** 30 - 1;
+/** The weight of a lent byte in the input limit of a turn. It is low because lent bytes are only copied. */
+const LENT_WEIGHT = 1 / 4;
 
-export class Connection implements ConnectionRoles, SocketListener, ClientConnection, PendingHandshake {
+export class Connection implements ChannelHost, SocketListener, ClientConnection, PendingHandshake {
   readonly context: AmqpContext;
   readonly socket: ClientSocket;
   readonly handshake: Handshake;
@@ -57,37 +60,34 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   /** The limit that the client has chosen; 0 means none. */
   tunedFrameMax = 0;
   heartbeatSeconds = 0;
+  /** False while the socket is deliberately not read. */
+  isReading = true;
 
-  private readonly version: ProtocolVersion;
   readonly parser: FrameParser;
-  private readonly input: Input;
-  private heartbeat: Heartbeat | null = null;
+  private heartbeats: TimerHandle | null = null;
   private openSession: Session | null = null;
-  private isReading = true;
   private isReleased = false;
 
-  constructor(socket: ClientSocket, version: ProtocolVersion, context: AmqpContext) {
-    const { broker, settings, access, product, buffers } = context;
+  constructor(socket: ClientSocket, context: AmqpContext) {
+    const { broker, settings, buffers } = context;
     this.unfinished = new UnfinishedShare(context.unfinished, this);
     this.context = context;
     this.socket = socket;
-    this.version = version;
     this.connectedAtMs = broker.clock.wallMs();
     this.frameMax = settings.initialFrameMax;
     this.parser = new FrameParser(new ConnectionFrames(this), settings.initialFrameMax);
     this.outbox = new Outbox(socket, buffers, broker.turn, this);
     this.gate = new ReadingGate(this, broker.turn, broker.clock, context.inputTurn);
     this.alarmBlocker = new AlarmBlocker(this, broker.alarms);
-    this.handshake = new Handshake(this, access, settings, product);
+    this.handshake = new Handshake(this);
     this.channelSet = new Channels(this, context.channelPace);
-    this.input = new Input(this.parser, this.gate, this.channelSet, this);
     context.handshakes.begin(this);
   }
 
-  start(handshakeMs: number): void {
+  start(version: ProtocolVersion, handshakeMs: number): void {
     this.lifecycle.start(handshakeMs);
     this.socket.listen(this);
-    this.handshake.start(this.version);
+    this.handshake.start(version);
   }
 
   // State and services for the parts.
@@ -125,18 +125,6 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     return this.context.settings;
   }
 
-  get receivedBytes(): number {
-    return this.counters.receivedBytes;
-  }
-
-  get writtenBytes(): number {
-    return this.outbox.writtenBytes;
-  }
-
-  get isReadingHeld(): boolean {
-    return !this.isReading;
-  }
-
   nextHolderId(): number {
     return this.context.broker.nextHolderId();
   }
@@ -166,13 +154,34 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   onData(chunk: Buffer): void {
     this.counters.receivedBytes += chunk.length;
     if (this.alarmBlocker.isBlocked) this.alarmBlocker.onUnparsed(chunk);
-    if (!this.lifecycle.isIgnoringInput) this.input.take(chunk);
+    if (this.lifecycle.isIgnoringInput) return;
+    this.gate.count(chunk.length);
+    this.parse(chunk);
   }
 
+  /** Takes a lent chunk if it has only body frames that are copied at once. Large bodies thus need no new buffers. */
   borrow(chunk: Buffer): boolean {
-    if (this.state !== 'running' || !this.input.borrow(chunk)) return false;
+    const { parser } = this;
+    if (this.state !== 'running' || !this.channelSet.isCopying(parser.bodyChannel) || !parser.isBodyOnly(chunk))
+      return false;
+    try {
+      parser.pushLent(chunk);
+    } catch (error) {
+      this.onInputError(error);
+    }
+    this.gate.count(Math.ceil(chunk.length * LENT_WEIGHT));
     this.counters.receivedBytes += chunk.length;
     return true;
+  }
+
+  /** @param chunk null to continue with the kept input */
+  private parse(chunk: Buffer | null): void {
+    try {
+      if (chunk === null) this.parser.resume();
+      else this.parser.push(chunk);
+    } catch (error) {
+      this.onInputError(error);
+    }
   }
 
   onEnd(): void {
@@ -192,17 +201,14 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     this.heartbeatSeconds = heartbeatSeconds;
     this.parser.frameMax = this.frameMax;
     this.parser.bodyFrameMax = frameMax || BODY_FRAME_BYTES_MAX;
-    this.heartbeat = new Heartbeat(this, this.timers, heartbeatSeconds);
-    this.heartbeat.start();
+    if (heartbeatSeconds > 0) this.heartbeats = startHeartbeats(this);
   }
 
   /** @throws AmqpError 530; Undecided */
-  onOpen(vhost: string): void {
+  onOpen(login: AcceptedLogin, vhost: string): void {
     const { broker, log } = this.context;
-    const { user, tags, rights } = this.handshake;
-    const connectionId = broker.nextConnectionId();
     try {
-      this.openSession = broker.openSession({ user, tags, rights, vhost, connectionId, connectionName: this.name });
+      this.openSession = broker.openSession(identityOf(this.context, this.socket, login, { vhost }));
     } catch (error) {
       // Expected: no such vhost, no permission, a limit.
       if (error instanceof Refusal) throw openRefusedError(error);
@@ -211,7 +217,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     this.lifecycle.onOpen();
     broker.connections.add(this);
     this.alarmBlocker.start();
-    log.info(`${this.name}: user '${user}' connected to vhost '${vhost}'`);
+    log.info(`${this.name}: user '${login.user}' connected to vhost '${vhost}'`);
   }
 
   get name(): string {
@@ -220,16 +226,8 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
 
   // Alarms and back-pressure.
 
-  get isBlocked(): boolean {
-    return this.alarmBlocker.isBlocked;
-  }
-
   get isMemoryCritical(): boolean {
     return this.alarmBlocker.isMemoryCritical;
-  }
-
-  onMemory(): void {
-    this.channelSet.onMemory();
   }
 
   pauseReading(reason: string, what: string): void {
@@ -249,7 +247,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   goOnReading(): void {
     if (this.lifecycle.isIgnoringInput) return;
     this.isReading = true;
-    this.input.goOn();
+    this.parse(null);
     if (this.isReading) this.socket.resume();
   }
 
@@ -275,10 +273,6 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
     this.counters.sentBytes += bytes;
   }
 
-  onSilence(intervalSeconds: number): void {
-    this.drop(`missed heartbeats from client, timeout: ${intervalSeconds} s`);
-  }
-
   // Ending.
 
   onUnfinishedOverflow(text: string): void {
@@ -291,14 +285,6 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
 
   fail(error: AmqpError): void {
     this.lifecycle.fail(error);
-  }
-
-  refuseLogin(text: string, reason: string): void {
-    this.lifecycle.refuseLogin(text, reason);
-  }
-
-  closeSilently(reason: string): void {
-    this.lifecycle.closeSilently(reason);
   }
 
   drop(reason: string): void {
@@ -315,7 +301,7 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
 
   /** Releases everything that the connection holds in the broker. Further calls do nothing. */
   releaseAll(): Promise<void> {
-    this.heartbeat?.stop();
+    this.heartbeats?.cancel();
     if (this.openSession === null || this.isReleased) return Promise.resolve();
     this.isReleased = true;
     const { broker, endings } = this.context;
@@ -351,7 +337,25 @@ export class Connection implements ConnectionRoles, SocketListener, ClientConnec
   }
 
   status(): ConnectionStatus {
-    return connectionStatus(this);
+    return connectionStatus(this, this.socket, {
+      protocol: 'AMQP 0-9-1',
+      authMechanism: this.handshake.mechanism,
+      state: this.listedState(),
+      heldBy: this.gate.heldBy,
+      heartbeatSeconds: this.heartbeatSeconds,
+      frameMax: this.tunedFrameMax,
+      channelMax: this.channelMax,
+      channels: this.channelSet.count,
+      sendPendingBytes: this.outbox.unsentBytes,
+      clientProperties: plainTable(this.handshake.clientProperties),
+    });
+  }
+
+  private listedState(): ConnectionStatus['state'] {
+    if (this.state !== 'running') return this.state === 'handshake' ? 'starting' : 'closing';
+    if (this.alarmBlocker.isBlocked) return 'blocked';
+    if (this.context.broker.alarms.reason !== null) return 'blocking';
+    return this.gate.isOpen ? 'running' : 'flow';
   }
 
   channels(): IterableIterator<Channel> {

@@ -15,6 +15,7 @@ import type {
   SubscribeRequest,
 } from '../broker/queue/queue.ts';
 import type { ReplyConsumer } from '../broker/session.ts';
+import { MOVED_RETRIES_MAX } from '../network/ask-queue.ts';
 import { DeliverTemplates } from './deliver-templates.ts';
 import type { Holding } from './holding.ts';
 
@@ -39,9 +40,6 @@ export interface ConsumerOwner {
   later(run: () => void): void;
   isFlowOpenFor(consumer: Consumer): boolean;
 }
-
-/** The queue counts as unavailable after this many consecutive `moved` answers, which take about five seconds. */
-export const MOVED_MAX = 100;
 
 export class Consumer implements ConsumerSink, QueueReplySink, Holding {
   readonly owner: ConsumerOwner;
@@ -129,7 +127,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
   private resubscribe(): void {
     this.state = 'resubscribing';
     const queue = this.owner.findAgain(this.currentQueue);
-    if (queue === null || ++this.movedCount > MOVED_MAX) this.endByBroker();
+    if (queue === null || ++this.movedCount > MOVED_RETRIES_MAX) this.endByBroker();
     else this.subscribe(queue, this, ++this.resubscribeToken);
   }
 

@@ -5,63 +5,26 @@
  * checks without input, which takes two to three intervals (behaviour 42). Checks do not count while the broker has
  * paused the connection.
  */
-import type { TimerHandle, Timers } from '../base/timers.ts';
+import { every, type TimerHandle } from '../base/timers.ts';
+import type { Connection } from './connection.ts';
 
 /** Consecutive checks without input after which the client is considered dead. */
 const SILENT_CHECKS_MAX = 2;
 
-export interface HeartbeatOwner {
-  readonly receivedBytes: number;
-  /** Bytes written for the client so far, sent or not, heartbeats included. */
-  readonly writtenBytes: number;
-  /** True while the socket is deliberately not read. */
-  readonly isReadingHeld: boolean;
-  sendHeartbeat(): void;
-  onSilence(intervalSeconds: number): void;
-}
-
-export class Heartbeat {
-  private readonly owner: HeartbeatOwner;
-  private readonly timers: Timers;
-  private readonly intervalSeconds: number;
-  private timer: TimerHandle | null = null;
-  private receivedBytes = -1;
-  private writtenBytes = -1;
-  private silentChecks = 0;
-  private isCheckDue = false;
-
-  /** @param intervalSeconds as tuned, 0 for no heartbeats. */
-  constructor(owner: HeartbeatOwner, timers: Timers, intervalSeconds: number) {
-    this.owner = owner;
-    this.timers = timers;
-    this.intervalSeconds = intervalSeconds;
-  }
-
-  start(): void {
-    if (this.intervalSeconds === 0) return;
-    this.writtenBytes = this.owner.writtenBytes;
-    this.timer = this.timers.after(this.intervalSeconds * 500, this.onHalfInterval);
-  }
-
-  stop(): void {
-    this.timer?.cancel();
-    this.timer = null;
-  }
-
-  private readonly onHalfInterval = (): void => {
-    this.timer = this.timers.after(this.intervalSeconds * 500, this.onHalfInterval);
-    if (this.owner.writtenBytes === this.writtenBytes) this.owner.sendHeartbeat();
-    this.writtenBytes = this.owner.writtenBytes;
-    // The timer fires every half interval, and input is checked every second time.
-    this.isCheckDue = !this.isCheckDue;
-    if (!this.isCheckDue) this.checkForLife();
-  };
-
-  private checkForLife(): void {
-    const { receivedBytes } = this.owner;
-    if (receivedBytes !== this.receivedBytes || this.owner.isReadingHeld) this.silentChecks = 0;
-    else this.silentChecks++;
-    this.receivedBytes = receivedBytes;
-    if (this.silentChecks >= SILENT_CHECKS_MAX) this.owner.onSilence(this.intervalSeconds);
-  }
+/** Starts the heartbeats at the negotiated interval, which must not be 0. */
+export function startHeartbeats(connection: Connection): TimerHandle {
+  const { outbox, counters, heartbeatSeconds } = connection;
+  let { writtenBytes } = outbox;
+  let receivedBytes = -1;
+  let halfIntervals = 0;
+  let silentChecks = 0;
+  return every(connection.timers, heartbeatSeconds * 500, () => {
+    if (outbox.writtenBytes === writtenBytes) connection.sendHeartbeat();
+    writtenBytes = outbox.writtenBytes;
+    if (++halfIntervals % 2 !== 0) return; // input is checked once per interval
+    silentChecks = counters.receivedBytes === receivedBytes && connection.isReading ? silentChecks + 1 : 0;
+    receivedBytes = counters.receivedBytes;
+    if (silentChecks >= SILENT_CHECKS_MAX)
+      connection.drop(`missed heartbeats from client, timeout: ${heartbeatSeconds} s`);
+  });
 }

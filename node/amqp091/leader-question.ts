@@ -5,10 +5,7 @@
  */
 import type { HolderId, Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
 import { Refusal } from '../broker/refusal.ts';
-
-/** Delay between retries for a queue that keeps moving. After about 5 s, the queue counts as unavailable. */
-export const MOVED_RETRY_MS = 50;
-export const MOVED_RETRIES_MAX = 100;
+import { MOVED_RETRIES_MAX } from '../network/ask-queue.ts';
 
 /** One question to a queue's leader. */
 export interface LeaderQuestion {

@@ -29,8 +29,8 @@ export function amqp091(node: FrontEndContext): Protocol {
     matches: (header) => versionsByHeader.has(header.toString('latin1')),
     serve: (socket, header, rest, handshakeMs) => {
       const version = versionsByHeader.get(header.toString('latin1')) ?? '0-9-1';
-      const connection = new Connection(socket, version, context);
-      connection.start(handshakeMs);
+      const connection = new Connection(socket, context);
+      connection.start(version, handshakeMs);
       if (rest.length > 0) connection.onData(rest);
     },
   };

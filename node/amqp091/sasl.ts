@@ -7,13 +7,13 @@
 import { findField } from '../../proto/amqp091/field-table.ts';
 import { decodeTable, MalformedTable } from '../../proto/amqp091/field-table-codec.ts';
 
-export interface Credentials {
+interface PasswordLogin {
   readonly user: string;
   readonly password: string;
 }
 
 /** `[authorization id] NUL user NUL password`. */
-export function plainCredentials(response: Buffer): Credentials | 'malformed' {
+export function plainCredentials(response: Buffer): PasswordLogin | 'malformed' {
   const first = response.indexOf(0);
   const second = first < 0 ? -1 : response.indexOf(0, first + 1);
   if (second < 0 || response.indexOf(0, second + 1) >= 0) return 'malformed';
@@ -21,7 +21,7 @@ export function plainCredentials(response: Buffer): Credentials | 'malformed' {
 }
 
 /** A field table without its length, with LOGIN and PASSWORD. */
-export function amqPlainCredentials(response: Buffer): Credentials | 'malformed' | 'empty' {
+export function amqPlainCredentials(response: Buffer): PasswordLogin | 'malformed' | 'empty' {
   if (response.length === 0) return 'empty';
   const table = Buffer.allocUnsafe(response.length + 4);
   table.writeUInt32BE(response.length, 0);

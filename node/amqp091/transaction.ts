@@ -8,16 +8,13 @@ import type { Message } from '../../proto/entry/message.ts';
 import type { SettleOutcome } from '../broker/queue/queue.ts';
 import type { Route } from '../broker/session.ts';
 import { UnsettledEntry } from '../network/delivery-tags.ts';
-import type { UnfinishedShare } from '../network/unfinished-contents.ts';
+import {
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_OPERATIONS_MAX,
+  type UnfinishedShare,
+} from '../network/unfinished-contents.ts';
 import type { Holding } from './holding.ts';
 import { PUBLISH_ID, preconditionFailed } from './method-errors.ts';
-
-/**
- * The maximum number of operations, and of published bytes, in one transaction. A transaction stays in memory until it
- * is committed.
- */
-export const TRANSACTION_OPERATIONS_MAX = 100_000;
-export const TRANSACTION_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Size of the shared buffers into which messages are copied. One buffer per message would cause long GC pauses. */
 const SLAB_BYTES_MIN = 4 * 1024;

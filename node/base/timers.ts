@@ -12,6 +12,16 @@ export function delay(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => timers.after(delayMs, resolve));
 }
 
+/** Calls `run` after each interval until it is cancelled, which `run` itself may do. */
+export function every(timers: Timers, intervalMs: number, run: () => void): TimerHandle {
+  const tick = (): void => {
+    timer = timers.after(intervalMs, tick);
+    run();
+  };
+  let timer = timers.after(intervalMs, tick);
+  return { cancel: () => timer.cancel() };
+}
+
 class SystemTimerHandle implements TimerHandle {
   private readonly timeout: NodeJS.Timeout;
 

@@ -9,7 +9,7 @@ import type { TimerHandle } from '../base/timers.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted } from '../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../network/handshakes.ts';
-import { TlsSession } from '../network/tls-client-socket.ts';
+import { TlsSession } from '../network/tls/tls-session.ts';
 import type { RequestTransport } from '../plugins/http-consume/operations.ts';
 import type { HttpRoom } from './room.ts';
 

@@ -5,9 +5,9 @@ import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts
 import { Refusal } from '../broker/refusal.ts';
 import type { Session } from '../broker/session.ts';
 
-/** Attempts for a queue that answers `moved`, and the pause between them. */
-export const ATTEMPTS_MAX = 100;
-export const RETRY_MS = 50;
+/** Attempts for a queue that answers `moved`, and the pause between them. After about 5 s, it counts as unavailable. */
+export const MOVED_RETRIES_MAX = 100;
+export const MOVED_RETRY_MS = 50;
 
 /** Returns the queue's reply, which is never `moved`. */
 export async function askQueue(
@@ -16,14 +16,14 @@ export async function askQueue(
   queue: Queue,
   ask: (queue: Queue, sink: QueueReplySink) => void,
 ): Promise<QueueReply> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+  for (let attempt = 0; attempt < MOVED_RETRIES_MAX; attempt++) {
     const current = session.findAgain(queue);
     if (current?.id !== queue.id) return { type: 'gone' };
     const reply = await new Promise<QueueReply>((resolve) => {
       ask(current, { onQueueReply: (_queue, _token, answer) => resolve(answer) });
     });
     if (reply.type !== 'moved') return reply;
-    await delay(timers, RETRY_MS);
+    await delay(timers, MOVED_RETRY_MS);
   }
   return { type: 'refused', refusal: new Refusal('unavailable', `queue '${queue.definition.name}' has no leader`) };
 }

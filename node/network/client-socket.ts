@@ -1,6 +1,6 @@
 /**
- * The byte stream of one client, independent of the protocol. `TcpClientSocket` implements it for TCP, a subclass for
- * TLS, `WebSocketClient` for WebSocket, and test/amqp091/support has an implementation in memory.
+ * The byte stream of one client, independent of the protocol. `TcpClientSocket` implements it for TCP and TLS,
+ * `WebSocketClient` for WebSocket, and test/amqp091/support has an implementation in memory.
  *
  * Rules for an implementation:
  * - A chunk passed to `onData` belongs to the listener. Messages refer to it, so it must never be overwritten.
@@ -11,6 +11,7 @@ import type { Socket } from 'node:net';
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
 import type { TlsStatus } from '../broker/front-end.ts';
 import { type ReadTaker, withOwnReads } from './reading.ts';
+import { type TlsSession, tlsSessionOf } from './tls/tls-session.ts';
 
 export interface SocketListener {
   onData(chunk: Buffer): void;
@@ -27,14 +28,7 @@ export interface SocketListener {
   onClosed(cause: string): void;
 }
 
-export interface ClientSocket {
-  readonly peerHost: string;
-  readonly peerPort: number;
-  readonly host: string;
-  readonly port: number;
-  /** The address that access checks use. Behind a proxy, it can differ from `peerHost`: see `proxiedEnds`. */
-  readonly accessHost: string;
-  readonly isTls: boolean;
+export interface ClientSocket extends Transport {
   readonly isWebSocket?: true;
   /** The header `Authorization` of the request that opened a WebSocket. */
   readonly authorization?: string | undefined;
@@ -45,10 +39,6 @@ export interface ClientSocket {
   endMessage?(offset: number, isText: boolean): void;
   /** Removes the limit on the input of a WebSocket. Its first write has the same effect. */
   onLoggedIn?(): void;
-  /** Returns the negotiated parameters and the client's certificate. Null without TLS or after the socket closed. */
-  tlsStatus(): TlsStatus | null;
-  /** Returns the names in the client's verified certificate, or null if there is none. */
-  peerNames(): CertificateNames | null;
   /** Replaces the listener. */
   listen(listener: SocketListener): void;
   /**
@@ -70,16 +60,50 @@ export interface ConnectionEnds {
   readonly peerPort: number;
   readonly host: string;
   readonly port: number;
+  /** The address that access checks use. Behind a proxy, it can differ from `peerHost`: see `proxiedEnds`. */
   readonly accessHost: string;
 }
 
-export class TcpClientSocket implements ClientSocket, ReadTaker {
+/** What logins and lists need to know about the way in which a client is connected. */
+export interface Transport extends ConnectionEnds {
+  readonly isTls: boolean;
+  /** Returns the negotiated parameters and the client's certificate. Null without TLS or after the socket closed. */
+  tlsStatus(): TlsStatus | null;
+  /** Returns the names in the client's verified certificate, or null if there is none. */
+  peerNames(): CertificateNames | null;
+}
+
+export class SocketTransport implements Transport {
   readonly peerHost: string;
   readonly peerPort: number;
   readonly host: string;
   readonly port: number;
   readonly accessHost: string;
-  readonly isTls: boolean = false;
+  private readonly tls: TlsSession | null;
+
+  constructor(ends: ConnectionEnds, tls: TlsSession | null) {
+    this.peerHost = ends.peerHost;
+    this.peerPort = ends.peerPort;
+    this.host = ends.host;
+    this.port = ends.port;
+    this.accessHost = ends.accessHost;
+    this.tls = tls;
+  }
+
+  get isTls(): boolean {
+    return this.tls !== null;
+  }
+
+  tlsStatus(): TlsStatus | null {
+    return this.tls?.status() ?? null;
+  }
+
+  peerNames(): CertificateNames | null {
+    return this.tls?.peerNames() ?? null;
+  }
+}
+
+export class TcpClientSocket extends SocketTransport implements ClientSocket, ReadTaker {
   private readonly socket: Socket;
   /** Null after it was called. */
   private onGone: (() => void) | null;
@@ -90,23 +114,11 @@ export class TcpClientSocket implements ClientSocket, ReadTaker {
    * @param onGone called once, as soon as the file descriptor is closed
    */
   constructor(accepted: Socket, ends: ConnectionEnds, onGone: () => void) {
+    super(ends, tlsSessionOf(accepted));
     this.socket = accepted;
     this.onGone = onGone;
-    this.peerHost = ends.peerHost;
-    this.peerPort = ends.peerPort;
-    this.host = ends.host;
-    this.port = ends.port;
-    this.accessHost = ends.accessHost;
     this.attach();
     withOwnReads(accepted, this);
-  }
-
-  tlsStatus(): TlsStatus | null {
-    return null;
-  }
-
-  peerNames(): CertificateNames | null {
-    return null;
   }
 
   listen(listener: SocketListener): void {

@@ -5,6 +5,8 @@
  * The consumers of all ended connections are stopped before anything is released, so that a requeued message is not
  * delivered to another ended connection. Knows no protocol and no broker.
  */
+
+import type { LazySet } from '../../proto/base/lazy-map.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
 
 /** Maximum number of channels and consumers that the node stops or releases per turn (about 4 ms of work). */
@@ -20,6 +22,19 @@ export interface Ending {
   stopSome(countMax: number): number;
   /** Releases about `countMax` channels and consumers. Returns their number, or 0 if none was left. */
   releaseSome(countMax: number): number;
+}
+
+/** Returns the ending of consumers that are already paused. @param release must remove the consumer from the set */
+export function endingOf<Consumer>(consumers: LazySet<Consumer>, release: (consumer: Consumer) => void): Ending {
+  const releaseSome = (countMax: number): number => {
+    let count = 0;
+    for (const consumer of consumers.values()) {
+      release(consumer);
+      if (++count >= countMax) break;
+    }
+    return count;
+  };
+  return { remaining: consumers.size, stopSome: () => 0, releaseSome };
 }
 
 interface WaitingEnding {

@@ -18,7 +18,14 @@ import type {
 } from '../broker/queue/queue.ts';
 import { Refusal } from '../broker/refusal.ts';
 import type { Session } from '../broker/session.ts';
-import { ATTEMPTS_MAX, RETRY_MS } from './ask-queue.ts';
+import { MOVED_RETRIES_MAX, MOVED_RETRY_MS } from './ask-queue.ts';
+import { CHANNEL_NUMBER } from './connection-status.ts';
+import type { FrontEndContext } from './front-end-context.ts';
+
+const DEFAULTS = { isCancelledOnFailover: false, isExclusive: false, priority: 0 };
+
+type SubscriptionContext = Pick<FrontEndContext, 'broker' | 'timers'>;
+type OwnRequest = Omit<SubscribeRequest, 'holder' | 'description' | keyof typeof DEFAULTS>;
 
 export abstract class QueueSubscription implements ConsumerSink {
   readonly session: Session;
@@ -32,12 +39,14 @@ export abstract class QueueSubscription implements ConsumerSink {
   /** Ends the wait in `subscribe`. It is needed because a queue may never answer a holder that was released. */
   private endAsking: ((reply: QueueReply) => void) | null = null;
 
-  constructor(session: Session, timers: Timers, queue: Queue, request: SubscribeRequest) {
+  constructor(node: SubscriptionContext, session: Session, queue: Queue, own: OwnRequest) {
+    const { connectionName, user } = session.identity;
+    const description = { connectionName, channelNumber: CHANNEL_NUMBER, user, arguments: {} };
     this.session = session;
-    this.timers = timers;
+    this.timers = node.timers;
     this.queue = queue;
-    this.request = request;
-    this.holder = request.holder;
+    this.holder = node.broker.nextHolderId();
+    this.request = { holder: this.holder, ...DEFAULTS, description, ...own };
   }
 
   /** Hot path. Deliveries can arrive before `subscribe` resolves, during a pause, and when `isEnded` is true. */
@@ -77,8 +86,8 @@ export abstract class QueueSubscription implements ConsumerSink {
       if (this.state !== 'subscribing') return;
       if (reply.type === 'refused') throw reply.refusal;
       if (reply.type === 'gone') throw this.lost('queue-deleted');
-      if (attempt === ATTEMPTS_MAX) throw this.lost('unavailable');
-      await delay(this.timers, RETRY_MS);
+      if (attempt === MOVED_RETRIES_MAX) throw this.lost('unavailable');
+      await delay(this.timers, MOVED_RETRY_MS);
     }
   }
 
@@ -113,8 +122,7 @@ export abstract class QueueSubscription implements ConsumerSink {
   onCancelled(_holder: HolderId, reason: CancelReason): void {
     if (this.state !== 'active') return;
     this.state = 'subscribing';
-    const isResumed = reason === 'failover' && !this.request.isCancelledOnFailover;
-    if (isResumed) this.subscribe().catch((error: unknown) => this.onLost(error));
+    if (reason === 'failover') this.subscribe().catch((error: unknown) => this.onLost(error));
     else this.onLost(this.lost(reason));
   }
 
@@ -161,6 +169,6 @@ export abstract class QueueSubscription implements ConsumerSink {
   private lost(reason: CancelReason): Refusal {
     const queue = this.describeQueue();
     if (reason === 'queue-deleted') return new Refusal('not-found', `${queue} was deleted`);
-    return new Refusal('unavailable', `${queue} ${reason === 'failover' ? 'has a new leader' : 'is unavailable'}`);
+    return new Refusal('unavailable', `${queue} is unavailable`);
   }
 }

@@ -7,6 +7,9 @@
  * therefore calls `refuseHalf` if unfinished work keeps an alarm from ending.
  */
 
+/** The maximum number of operations, and of published bytes, in the open transactions of one channel. */
+export const TRANSACTION_OPERATIONS_MAX = 100_000;
+export const TRANSACTION_BYTES_MAX = 256 * 1024 * 1024;
 /** The default limit, as a fraction of the memory watermark. */
 const WATERMARK_SHARE = 0.4;
 /** The lowest default limit. Operators set the watermark to 0 to block publishers, which must not refuse them. */

@@ -1,6 +1,5 @@
 /** The last step for a protocol that runs directly on TCP or TLS: turns an accepted connection into a `ClientSocket`. */
 import { type ClientSocket, TcpClientSocket } from '../client-socket.ts';
-import { TlsClientSocket } from '../tls-client-socket.ts';
 import type { Acceptor } from './acceptor.ts';
 
 /** @param serve must call `listen` of the socket before it returns */
@@ -9,8 +8,7 @@ export function streamAcceptor(serve: (socket: ClientSocket) => void): Acceptor 
     // Bytes that arrived during an earlier step. The client socket does not use this read buffer.
     const buffered: Buffer[] = [];
     while (socket.readableLength > 0) buffered.push(socket.read());
-    const client =
-      'encrypted' in socket ? new TlsClientSocket(socket, ends, leave) : new TcpClientSocket(socket, ends, leave);
+    const client = new TcpClientSocket(socket, ends, leave);
     serve(client);
     for (const chunk of buffered) client.onData(chunk);
   };

@@ -10,7 +10,7 @@ import { WebSocketServer } from 'ws';
 import { HEADER_BYTES_MAX } from '../../access/authorization.ts';
 import type { AcceptContext, Acceptor } from '../accept/acceptor.ts';
 import { PendingSocket } from '../accept/pending-socket.ts';
-import { TlsSession } from '../tls-client-socket.ts';
+import { type TlsSession, tlsSessionOf } from '../tls/tls-session.ts';
 import { type HttpRefusal, refusalOf, type WebSocketEndpoint } from './endpoint.ts';
 import { ExamplePage } from './example-page.ts';
 import type { WebSocketPort } from './example-ports.ts';
@@ -54,7 +54,7 @@ export class WebSocketAcceptor {
   readonly accept: Acceptor = (accepted) => {
     const { socket } = accepted;
     const pending = new PendingSocket(accepted, this.endpoint.requestMs, this.context);
-    this.pending.set(socket, { pending, tls: 'encrypted' in socket ? new TlsSession(socket) : null });
+    this.pending.set(socket, { pending, tls: tlsSessionOf(socket) });
     this.http.emit('connection', socket);
     socket.resume();
   };

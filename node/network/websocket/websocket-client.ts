@@ -7,11 +7,9 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import type { CertificateNames } from '../../../proto/x509/certificate-names.ts';
-import type { TlsStatus } from '../../broker/front-end.ts';
 import type { Accepted } from '../accept/acceptor.ts';
-import type { ClientSocket, SocketListener } from '../client-socket.ts';
-import type { TlsSession } from '../tls-client-socket.ts';
+import { type ClientSocket, type SocketListener, SocketTransport } from '../client-socket.ts';
+import type { TlsSession } from '../tls/tls-session.ts';
 import type { WebSocketEndpoint } from './endpoint.ts';
 
 /** RFC 6455, 7.4.1. */
@@ -23,19 +21,12 @@ const CONTROL_HEADER_BYTES = 6;
 /** Maximum input that is read while waiting for the client's close frame. */
 const CLOSING_BYTES_MAX = 64 * 1024;
 
-export class WebSocketClient implements ClientSocket {
-  readonly peerHost: string;
-  readonly peerPort: number;
-  readonly host: string;
-  readonly port: number;
-  readonly accessHost: string;
-  readonly isTls: boolean;
+export class WebSocketClient extends SocketTransport implements ClientSocket {
   readonly isWebSocket = true;
   readonly authorization: string | undefined;
   private readonly webSocket: WebSocket;
   private readonly socket: Socket;
   private readonly leave: () => void;
-  private readonly tls: TlsSession | null;
   private readonly acceptsText: boolean;
   /** The calls of `endMessage` whose bytes are not written yet. */
   private readonly messageEnds = new RingQueue<{ readonly offset: number; readonly isText: boolean }>();
@@ -58,13 +49,7 @@ export class WebSocketClient implements ClientSocket {
     endpoint: WebSocketEndpoint,
     authorization: string | undefined,
   ) {
-    this.peerHost = ends.peerHost;
-    this.peerPort = ends.peerPort;
-    this.host = ends.host;
-    this.port = ends.port;
-    this.accessHost = ends.accessHost;
-    this.tls = tls;
-    this.isTls = this.tls !== null;
+    super(ends, tls);
     this.webSocket = webSocket;
     this.socket = socket;
     this.leave = leave;
@@ -72,14 +57,6 @@ export class WebSocketClient implements ClientSocket {
     this.acceptsText = endpoint.acceptsText;
     this.allowedBytes = endpoint.loginBytesMax + FRAMING_BYTES_MAX;
     this.attach(endpoint);
-  }
-
-  tlsStatus(): TlsStatus | null {
-    return this.tls?.status() ?? null;
-  }
-
-  peerNames(): CertificateNames | null {
-    return this.tls?.peerNames() ?? null;
   }
 
   listen(listener: SocketListener): void {

@@ -11,11 +11,11 @@ import { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
 import { type HolderId, type Queue, type QueueReply, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
+import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
 import { QueueSubscription } from '../../network/queue-subscription.ts';
 import type { ConsumeContext } from './context.ts';
 import { newConsumerId, type Token } from './tokens.ts';
 
-export const CHANNEL_NUMBER = 1;
 export const UNSENT_BYTES_MAX = 1024 * 1024;
 /** The queue's own time-out ends the whole consumer, so it must be longer than the time-out of a message. */
 const QUEUE_TIMEOUT_MARGIN_MS = 10_000;
@@ -64,17 +64,11 @@ export class HttpConsumer extends QueueSubscription {
 
   /** @param onEnd called once, when the consumer has released its messages */
   constructor(context: ConsumeContext, session: Session, queue: Queue, terms: ConsumerTerms, onEnd: () => void) {
-    const { connectionName, user } = session.identity;
-    super(session, context.timers, queue, {
-      holder: context.broker.nextHolderId(),
-      isCancelledOnFailover: false,
+    super(context, session, queue, {
       consumerTag: `http-${terms.kind}`,
       isAutoAck: false,
-      isExclusive: false,
-      priority: 0,
       prefetch: terms.prefetch,
       ackTimeoutMs: terms.ackTimeoutMs + QUEUE_TIMEOUT_MARGIN_MS,
-      description: { connectionName, channelNumber: CHANNEL_NUMBER, user, arguments: {} },
     });
     this.id = newConsumerId(context.nodeId);
     this.context = context;

@@ -2,6 +2,7 @@
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { whenDecided } from '../../access/access.ts';
 import { Slices, takingTurns } from '../../base/slices.ts';
+import { every } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import { SHUTDOWN_TEXT } from '../../broker/front-end.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
@@ -207,12 +208,10 @@ export class HttpConsumers implements HttpConsuming {
   /** Sends heartbeats. Also ends a stream that has lost its permission, because it cannot acknowledge anything. */
   private keepAlive(consumer: HttpConsumer, request: ConsumeRequest): void {
     const { timers, values } = this.context;
-    const beat = (): void => {
-      timer = timers.after(values.httpConsumeHeartbeatMs, beat);
+    const timer = every(timers, values.httpConsumeHeartbeatMs, () => {
       consumer.wake();
       this.checkAccess(request).catch((error: unknown) => consumer.onLost(this.errorFor(request, error)));
-    };
-    let timer = timers.after(values.httpConsumeHeartbeatMs, beat);
+    });
     void request.transport.ended.then(() => timer.cancel());
   }
 }

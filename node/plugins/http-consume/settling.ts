@@ -13,6 +13,7 @@ import { delay } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import { SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
+import { MOVED_RETRY_MS } from '../../network/ask-queue.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { type ConsumeContext, QUESTION_SUBJECT } from './context.ts';
 import type { Outcome, Settlement } from './operations.ts';
@@ -20,7 +21,6 @@ import { nodeOfConsumer, parseToken } from './tokens.ts';
 
 /** Maximum wait until a queue has stored the settles. The asking node must still be waiting for the answer then. */
 const STORED_MS_MAX = REPORT_TIMEOUT_MS - 1000;
-const RETRY_MS = 50;
 
 export interface Owner {
   readonly user: string;
@@ -113,7 +113,7 @@ export class Settling {
     for (const untilMs = performance.now() + STORED_MS_MAX; performance.now() < untilMs; ) {
       const reply = await within(untilMs - performance.now(), consumer.barrier());
       if (reply?.type !== 'moved') return reply?.type === 'stored' || reply?.type === 'gone';
-      await delay(this.context.timers, RETRY_MS);
+      await delay(this.context.timers, MOVED_RETRY_MS);
     }
     return false;
   }

@@ -74,9 +74,9 @@ export class Call {
   }
 
   private report(): void {
-    const { context, peer } = this.connection;
-    this.after(logIn(context, peer, this.request.headers.authorization, unauthorized), (login) => {
-      const report = context.stats.report(login, peer.ends.port, context.node.broker.clock.wallMs());
+    const { context, transport } = this.connection;
+    this.after(logIn(context, transport, this.request.headers.authorization, unauthorized), (login) => {
+      const report = context.stats.report(login, transport.port, context.node.broker.clock.wallMs());
       this.connection.answer(this, 200, {}, `${JSON.stringify(report)}\n`);
     });
   }

@@ -7,67 +7,37 @@
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
-import {
-  ChannelCounters,
-  type ChannelStatus,
-  type ClientConnection,
-  ConnectionCounters,
-  type ConnectionStatus,
-  type OpenChannel,
-} from '../../broker/front-end.ts';
+import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end.ts';
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import {
-  type Identity,
-  type Publisher,
-  type PublisherSink,
-  PublishResult,
-  type Route,
-  type Session,
-} from '../../broker/session.ts';
+import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
 import { PART_BUFFER_BYTES } from '../../network/buffer-pool.ts';
-import { connectionFields } from '../../network/connection-fields.ts';
-import { reportLogin } from '../../network/login-report.ts';
+import { CHANNEL_NUMBER, type OwnStatus, SingleChannelClient } from '../../network/connection-status.ts';
+import { identityOf, reportLogin } from '../../network/login.ts';
+import type { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal, tooLarge } from './http-refusal.ts';
 import type { Login } from './login.ts';
-import type { Peer } from './peer.ts';
 import type { Content } from './request/content.ts';
 import type { Target } from './request/target.ts';
 import { HTTP_PUBLISH } from './settings.ts';
 import type { Account } from './stats.ts';
 
-const CHANNEL_NUMBER = 1;
 /** Limit of an account's unconfirmed messages. Without it, a client could escape back-pressure by reconnecting. */
 export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 
-/** The connection of a client. */
-export interface ClientOwner {
-  readonly peer: Peer;
-  /** Reports the result of a pending publish. */
-  onConfirm(isAccepted: boolean): void;
-  /** The back-pressure has ended. */
-  onRoom(): void;
-  /** The broker closes the connection. */
-  close(text: string): void;
-}
-
-export class HttpClient implements ClientConnection, PublisherSink {
-  readonly identity: Identity;
-  readonly counters = new ConnectionCounters();
+export class HttpClient extends SingleChannelClient implements PublisherSink {
   /** The last successful check of the credentials. */
   login: Login;
   /** When a queue began to apply back-pressure (wall clock), or null. */
   heldSinceMs: number | null = null;
   private readonly context: HttpPublishContext;
-  private readonly owner: ClientOwner;
+  private readonly connection: HttpConnection;
   private readonly session: Session;
   private readonly publisher: Publisher;
   private readonly validator: MessageValidator;
   private readonly account: Account;
-  private readonly channel: OpenChannel;
   private readonly userAgent: string;
-  private readonly connectedAtMs: number;
   private lastRoute: { readonly target: Target; readonly route: Route } | null = null;
   private lastToken = 0;
   /** Memory of the message that waits for its confirm; 0 if there is none. */
@@ -75,29 +45,27 @@ export class HttpClient implements ClientConnection, PublisherSink {
   private isEnded = false;
 
   /** @throws Refusal, Undecided, after which nothing has changed */
-  constructor(context: HttpPublishContext, owner: ClientOwner, login: Login, vhost: string, userAgent: string) {
+  constructor(context: HttpPublishContext, connection: HttpConnection, login: Login, vhost: string, userAgent: string) {
     const { node, stats, settings } = context;
     const { broker } = node;
     if (stats.connectionCount >= settings.connectionsMax) {
       throw new Refusal('limit-reached', `${HTTP_PUBLISH}.max_connections (${settings.connectionsMax}) is reached`);
     }
-    const { user, tags, rights } = login;
-    const { name: connectionName, ends, isTls } = owner.peer;
-    const connectionId = broker.nextConnectionId();
-    this.identity = { protocol: 'http_publish', user, tags, rights, vhost, connectionId, connectionName };
-    this.session = broker.openSession(this.identity);
+    const { user, tags } = login;
+    const { transport } = connection;
+    const identity = identityOf(node, transport, login, { protocol: 'http_publish', vhost });
+    super(broker.clock, identity, transport, new ConnectionCounters());
+    this.session = broker.openSession(identity);
     this.context = context;
-    this.owner = owner;
+    this.connection = connection;
     this.login = login;
     this.userAgent = userAgent;
-    this.connectedAtMs = broker.clock.wallMs();
     this.publisher = this.session.createPublisher(this, CHANNEL_NUMBER);
     this.validator = new MessageValidator(user, tags, this.session.stamp);
-    this.channel = { number: CHANNEL_NUMBER, counters: new ChannelCounters(), status: () => this.channelStatus() };
     this.account = stats.accountOf(vhost, user);
     this.account.connectionCount++;
     stats.connectionCount++;
-    reportLogin(broker.events, { ...ends, isTls }, { user, mechanism: 'PLAIN' }, login);
+    reportLogin(node, transport, { user, mechanism: 'PLAIN' }, login);
     broker.connections.add(this);
   }
 
@@ -166,16 +134,16 @@ export class HttpClient implements ClientConnection, PublisherSink {
     this.pendingBytes = 0;
     this.channel.counters.confirm++;
     if (this.isEnded) this.publisher.close();
-    else this.owner.onConfirm(isAccepted);
+    else this.connection.onConfirm(isAccepted);
   }
 
   onPublisherFlow(isOpen: boolean): void {
     this.heldSinceMs = isOpen ? null : this.context.node.broker.clock.wallMs();
-    if (isOpen && !this.isEnded) this.owner.onRoom();
+    if (isOpen && !this.isEnded) this.connection.onRoom();
   }
 
   close(text: string): void {
-    this.owner.close(text);
+    this.connection.close(text);
   }
 
   /** Ends the session. A pending message still goes to its queues, and counts for its account until it is confirmed. */
@@ -188,56 +156,23 @@ export class HttpClient implements ClientConnection, PublisherSink {
     void this.session.close(); // it has no exclusive queues, so nothing can fail
   }
 
-  *channels(): IterableIterator<OpenChannel> {
-    yield this.channel;
-  }
-
-  status(): ConnectionStatus {
-    const { identity, heldSinceMs } = this;
-    const { ends, isTls, tls, socket } = this.owner.peer;
-    const isAlarm = this.context.node.broker.alarms.reason !== null;
+  protected describe(): OwnStatus {
+    const { heldSinceMs } = this;
     return {
       protocol: 'HTTP publish',
-      ...connectionFields(identity, ends),
-      isTls,
-      tls: () => tls?.status() ?? null,
-      authMechanism: 'PLAIN',
-      state: isAlarm ? 'blocking' : this.state,
+      state: this.context.node.broker.alarms.reason === null ? this.state : 'blocking',
       heldBy: heldSinceMs === null ? null : { what: 'a queue', sinceMs: heldSinceMs },
-      heartbeatSeconds: 0,
-      frameMax: 0,
-      channelMax: 0,
-      channels: 1,
-      connectedAtMs: this.connectedAtMs,
-      sendPendingBytes: socket.writableLength,
-      counters: this.counters,
+      sendPendingBytes: this.connection.socket.writableLength,
       clientProperties: this.userAgent === '' ? {} : { product: this.userAgent },
     };
   }
 
-  private get state(): 'running' | 'flow' {
-    return this.heldSinceMs === null ? 'running' : 'flow';
+  protected describeChannel(): Partial<ChannelStatus> {
+    return { isConfirm: true, unconfirmed: this.pendingBytes === 0 ? 0 : 1, state: this.state };
   }
 
-  private channelStatus(): ChannelStatus {
-    const { connectionName, user, vhost } = this.identity;
-    return {
-      connectionName,
-      number: CHANNEL_NUMBER,
-      user,
-      vhost,
-      isConfirm: true,
-      isTransactional: false,
-      prefetch: 0,
-      globalPrefetch: 0,
-      consumers: 0,
-      unsettled: 0,
-      unconfirmed: this.pendingBytes === 0 ? 0 : 1,
-      uncommitted: 0,
-      acksUncommitted: 0,
-      state: this.state,
-      counters: this.channel.counters,
-    };
+  private get state(): 'running' | 'flow' {
+    return this.heldSinceMs === null ? 'running' : 'flow';
   }
 }
 

@@ -5,16 +5,19 @@
  * Without a session, it counts as a pending handshake and is closed after one answer.
  */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
+import type { Socket } from 'node:net';
 import { whenDecided } from '../../access/access.ts';
 import { Refusal } from '../../broker/refusal.ts';
+import type { Accepted } from '../../network/accept/acceptor.ts';
+import { connectionName, SocketTransport, type Transport } from '../../network/client-socket.ts';
 import type { PendingHandshake } from '../../network/handshakes.ts';
+import { tlsSessionOf } from '../../network/tls/tls-session.ts';
 import { type UnfinishedOwner, UnfinishedShare } from '../../network/unfinished-contents.ts';
 import type { Call } from './call.ts';
-import { type ClientOwner, HttpClient } from './client.ts';
+import { HttpClient } from './client.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal } from './http-refusal.ts';
 import { isLoginValid, type Login, logIn } from './login.ts';
-import type { Peer } from './peer.ts';
 import { type Target, targetOf } from './request/target.ts';
 
 /** Limit of pipelined requests that wait for an earlier answer. */
@@ -25,9 +28,10 @@ const DISCARDED_BYTES_MAX = 64 * 1024;
 const LINGER_MS = 2000;
 const USER_AGENT_LENGTH_MAX = 255;
 
-export class HttpConnection implements ClientOwner, PendingHandshake, UnfinishedOwner {
+export class HttpConnection implements PendingHandshake, UnfinishedOwner {
   readonly context: HttpPublishContext;
-  readonly peer: Peer;
+  readonly socket: Socket;
+  readonly transport: Transport;
   readonly unfinished: UnfinishedShare;
   private client: HttpClient | null = null;
   private current: Call | null = null;
@@ -41,9 +45,10 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
   private countedReadBytes = 0;
   private countedWrittenBytes = 0;
 
-  constructor(context: HttpPublishContext, peer: Peer) {
+  constructor(context: HttpPublishContext, { socket, ends }: Accepted) {
     this.context = context;
-    this.peer = peer;
+    this.socket = socket;
+    this.transport = new SocketTransport(ends, tlsSessionOf(socket));
     this.unfinished = new UnfinishedShare(context.node.unfinished, this);
     this.setDeadline(context.node.settings.handshakeTimeoutMs);
     context.node.handshakes.begin(this);
@@ -53,7 +58,9 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
     if (!this.isClosing && this.current === null && this.waiting.length === 0) this.begin(call);
     else if (this.waiting.length < WAITING_MAX) this.waiting.push(call);
     else {
-      this.context.node.log.warning(`${this.peer.name}: more than ${WAITING_MAX} pipelined HTTP requests`);
+      this.context.node.log.warning(
+        `${connectionName(this.transport)}: more than ${WAITING_MAX} pipelined HTTP requests`,
+      );
       this.giveUp();
     }
   }
@@ -87,9 +94,8 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
   /** Checks the credentials of a request, and opens a session if necessary. @throws HttpRefusal, Refusal */
   async logIn(call: Call, vhost: string): Promise<HttpClient> {
     try {
-      const login = await logIn(this.context, this.peer, call.request.headers.authorization, refusedConnection, {
-        vhost,
-      });
+      const { authorization } = call.request.headers;
+      const login = await logIn(this.context, this.transport, authorization, refusedConnection, { vhost });
       return await whenDecided(() => this.openClient(call, login, vhost));
     } catch (error) {
       if (this.current === call) this.endClient();
@@ -151,7 +157,7 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
   private countTraffic(): void {
     if (this.client === null) return;
     const { counters } = this.client;
-    const { bytesRead, bytesWritten } = this.peer.socket;
+    const { bytesRead, bytesWritten } = this.socket;
     counters.receivedBytes += bytesRead - this.countedReadBytes;
     counters.sentBytes += bytesWritten - this.countedWrittenBytes;
     counters.receivedFrames++;
@@ -160,10 +166,12 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
     this.countedWrittenBytes = bytesWritten;
   }
 
+  /** Reports the result of a pending publish. */
   onConfirm(isAccepted: boolean): void {
     if (this.current?.stage === 'published') this.current.onConfirm(isAccepted);
   }
 
+  /** Called when the back-pressure has ended. */
   onRoom(): void {
     if (this.current?.stage === 'held') setImmediate(() => this.current?.onRoom());
   }
@@ -183,7 +191,7 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
     if (current === null && this.waiting.length === 0) {
       const { status, json } = refusal;
       const headers = `connection: close\r\ncontent-type: application/json\r\ncontent-length: ${Buffer.byteLength(json)}`;
-      this.peer.socket.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${json}`);
+      this.socket.write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${json}`);
     }
     this.refuseAndClose(refusal);
   }
@@ -205,7 +213,7 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
     this.isClosing = true;
     this.setDeadline(LINGER_MS);
     if (this.current !== null) this.current.refuse(refusal);
-    else this.peer.socket.destroySoon();
+    else this.socket.destroySoon();
   }
 
   /** Enforces the deadline. */
@@ -216,7 +224,7 @@ export class HttpConnection implements ClientOwner, PendingHandshake, Unfinished
   }
 
   giveUp(): void {
-    this.peer.socket.destroy();
+    this.socket.destroy();
     this.onClosed();
   }
 

@@ -20,7 +20,6 @@ import { Call } from './call.ts';
 import { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { badRequest, HttpRefusal } from './http-refusal.ts';
-import { peerOf } from './peer.ts';
 import { httpPublishSettingsOf } from './settings.ts';
 import { Stats } from './stats.ts';
 
@@ -59,7 +58,7 @@ export class HttpPublishFrontEnd implements HttpService {
 
   readonly accept: Acceptor = (accepted) => {
     const { socket, leave } = accepted;
-    const connection = new HttpConnection(this.context, peerOf(accepted));
+    const connection = new HttpConnection(this.context, accepted);
     this.connections.set(socket, connection);
     socket.once('close', () => {
       this.connections.delete(socket);

@@ -3,17 +3,17 @@
  * for requests with the same `Authorization` header. A change of an internal user invalidates the result immediately.
  */
 
-import type { AuthResult, LoginTarget } from '../../access/access.ts';
+import type { LoginTarget } from '../../access/access.ts';
 import { parseAuthorization } from '../../access/authorization.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
-import { reportLogin } from '../../network/login-report.ts';
+import { connectionName, type Transport } from '../../network/client-socket.ts';
+import { type AcceptedLogin, REFUSED_LOGIN_TEXT, reportLogin } from '../../network/login.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal, unauthorized } from './http-refusal.ts';
-import type { Peer } from './peer.ts';
 
 const VALID_MS = 5000;
 
-export interface Login extends Extract<AuthResult, { type: 'accepted' }> {
+export interface Login extends AcceptedLogin {
   readonly authorization: string;
   readonly usersVersion: number;
   /** Monotonic time. */
@@ -35,7 +35,7 @@ export function isLoginValid(
  */
 export async function logIn(
   { node, usersVersion }: HttpPublishContext,
-  peer: Peer,
+  transport: Transport,
   authorization: string | undefined,
   refusalOf: (reason: string) => HttpRefusal,
   target?: LoginTarget,
@@ -44,23 +44,18 @@ export async function logIn(
   if (authorization === undefined || credentials === null) {
     throw unauthorized('Authorization: expected Basic and the base64 form of name:password, or Bearer and a token');
   }
-  const { clock, events } = node.broker;
-  const { name: connectionName, ends, isTls } = peer;
-  const result = await node.access.authenticate(credentials.name, credentials.password, ends.accessHost, target);
+  const { clock } = node.broker;
+  const result = await node.access.authenticate(credentials.name, credentials.password, transport.accessHost, target);
   if (result.type === 'accepted') {
     const validMs = Math.min(VALID_MS, result.rights.expiresAtMs - clock.wallMs());
     return { ...result, authorization, usersVersion, validUntilMs: clock.monotonicMs() + validMs };
   }
   const { name: user } = credentials;
   const error = result.reason;
-  reportLogin(events, { ...ends, isTls }, { user, mechanism: 'PLAIN' }, result);
+  reportLogin(node, transport, { user, mechanism: 'PLAIN' }, result);
   if (result.retryAfterMs !== undefined) {
     throw new HttpRefusal(429, error, { 'retry-after': String(Math.ceil(result.retryAfterMs / 1000)) });
   }
-  node.log.warning(`${connectionName}: ${refusedLoginText(user, error)}`);
-  throw refusalOf(
-    result.isExpired === true
-      ? 'the token has expired'
-      : 'the login was refused; for details see the log of the broker',
-  );
+  node.log.warning(`${connectionName(transport)}: ${refusedLoginText(user, error)}`);
+  throw refusalOf(result.isExpired === true ? 'the token has expired' : REFUSED_LOGIN_TEXT);
 }

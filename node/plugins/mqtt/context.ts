@@ -8,8 +8,6 @@ import type { MqttSessions } from './interfaces/sessions.ts';
 import type { TopicMapping } from './mapping/topic-mapping.ts';
 import type { MqttSettings } from './settings.ts';
 
-/** MQTT has no channels. Lists, statistics and traces show each connection with one channel of this number. */
-export const CHANNEL_NUMBER = 1;
 /** Maximum number of unfinished QoS 1 and 2 publishes of an MQTT 5 client. Concurrent publishes share disk syncs. */
 export const RECEIVE_MAXIMUM = 1024;
 

@@ -32,14 +32,8 @@ export class MqttFrontEnd {
     this.context = { node, settings, parts, topics, exchangeCheck: new ExchangeCheck(settings.exchange, node.log) };
   }
 
-  /**
-   * Takes ownership of a socket.
-   * @param first the bytes that were already read; may be empty
-   * @param handshakeMs the time limit until CONNACK
-   */
-  serve(socket: ClientSocket, first: Buffer, handshakeMs: number, isWebSocket: boolean): void {
-    const connection = new MqttConnection(this.context, socket, isWebSocket);
-    connection.start(handshakeMs);
-    if (first.length > 0) connection.input.onData(first);
+  /** Takes ownership of a socket. */
+  serve(socket: ClientSocket): void {
+    new MqttConnection(this.context, socket).start(this.context.settings.loginTimeoutMs);
   }
 }

@@ -1,6 +1,7 @@
 /** Translates refusals of the broker into reason codes (MQTT 5, section 2.4). */
 import { MqttError, ReasonCode } from '../../../proto/mqtt/errors.ts';
 import { Refusal } from '../../broker/refusal.ts';
+import { LoginRefused, REFUSED_LOGIN_TEXT } from '../../network/login.ts';
 
 /**
  * Returns an expected error with its reason code. Any other error is a bug and is thrown again.
@@ -11,6 +12,7 @@ export function expectedError(
   otherwise: ReasonCode = ReasonCode.implementationSpecificError,
 ): MqttError {
   if (error instanceof MqttError) return error;
+  if (error instanceof LoginRefused) return new MqttError(ReasonCode.badUsernameOrPassword, REFUSED_LOGIN_TEXT);
   if (!(error instanceof Refusal)) throw error;
   if (error.kind === 'access-refused') return new MqttError(ReasonCode.notAuthorized, error.message);
   return new MqttError(error.kind === 'limit-reached' ? ReasonCode.quotaExceeded : otherwise, error.message);

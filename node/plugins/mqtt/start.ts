@@ -7,8 +7,6 @@ import { TopicMapping } from './mapping/topic-mapping.ts';
 import { NodeSessions } from './session/node-sessions.ts';
 import { mqttSettingsOf } from './settings.ts';
 
-const NO_BYTES = Buffer.alloc(0);
-
 export async function startMqtt(parts: ServiceParts): Promise<ProtocolService> {
   const { context, broker, metadata } = parts;
   const settings = mqttSettingsOf(parts.values);
@@ -29,7 +27,7 @@ export async function startMqtt(parts: ServiceParts): Promise<ProtocolService> {
   });
   sessions.start();
   return {
-    serve: (socket) => frontEnd.serve(socket, NO_BYTES, settings.loginTimeoutMs, socket.isWebSocket === true),
+    serve: (socket) => frontEnd.serve(socket),
     stop: () => sessions.stop(),
   };
 }

@@ -1,47 +1,29 @@
-/**
- * A client that has logged in. It holds the parts that serve the client, connects them with the session and the QoS 2
- * state, and releases all of them when the connection ends.
- *
- *   MqttConnection -> Requests -> Publishing -> exchange -> queues -> Deliveries -> Outbox
- */
-import type { Message } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { type AckType, type Connect, type Disconnect, PacketType } from '../../../../proto/mqtt/packets.ts';
 import { whenDecided } from '../../../access/access.ts';
-import {
-  ChannelCounters,
-  type ClientConnection,
-  type ConnectionCounters,
-  type ConnectionStatus,
-  type OpenChannel,
-  SHUTDOWN_TEXT,
-} from '../../../broker/front-end.ts';
-import type { Identity, Session } from '../../../broker/session.ts';
-import { CHANNEL_NUMBER, type MqttContext } from '../context.ts';
+import { type ChannelStatus, SHUTDOWN_TEXT } from '../../../broker/front-end.ts';
+import type { Session } from '../../../broker/session.ts';
+import { type OwnStatus, runningState, SingleChannelClient } from '../../../network/connection-status.ts';
+import type { MqttContext } from '../context.ts';
 import { Deliveries } from '../delivery/deliveries.ts';
 import type { ExactlyOnceClient, ExactlyOnceState } from '../interfaces/exactly-once.ts';
 import type { MessageSource, MqttSession, SessionClient } from '../interfaces/sessions.ts';
 import { Publishing } from '../publishing/publishing.ts';
 import type { MqttConnection } from './connection.ts';
 import { Requests } from './requests.ts';
-import { channelStatus, connectionStatus } from './status.ts';
 import { grantedExpiry, type Terms } from './terms.ts';
 
-export class MqttClient implements ClientConnection, SessionClient, ExactlyOnceClient {
+const VERSION_NAMES = { 3: '3-1', 4: '3-1-1', 5: '5-0' } as const;
+
+export class MqttClient extends SingleChannelClient implements SessionClient, ExactlyOnceClient {
   readonly context: MqttContext;
   readonly connection: MqttConnection;
   readonly broker: Session;
   readonly terms: Terms;
-  readonly mechanism: string;
-  readonly connectedAtMs: number;
-  readonly channel: OpenChannel = {
-    number: CHANNEL_NUMBER,
-    counters: new ChannelCounters(),
-    status: () => channelStatus(this),
-  };
   readonly requests: Requests;
   readonly publishing: Publishing;
   readonly deliveries: Deliveries;
+  private readonly mechanism: string;
   private openSession: MqttSession | null = null;
   private openExactlyOnce: ExactlyOnceState | null = null;
   private isOpening = true;
@@ -49,12 +31,12 @@ export class MqttClient implements ClientConnection, SessionClient, ExactlyOnceC
   private expirySeconds: number;
 
   constructor(connection: MqttConnection, broker: Session, terms: Terms, mechanism: string) {
+    super(connection.context.node.broker.clock, broker.identity, connection.socket, connection.counters);
     this.context = connection.context;
     this.connection = connection;
     this.broker = broker;
     this.terms = terms;
     this.mechanism = mechanism;
-    this.connectedAtMs = this.context.node.broker.clock.wallMs();
     this.expirySeconds = terms.expirySeconds;
     this.requests = new Requests(this);
     this.publishing = new Publishing(this);
@@ -136,7 +118,7 @@ export class MqttClient implements ClientConnection, SessionClient, ExactlyOnceC
   private closeSession(): void {
     const { isWillDue, expirySeconds } = this;
     this.openExactlyOnce?.close();
-    this.context.node.endings.begin(this.deliveries, () => {
+    this.deliveries.releaseAll(() => {
       void (this.openSession?.close({ isWillDue, expirySeconds }) ?? this.broker.close());
     });
   }
@@ -162,59 +144,58 @@ export class MqttClient implements ClientConnection, SessionClient, ExactlyOnceC
 
   // ExactlyOnceClient.
 
-  forward(packetId: number, message: Message, isRetained: boolean): void {
-    this.publishing.forward(packetId, message, isRetained);
-  }
-
-  sendPubrec(packetId: number, reasonCode: number): void {
-    this.publishing.sendPubrec(packetId, reasonCode);
-  }
-
-  sendPubcomp(packetId: number, reasonCode: number): void {
-    this.connection.sendAck(PacketType.pubcomp, packetId, reasonCode);
-    this.publishing.onCompleted(packetId);
-  }
-
-  setPublishFlow(isOpen: boolean): void {
-    this.publishing.onExactlyOnceFlow(isOpen);
-  }
-
-  sendPublish(packetId: number): void {
-    this.deliveries.sendDeferred(packetId);
-  }
-
-  sendPubrel(packetId: number): void {
-    this.deliveries.sendPubrel(packetId);
-  }
-
-  freePacketId(packetId: number): void {
-    this.deliveries.freePacketId(packetId);
-  }
-
   fail(text: string): void {
     this.disconnect(ReasonCode.implementationSpecificError, text);
   }
 
   // ClientConnection.
 
-  get identity(): Identity {
-    return this.broker.identity;
-  }
-
-  get counters(): ConnectionCounters {
-    return this.connection.counters;
-  }
-
-  status(): ConnectionStatus {
-    return connectionStatus(this);
-  }
-
-  *channels(): IterableIterator<OpenChannel> {
-    yield this.channel;
-  }
-
   close(text: string): void {
     this.disconnect(text === SHUTDOWN_TEXT ? ReasonCode.serverShuttingDown : ReasonCode.administrativeAction, text);
+  }
+
+  protected describe(): OwnStatus {
+    const { connection, terms } = this;
+    const { heldBy } = this.requests;
+    const isRunning = connection.state === 'running';
+    const hasAlarm = this.context.node.broker.alarms.reason !== null;
+    const subscriptions = () => (connection.state === 'running' ? [...this.session.subscriptions()] : []);
+    return {
+      protocol: `${connection.socket.isWebSocket === true ? 'Web MQTT' : 'MQTT'} ${VERSION_NAMES[terms.version]}`,
+      authMechanism: this.mechanism,
+      state: isRunning ? runningState(hasAlarm, heldBy !== null) : connection.isEnded ? 'closing' : 'starting',
+      heldBy: isRunning ? (heldBy ?? connection.input.gate.heldBy) : null,
+      heartbeatSeconds: terms.keepAliveSeconds,
+      sendPendingBytes: connection.outbox.unsentBytes,
+      clientProperties: { ...Object.fromEntries(terms.userProperties ?? []), client_id: terms.clientId },
+      // The columns of list_mqtt_connections that other protocols do not have.
+      details: () => ({
+        client_id: terms.clientId,
+        clean_sess: terms.isCleanStart,
+        will_msg: terms.hasWill,
+        exchange: this.context.settings.exchange,
+        prefetch: terms.inFlightMax,
+        messages_unconfirmed: this.publishing.unconfirmedCount,
+        messages_unacknowledged: this.deliveries.inFlightCount,
+        user_property: terms.userProperties ?? [],
+        ssl_login_name: this.mechanism === 'EXTERNAL' ? this.identity.user : null,
+        subscription_count: subscriptions().length,
+      }),
+      subscriptions: (countMax) =>
+        subscriptions()
+          .slice(0, countMax)
+          .map(({ filter, qos }) => ({ topic_filter: filter, qos })),
+    };
+  }
+
+  protected describeChannel(): Partial<ChannelStatus> {
+    return {
+      prefetch: this.terms.inFlightMax,
+      consumers: this.deliveries.consumerCount,
+      unsettled: this.deliveries.inFlightCount,
+      unconfirmed: this.publishing.unconfirmedCount,
+      state: this.requests.heldBy === null ? 'running' : 'flow',
+    };
   }
 
   /** @param reasonCode for DISCONNECT; CONNACK does not have these codes */

@@ -24,32 +24,33 @@ import {
 } from '../../../../proto/mqtt/packets.ts';
 import { whenDecided } from '../../../access/access.ts';
 import { Refusal } from '../../../broker/refusal.ts';
+import type { Identity } from '../../../broker/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import { StreamInput } from '../../../network/input/stream-input.ts';
+import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';
 import { printable, StreamConnection } from '../../../network/stream-connection.ts';
 import type { MqttContext } from '../context.ts';
 import { expectedError } from '../reason-codes.ts';
 import { MqttClient } from './client.ts';
 import { MissingExchange } from './exchange-check.ts';
-import { type Login, LoginRefused, logIn } from './login.ts';
+import { loginOf } from './login.ts';
 import { connackProperties, type Terms, termsOf } from './terms.ts';
 
 /** A client is considered dead after this many keep-alive intervals without input (MQTT 5, section 3.1.2.10). */
 const SILENT_INTERVALS_MAX = 1.5;
 /** Size of a CONNACK without properties. It is the limit for a client whose own limit could not be read. */
 const BARE_CONNACK_BYTES = 5;
+const PROTOCOL_LABELS = { 3: 'mqtt310', 4: 'mqtt311', 5: 'mqtt50' } as const;
 
 export class MqttConnection extends StreamConnection implements PacketSink {
   readonly context: MqttContext;
-  readonly isWebSocket: boolean;
   readonly input: StreamInput<PacketParser>;
   private terms: Terms | null = null;
   private client: MqttClient | null = null;
 
-  constructor(context: MqttContext, socket: ClientSocket, isWebSocket: boolean) {
+  constructor(context: MqttContext, socket: ClientSocket) {
     super(context.node, socket);
     this.context = context;
-    this.isWebSocket = isWebSocket;
     this.input = new StreamInput(
       context.node,
       new PacketParser(this, context.settings.packetBytesMaxBeforeLogin, context.settings.isStrict),
@@ -93,14 +94,17 @@ export class MqttConnection extends StreamConnection implements PacketSink {
     // Checked before the session is taken over. A client that accepts CONNACK also accepts every acknowledgement.
     const oversized = this.sizeError(connack(false));
     if (oversized !== null) throw oversized;
-    const login = await logIn(this.context, this.socket, connect, terms.clientId);
-    const client = await whenDecided(() => (this.isEnded ? null : this.enterVhost(login, terms)));
+    const login = loginOf(this.context, this.socket, connect);
+    const target = { vhost: login.vhost, clientId: terms.clientId };
+    const accepted = await logIn(node, this.socket, login, target);
+    const identity = identityOf(node, this.socket, accepted, { ...target, protocol: PROTOCOL_LABELS[terms.version] });
+    const client = await whenDecided(() => (this.isEnded ? null : this.enterVhost(identity, terms, login.mechanism)));
     await client?.open(connect);
     if (client === null || this.isEnded) return;
 
     this.beginRunning(terms.keepAliveSeconds * 1000 * SILENT_INTERVALS_MAX);
     this.send(connack(client.session.isPresent));
-    const { connectionName: name, user, vhost } = login.identity;
+    const { connectionName: name, user, vhost } = identity;
     node.log.info(
       `${name}: user '${user}' connected to vhost '${vhost}' as MQTT client ${JSON.stringify(terms.clientId)}`,
     );
@@ -110,10 +114,10 @@ export class MqttConnection extends StreamConnection implements PacketSink {
   }
 
   /** Checks the connection limits and registers the client in one step, so that concurrent logins cannot exceed them. */
-  private enterVhost(login: Login, terms: Terms): MqttClient {
+  private enterVhost(identity: Identity, terms: Terms, mechanism: string): MqttClient {
     const { broker } = this.context.node;
     try {
-      this.client = new MqttClient(this, broker.openSession(login.identity), terms, login.mechanism);
+      this.client = new MqttClient(this, broker.openSession(identity), terms, mechanism);
     } catch (error) {
       // As in RabbitMQ, a missing vhost counts as a wrong user name.
       const isMissing = error instanceof Refusal && error.kind === 'not-found';
@@ -173,7 +177,7 @@ export class MqttConnection extends StreamConnection implements PacketSink {
     const error = isRunning ? expectedError(cause) : expectedError(cause, ReasonCode.serverUnavailable);
     if (this.isEnded) return;
     const { reasonCode } = error;
-    if (error instanceof LoginRefused) this.warn(error.detail);
+    if (cause instanceof LoginRefused) this.warn(cause.message);
     else if (!(error instanceof MissingExchange))
       this.warn(`closed with 0x${reasonCode.toString(16)}: ${error.message}`);
     const { version } = this.input.parser;

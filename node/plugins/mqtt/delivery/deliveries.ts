@@ -13,10 +13,10 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import { protocolError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { PacketType } from '../../../../proto/mqtt/packets.ts';
 import { SettleOutcome } from '../../../broker/queue/queue.ts';
-import type { Ending } from '../../../network/endings.ts';
+import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
+import { endingOf } from '../../../network/endings.ts';
 import type { MqttClient } from '../connection/client.ts';
-import { CHANNEL_NUMBER } from '../context.ts';
-import type { QueuedDelivery, Term } from '../interfaces/exactly-once.ts';
+import type { ExactlyOnceDeliveries, QueuedDelivery, Term } from '../interfaces/exactly-once.ts';
 import type { MessageSource, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { isFailure } from '../reason-codes.ts';
 import { type Envelope, retainedEnvelope } from './envelopes.ts';
@@ -36,7 +36,7 @@ interface Delivery {
   readonly isRedelivered: boolean;
 }
 
-export class Deliveries implements Ending {
+export class Deliveries implements ExactlyOnceDeliveries {
   readonly replay: RetainedReplay;
   private readonly client: MqttClient;
   private readonly writer: PublishWriter;
@@ -93,22 +93,14 @@ export class Deliveries implements Ending {
     }
   }
 
-  get remaining(): number {
+  get consumerCount(): number {
     return this.consumers.size;
   }
 
-  /** The consumers were paused when the connection ended. */
-  stopSome(): number {
-    return 0;
-  }
-
-  releaseSome(countMax: number): number {
-    let count = 0;
-    for (const consumer of this.consumers.values()) {
-      this.release(consumer);
-      if (++count >= countMax) break;
-    }
-    return count;
+  /** Releases all consumers, possibly over several turns. They were paused when the connection ended. */
+  releaseAll(onReleased: () => void): void {
+    const ending = endingOf(this.consumers, (consumer) => this.release(consumer));
+    this.client.context.node.endings.begin(ending, onReleased);
   }
 
   private release(consumer: QueueConsumer): void {

@@ -6,7 +6,6 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import type { CancelReason, HolderId } from '../../../broker/queue/queue.ts';
 import { QueueSubscription } from '../../../network/queue-subscription.ts';
 import type { MqttClient } from '../connection/client.ts';
-import { CHANNEL_NUMBER } from '../context.ts';
 import type { Term } from '../interfaces/exactly-once.ts';
 import type { MessageSource } from '../interfaces/sessions.ts';
 import { Envelopes } from './envelopes.ts';
@@ -23,18 +22,12 @@ export class QueueConsumer extends QueueSubscription {
   private readonly lagGuard: LagGuard | null;
 
   constructor(client: MqttClient, source: MessageSource) {
-    const { context, terms, identity } = client;
-    const { connectionName, user } = identity;
-    super(client.broker, context.node.timers, source.queue, {
-      holder: context.node.broker.nextHolderId(),
-      isCancelledOnFailover: false,
+    const { context, terms } = client;
+    super(context.node, client.broker, source.queue, {
       consumerTag: 'mqtt',
       isAutoAck: source.kind === 'qos0',
-      isExclusive: false,
-      priority: 0,
       prefetch: terms.inFlightMax,
       ackTimeoutMs: context.node.settings.consumerTimeoutMs,
-      description: { connectionName, channelNumber: CHANNEL_NUMBER, user, arguments: {} },
     });
     this.client = client;
     this.source = source;

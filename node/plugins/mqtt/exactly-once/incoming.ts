@@ -92,7 +92,7 @@ export class Incoming {
     if (known === undefined) this.exchanges.set(packetId, exchange);
     this.unanswered.push(exchange);
     if (known !== undefined && known.state !== 'doubtful') this.answer();
-    else if (this.journal === null) this.client.forward(packetId, message, isRetained);
+    else if (this.journal === null) this.client.publishing.forward(packetId, message, isRetained);
     else this.keep(this.journal, exchange, message, isRetained);
     this.updateFlow();
   }
@@ -123,7 +123,7 @@ export class Incoming {
     }
     const isKnown = this.exchanges.delete(packetId);
     const reasonCode = isKnown ? ReasonCode.success : ReasonCode.packetIdNotFound;
-    if (this.journal === null) this.client.sendPubcomp(packetId, reasonCode);
+    if (this.journal === null) this.client.publishing.sendPubcomp(packetId, reasonCode);
     else this.release(this.journal, packetId, reasonCode);
   }
 
@@ -135,7 +135,7 @@ export class Incoming {
     this.releasingCount++;
     const complete = (): void => {
       this.releasingCount--;
-      this.client.sendPubcomp(packetId, reasonCode);
+      this.client.publishing.sendPubcomp(packetId, reasonCode);
       this.updateFlow();
     };
     if (reasonCode === ReasonCode.success) journal.delete(packetId, complete);
@@ -192,7 +192,7 @@ export class Incoming {
       this.waitingBytes -= message.memoryBytes;
       message.publisherId = IDEMPOTENT_ID_MIN + ((journal.id * SLOTS_PER_JOURNAL + exchange.slot) % SLOT_IDS);
       message.sequence = exchange.stamp;
-      this.client.forward(exchange.packetId, message, exchange.isRetained);
+      this.client.publishing.forward(exchange.packetId, message, exchange.isRetained);
     }
   }
 
@@ -207,7 +207,7 @@ export class Incoming {
   private answer(): void {
     while (!this.isClosed && this.unanswered.peek()?.state === 'done') {
       const { packetId, reasonCode } = this.unanswered.shift()!;
-      this.client.sendPubrec(packetId, reasonCode);
+      this.client.publishing.sendPubrec(packetId, reasonCode);
     }
   }
 
@@ -217,7 +217,7 @@ export class Incoming {
     const isOpen = count <= UNANSWERED_MAX * share && this.waitingBytes <= WAITING_BYTES_MAX * share;
     if (isOpen === this.isFlowOpen || this.isClosed) return;
     this.isFlowOpen = isOpen;
-    this.client.setPublishFlow(isOpen);
+    this.client.publishing.onExactlyOnceFlow(isOpen);
   }
 }
 

@@ -7,7 +7,7 @@
  * journal, no step waits.
  */
 import { type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
-import type { ExactlyOnceClient, QueuedDelivery } from '../interfaces/exactly-once.ts';
+import type { ExactlyOnceDeliveries, QueuedDelivery } from '../interfaces/exactly-once.ts';
 import { type Journal, type JournalRow, OUTGOING_KEY_MIN } from './journal.ts';
 import { SettleWatch } from './settle-watch.ts';
 import { SourceHistory } from './source-history.ts';
@@ -40,7 +40,7 @@ class Exchange {
 }
 
 export class Outgoing {
-  private readonly client: ExactlyOnceClient;
+  private readonly deliveries: ExactlyOnceDeliveries;
   private readonly journal: Journal | null;
   /** By packet id, until PUBCOMP. */
   private readonly exchanges = new Map<number, Exchange>();
@@ -53,8 +53,8 @@ export class Outgoing {
   private nextKey = OUTGOING_KEY_MIN;
 
   /** @param rows the outgoing exchanges of earlier connections */
-  constructor(client: ExactlyOnceClient, journal: Journal | null, rows: readonly JournalRow[]) {
-    this.client = client;
+  constructor(deliveries: ExactlyOnceDeliveries, journal: Journal | null, rows: readonly JournalRow[]) {
+    this.deliveries = deliveries;
     this.journal = journal;
     for (const { key, values } of [...rows].sort((a, b) => a.key - b.key)) {
       const exchange = new Exchange(key, values[1]!, values[2]!, values[3]!, values[4]!);
@@ -70,7 +70,7 @@ export class Outgoing {
   start(): void {
     for (const exchange of this.exchanges.values()) {
       if (exchange.isOutOfQueue) exchange.stage = Stage.released;
-      if (exchange.stage === Stage.released) this.client.sendPubrel(exchange.packetId);
+      if (exchange.stage === Stage.released) this.deliveries.sendPubrel(exchange.packetId);
     }
   }
 
@@ -98,7 +98,7 @@ export class Outgoing {
     this.exchanges.set(packetId, exchange);
     if (delivery !== null) this.history.onSent(delivery, packetId);
     if (this.journal === null) return true;
-    this.write(exchange, () => this.client.sendPublish(packetId));
+    this.write(exchange, () => this.deliveries.sendDeferred(packetId));
     return false;
   }
 
@@ -142,7 +142,7 @@ export class Outgoing {
 
   private release(exchange: Exchange): void {
     if (exchange.delivery !== null) this.takeOut(exchange, exchange.delivery);
-    this.client.sendPubrel(exchange.packetId);
+    this.deliveries.sendPubrel(exchange.packetId);
   }
 
   private takeOut(exchange: Exchange, delivery: QueuedDelivery): void {
@@ -189,7 +189,7 @@ export class Outgoing {
     if (exchange.stage === Stage.sent) {
       exchange.stage = Stage.released;
       this.write(exchange, () => {});
-      this.client.sendPubrel(exchange.packetId);
+      this.deliveries.sendPubrel(exchange.packetId);
     }
     this.watch(exchange, later);
   }

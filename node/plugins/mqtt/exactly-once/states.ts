@@ -59,7 +59,7 @@ class State implements ExactlyOnceState {
     const received = rows.filter(({ key }) => key < OUTGOING_KEY_MIN);
     const sent = rows.filter(({ key }) => key >= OUTGOING_KEY_MIN);
     this.incoming = new Incoming(client, journal, received, hasReasonCodes);
-    this.outgoing = new Outgoing(client, journal, sent);
+    this.outgoing = new Outgoing(client.deliveries, journal, sent);
   }
 
   start(): void {
@@ -87,7 +87,7 @@ class State implements ExactlyOnceState {
   }
 
   maySend(packetId: number, delivery: QueuedDelivery | null): boolean {
-    this.outgoing ??= new Outgoing(this.client, this.journal, []);
+    this.outgoing ??= new Outgoing(this.client.deliveries, this.journal, []);
     return this.outgoing.maySend(packetId, delivery);
   }
 
@@ -101,7 +101,7 @@ class State implements ExactlyOnceState {
 
   onPubcomp(packetId: number): void {
     this.outgoing?.onPubcomp(packetId);
-    this.client.freePacketId(packetId);
+    this.client.deliveries.freePacketId(packetId);
   }
 
   close(): void {

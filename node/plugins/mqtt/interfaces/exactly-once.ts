@@ -26,21 +26,29 @@ export interface ExactlyOnceRequest {
 
 /** The connection, as its QoS 2 state sees it. Reason codes are those of MQTT 5. */
 export interface ExactlyOnceClient {
+  readonly publishing: ExactlyOncePublishing;
+  readonly deliveries: ExactlyOnceDeliveries;
+  /** Disconnects the client because the state cannot be stored. */
+  fail(text: string): void;
+}
+
+export interface ExactlyOncePublishing {
   /** Routes a message from `onPublish` and retains it. `onForwarded` follows, possibly before this call returns. */
   forward(packetId: number, message: Message, isRetained: boolean): void;
   /** Call it once for each `onPublish`, in their order. */
   sendPubrec(packetId: number, reasonCode: number): void;
   sendPubcomp(packetId: number, reasonCode: number): void;
   /** Applies back-pressure. After a call with false, `onPublish` is not called until a call with true. */
-  setPublishFlow(isOpen: boolean): void;
+  onExactlyOnceFlow(isOpen: boolean): void;
+}
+
+export interface ExactlyOnceDeliveries {
   /** Sends a PUBLISH that `maySend` has deferred. */
-  sendPublish(packetId: number): void;
+  sendDeferred(packetId: number): void;
   /** The packet id stays in use until `freePacketId`, even if this connection has not sent its PUBLISH. */
   sendPubrel(packetId: number): void;
   /** Ends an outgoing exchange. */
   freePacketId(packetId: number): void;
-  /** Disconnects the client because the state cannot be stored. */
-  fail(text: string): void;
 }
 
 /**
@@ -79,7 +87,7 @@ export interface ExactlyOnceState {
    */
   wasReceived(delivery: QueuedDelivery): boolean;
   /**
-   * Called once when a delivery has its packet id. Returns false if the PUBLISH must wait for `sendPublish`.
+   * Called once when a delivery has its packet id. Returns false if the PUBLISH must wait for `sendDeferred`.
    * @param delivery null for a retained message
    */
   maySend(packetId: number, delivery: QueuedDelivery | null): boolean;

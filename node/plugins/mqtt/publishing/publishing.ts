@@ -15,8 +15,10 @@ import { type AckType, PacketType, type PublishView, type Qos, type Will } from 
 import type { ChannelCounters } from '../../../broker/front-end.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
+import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import type { MqttClient } from '../connection/client.ts';
-import { CHANNEL_NUMBER, RECEIVE_MAXIMUM } from '../context.ts';
+import { RECEIVE_MAXIMUM } from '../context.ts';
+import type { ExactlyOncePublishing } from '../interfaces/exactly-once.ts';
 import type { RetainSink } from '../interfaces/retained.ts';
 import { messageOf, messageOfPublish } from '../mapping/to-message.ts';
 import { isFailure } from '../reason-codes.ts';
@@ -29,7 +31,7 @@ import { TopicRoutes } from './topic-routes.ts';
  */
 const PENDING_BYTES_MAX = 4 * 1024 * 1024;
 
-export class Publishing implements PublisherSink, RetainSink {
+export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublishing {
   readonly publisher: Publisher;
   private readonly client: MqttClient;
   private readonly counters: ChannelCounters;
@@ -119,7 +121,7 @@ export class Publishing implements PublisherSink, RetainSink {
 
   sendPubrec(packetId: number, reasonCode: number): void {
     this.releaseBytes(this.awaitingPubrec.shift()!.memoryBytes);
-    if (isFailure(reasonCode)) this.onCompleted(packetId);
+    if (isFailure(reasonCode)) this.awaitingPubcomp.delete(packetId);
     this.acknowledge(PacketType.pubrec, packetId, reasonCode);
   }
 
@@ -128,7 +130,8 @@ export class Publishing implements PublisherSink, RetainSink {
     if (isOpen) this.client.requests.proceed();
   }
 
-  onCompleted(packetId: number): void {
+  sendPubcomp(packetId: number, reasonCode: number): void {
+    this.client.connection.sendAck(PacketType.pubcomp, packetId, reasonCode);
     this.awaitingPubcomp.delete(packetId);
   }
 

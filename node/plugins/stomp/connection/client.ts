@@ -7,15 +7,10 @@
  */
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
-import {
-  ChannelCounters,
-  type ClientConnection,
-  type ConnectionCounters,
-  type ConnectionStatus,
-  type OpenChannel,
-} from '../../../broker/front-end.ts';
-import type { Identity, Session } from '../../../broker/session.ts';
-import { CHANNEL_NUMBER, type StompContext } from '../context.ts';
+import type { ChannelStatus } from '../../../broker/front-end.ts';
+import type { Session } from '../../../broker/session.ts';
+import { type OwnStatus, runningState, SingleChannelClient } from '../../../network/connection-status.ts';
+import type { StompContext } from '../context.ts';
 import { subscribe, unsubscribe } from '../delivery/subscribing.ts';
 import { Subscriptions } from '../delivery/subscriptions.ts';
 import type { Headers } from '../mapping/header-values.ts';
@@ -24,37 +19,30 @@ import { Transactions } from '../publishing/transactions.ts';
 import type { StompConnection } from './connection.ts';
 import type { Terms } from './login.ts';
 import { Receipts } from './receipts.ts';
-import { channelStatus, connectionStatus } from './status.ts';
 
 const COMMANDS = 'SEND, SUBSCRIBE, UNSUBSCRIBE, ACK, NACK, BEGIN, COMMIT, ABORT or DISCONNECT';
 
-export class StompClient implements ClientConnection {
+export class StompClient extends SingleChannelClient {
   readonly context: StompContext;
   readonly connection: StompConnection;
   readonly session: Session;
   readonly terms: Terms;
-  readonly mechanism: string;
-  readonly connectedAtMs: number;
-  readonly channel: OpenChannel = {
-    number: CHANNEL_NUMBER,
-    counters: new ChannelCounters(),
-    status: () => channelStatus(this),
-  };
   readonly receipts: Receipts;
   readonly publishing: Publishing;
   readonly transactions: Transactions;
   readonly subscriptions: Subscriptions;
+  private readonly mechanism: string;
   private isInputEnded = false;
   private isLeaving = false;
   private released: Promise<void> | null = null;
 
   constructor(connection: StompConnection, session: Session, terms: Terms, mechanism: string) {
+    super(connection.context.node.broker.clock, session.identity, connection.socket, connection.counters);
     this.context = connection.context;
     this.connection = connection;
     this.session = session;
     this.terms = terms;
     this.mechanism = mechanism;
-    this.connectedAtMs = this.context.node.broker.clock.wallMs();
     this.receipts = new Receipts(connection, this.channel.counters);
     this.publishing = new Publishing(this);
     this.transactions = new Transactions(this);
@@ -138,36 +126,53 @@ export class StompClient implements ClientConnection {
    */
   release(): Promise<void> {
     this.released ??= new Promise((resolve) => {
-      const { broker, endings } = this.context.node;
-      broker.connections.remove(this);
+      this.context.node.broker.connections.remove(this);
       this.publishing.close();
       this.receipts.close();
       this.transactions.close();
-      this.subscriptions.stop();
-      endings.begin(this.subscriptions, () => resolve(this.session.close()));
+      this.subscriptions.releaseAll(() => resolve(this.session.close()));
     });
     return this.released;
   }
 
   // ClientConnection.
 
-  get identity(): Identity {
-    return this.session.identity;
-  }
-
-  get counters(): ConnectionCounters {
-    return this.connection.counters;
-  }
-
-  status(): ConnectionStatus {
-    return connectionStatus(this);
-  }
-
-  *channels(): IterableIterator<OpenChannel> {
-    yield this.channel;
-  }
-
   close(text: string): void {
     this.connection.fail(new StompError('connection_forced', text, true));
+  }
+
+  protected describe(): OwnStatus {
+    const { connection, terms } = this;
+    const { node, settings } = this.context;
+    const { heldBy } = this.publishing;
+    return {
+      protocol: `${connection.socket.isWebSocket === true ? 'Web STOMP' : 'STOMP'} ${terms.version}`,
+      authMechanism: this.mechanism,
+      state: runningState(node.broker.alarms.reason !== null, heldBy !== null),
+      heldBy,
+      heartbeatSeconds: Math.ceil(Math.max(terms.sendMs, terms.receiveMs) / 1000),
+      frameMax: settings.frameBytesMax,
+      sendPendingBytes: connection.outbox.unsentBytes,
+      clientProperties: { product: 'STOMP client' },
+      details: () => ({
+        session_id: terms.sessionId,
+        version: terms.version,
+        implicit_connect: settings.isConnectImplicit,
+        auth_login: this.identity.user,
+      }),
+    };
+  }
+
+  protected describeChannel(): Partial<ChannelStatus> {
+    const { subscriptions, transactions } = this;
+    return {
+      isTransactional: transactions.count > 0,
+      consumers: subscriptions.count,
+      unsettled: subscriptions.unsettledCount,
+      unconfirmed: this.receipts.unconfirmedCount,
+      uncommitted: transactions.publishCount,
+      acksUncommitted: transactions.settleCount,
+      state: this.publishing.heldBy === null ? 'running' : 'flow',
+    };
   }
 }

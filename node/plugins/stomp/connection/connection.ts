@@ -11,16 +11,18 @@ import { FrameParser, type FrameSink } from '../../../../proto/stomp/frame-parse
 import { frameText, type Header } from '../../../../proto/stomp/frame-writer.ts';
 import { Undecided, whenDecided } from '../../../access/access.ts';
 import { RABBITMQ_VERSION } from '../../../amqp091/server-properties.ts';
-import type { TimerHandle } from '../../../base/timers.ts';
+import { every, type TimerHandle } from '../../../base/timers.ts';
 import { Refusal } from '../../../broker/refusal.ts';
+import type { Identity } from '../../../broker/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
 import { StreamInput } from '../../../network/input/stream-input.ts';
+import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';
 import { printable, StreamConnection } from '../../../network/stream-connection.ts';
 import type { StompContext } from '../context.ts';
 import type { Headers } from '../mapping/header-values.ts';
 import { STOMP_LOGIN_BYTES_MAX } from '../settings.ts';
 import { StompClient } from './client.ts';
-import { type Login, LoginRefused, logIn, type Terms, termsOf } from './login.ts';
+import { credentialsOf, type Terms, termsOf, vhostOf } from './login.ts';
 
 /** A client is considered dead after this many heart-beat intervals without input. RabbitMQ waits for two to three. */
 const SILENT_INTERVALS_MAX = 3;
@@ -99,10 +101,13 @@ export class StompConnection extends StreamConnection implements FrameSink {
     const { node, settings } = this.context;
     this.state = 'connecting';
     const terms = termsOf(headers);
-    const login = await logIn(this.context, this.socket, headers);
-    await whenDecided(() => this.isEnded || this.enterVhost(login, terms));
+    const vhost = await vhostOf(this.context, headers);
+    const credentials = credentialsOf(this.context, this.socket, headers);
+    const accepted = await logIn(node, this.socket, credentials, { vhost });
+    const identity = identityOf(node, this.socket, accepted, { vhost, protocol: 'stomp' });
+    await whenDecided(() => this.isEnded || this.enterVhost(identity, terms, credentials.mechanism));
     if (this.isEnded) return;
-    const { user, vhost, connectionName: name } = login.identity;
+    const { user, connectionName: name } = identity;
     node.log.info(`${name}: user '${user}' connected to vhost '${vhost}' with STOMP ${terms.version}`);
     const connected: Header[] = [
       ['session', terms.sessionId],
@@ -116,15 +121,15 @@ export class StompConnection extends StreamConnection implements FrameSink {
   }
 
   /** Checks the connection limits and registers the client in one step, so that concurrent logins cannot exceed them. */
-  private enterVhost(login: Login, terms: Terms): void {
+  private enterVhost(identity: Identity, terms: Terms, mechanism: string): void {
     const { node, settings } = this.context;
     try {
-      this.client = new StompClient(this, node.broker.openSession(login.identity), terms, login.mechanism);
+      this.client = new StompClient(this, node.broker.openSession(identity), terms, mechanism);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       if (error.kind === 'limit-reached') throw new StompError('Bad CONNECT', error.message);
       this.warn(error.message);
-      throw new StompError('Bad CONNECT', `Virtual host '${login.identity.vhost}' access denied`);
+      throw new StompError('Bad CONNECT', `Virtual host '${identity.vhost}' access denied`);
     }
     node.broker.connections.add(this.client);
     this.version = terms.version;
@@ -156,10 +161,10 @@ export class StompConnection extends StreamConnection implements FrameSink {
   /** Sends heart-beats. Checks twice per interval, so that no silence lasts longer than one interval. */
   private sendHeartbeats(intervalMs: number): void {
     const { outbox } = this;
-    const { writtenBytes } = outbox;
-    this.heartbeatTimer = this.context.node.timers.after(Math.floor(intervalMs / 2), () => {
+    let { writtenBytes } = outbox;
+    this.heartbeatTimer = every(this.context.node.timers, Math.floor(intervalMs / 2), () => {
       if (outbox.writtenBytes === writtenBytes && outbox.unsentBytes === 0) this.sendHeartbeat();
-      this.sendHeartbeats(intervalMs);
+      writtenBytes = outbox.writtenBytes;
     });
   }
 
@@ -169,16 +174,12 @@ export class StompConnection extends StreamConnection implements FrameSink {
 
   // Errors and ending.
 
-  /**
-   * Sends ERROR. Only a non-fatal StompError leaves the connection open. Errors other than StompError and Refusal are
-   * bugs, and are rethrown.
-   */
+  /** Sends ERROR. Only a non-fatal StompError leaves the connection open. Rethrows a bug. */
   sendError(cause: unknown, headers: readonly Header[] = []): void {
-    const error = cause instanceof Refusal ? errorOf(cause) : cause;
-    if (!(error instanceof StompError)) throw cause;
+    const error = expectedError(cause);
     if (this.isEnded) return;
     const isFatal = error.isFatal || this.state !== 'running';
-    const text = error instanceof LoginRefused ? error.detail : `${error.summary}: ${error.message.trimEnd()}`;
+    const text = cause instanceof LoginRefused ? cause.message : `${error.summary}: ${error.message.trimEnd()}`;
     if (isFatal || ++this.errorCount <= LOGGED_ERRORS_MAX) this.warn(isFatal ? `closed: ${text}` : text);
     const common: Header[] = [
       ['message', error.summary],
@@ -229,11 +230,13 @@ export class StompConnection extends StreamConnection implements FrameSink {
   }
 }
 
-/**
- * Converts a refusal to a StompError. As in RabbitMQ, the summary is the name of the reply code in AMQP, such as
- * `not_found`, and the body is the reply text.
- */
-function errorOf({ kind, message }: Refusal): StompError {
+/** Returns an expected error as a StompError. Any other error is a bug and is thrown again. */
+function expectedError(error: unknown): StompError {
+  if (error instanceof StompError) return error;
+  if (error instanceof LoginRefused) return new StompError('Bad CONNECT', `Access refused for user '${error.user}'`);
+  if (!(error instanceof Refusal)) throw error;
+  // As in RabbitMQ, the summary is the name of the reply code in AMQP, such as `not_found`. The body is the reply text.
+  const { kind, message } = error;
   const summary = kind === 'limit-reached' ? 'precondition-failed' : kind === 'unavailable' ? 'resource-error' : kind;
   const name = summary.replace('-', '_');
   return new StompError(name, `${name.toUpperCase()} - ${message}`, true);

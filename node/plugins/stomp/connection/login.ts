@@ -1,5 +1,5 @@
 /**
- * Negotiates the terms of a CONNECT, and checks its credentials. For user and vhost, the first source that exists is
+ * Negotiates the terms of a CONNECT, and finds its credentials. For user and vhost, the first source that exists is
  * used:
  *
  *   user    HTTP authentication (web_stomp.use_http_auth); `login`; the certificate (stomp.ssl_cert_login);
@@ -11,13 +11,9 @@
 import { randomBytes } from 'node:crypto';
 import { invalidHeader, StompError } from '../../../../proto/stomp/errors.ts';
 import { STOMP_VERSIONS, type StompVersion } from '../../../../proto/stomp/frame-head.ts';
-import type { AuthResult } from '../../../access/access.ts';
 import { parseAuthorization } from '../../../access/authorization.ts';
-import type { Identity } from '../../../broker/session.ts';
-import { refusedLoginText } from '../../../logging/refused-login.ts';
-import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
-import { reportLogin } from '../../../network/login-report.ts';
-import { certificateUser } from '../../../network/tls/certificate-user.ts';
+import type { ClientSocket } from '../../../network/client-socket.ts';
+import { type Credentials, certificateCredentials } from '../../../network/login.ts';
 import type { StompContext } from '../context.ts';
 import type { Headers } from '../mapping/header-values.ts';
 
@@ -30,28 +26,6 @@ export interface Terms {
   /** The heart-beat intervals of the broker and of the client; 0 for none. */
   readonly sendMs: number;
   readonly receiveMs: number;
-}
-
-export interface Login {
-  readonly identity: Identity;
-  readonly mechanism: 'PLAIN' | 'EXTERNAL' | 'ANONYMOUS';
-}
-
-/** The client learns only that the login was refused. */
-export class LoginRefused extends StompError {
-  /** For the log. */
-  readonly detail: string;
-
-  constructor(user: string, reason: string) {
-    super('Bad CONNECT', `Access refused for user '${user}'`);
-    this.detail = refusedLoginText(user, reason);
-  }
-}
-
-interface Attempt {
-  readonly mechanism: Login['mechanism'];
-  readonly user: string;
-  readonly result: AuthResult | Promise<AuthResult>;
 }
 
 /** @throws StompError */
@@ -69,42 +43,22 @@ export function termsOf(headers: Headers): Terms {
   return { version, sessionId, sendMs: intervalOf(Number(wanted)), receiveMs: intervalOf(Number(offered)) };
 }
 
-/** @throws LoginRefused */
-export async function logIn(context: StompContext, socket: ClientSocket, headers: Headers): Promise<Login> {
-  const { broker } = context.node;
+export async function vhostOf(context: StompContext, headers: Headers): Promise<string> {
   const host = headers.get('host');
-  const vhost = host !== undefined && (await context.hasVhost(host)) ? host : context.settings.defaultVhost;
-  const attempt = attemptOf(context, socket, headers, vhost);
-  const result = await attempt.result;
-  reportLogin(broker.events, socket, attempt, result);
-  if (result.type === 'refused') throw new LoginRefused(attempt.user, result.reason);
-  const { user, tags, rights } = result;
-  const connection = { connectionId: broker.nextConnectionId(), connectionName: connectionName(socket) };
-  return { mechanism: attempt.mechanism, identity: { user, tags, rights, vhost, ...connection, protocol: 'stomp' } };
+  return host !== undefined && (await context.hasVhost(host)) ? host : context.settings.defaultVhost;
 }
 
-function attemptOf({ node, settings }: StompContext, socket: ClientSocket, headers: Headers, vhost: string): Attempt {
-  const byPassword = (mechanism: Login['mechanism'], user: string, password: string): Attempt => ({
-    mechanism,
-    user,
-    result: node.access.authenticate(user, password, socket.accessHost, { vhost }),
-  });
+export function credentialsOf({ node, settings }: StompContext, socket: ClientSocket, headers: Headers): Credentials {
   const http = settings.isHttpAuthUsed ? parseAuthorization(socket.authorization ?? '') : null;
-  if (http !== null) return byPassword('PLAIN', http.name, http.password);
-
+  if (http !== null) return { mechanism: 'PLAIN', user: http.name, password: http.password };
   const login = headers.get('login');
-  const passcode = headers.get('passcode');
-  const names = settings.isCertificateLogin && login === undefined ? socket.peerNames() : null;
-  if (names !== null) {
-    const user = certificateUser(names, node.settings.certificateLogin);
-    const reason = `the certificate has no ${node.settings.certificateLogin.from} (ssl_cert_login_from)`;
-    if (user === null) return { mechanism: 'EXTERNAL', user: '', result: { type: 'refused', reason } };
-    return { mechanism: 'EXTERNAL', user, result: node.access.authenticateProven(user, socket.accessHost, { vhost }) };
-  }
+  const certified = settings.isCertificateLogin && login === undefined ? certificateCredentials(node, socket) : null;
+  if (certified !== null) return certified;
   const user = login ?? settings.defaultUser;
-  if (passcode !== undefined) return byPassword('PLAIN', user, passcode);
-  if (user === settings.defaultUser) return byPassword('ANONYMOUS', user, settings.defaultPass.expose());
-  return { mechanism: 'PLAIN', user, result: { type: 'refused', reason: 'the client sent no passcode' } };
+  const password = headers.get('passcode');
+  if (password !== undefined) return { mechanism: 'PLAIN', user, password };
+  if (user === settings.defaultUser) return { mechanism: 'ANONYMOUS', user, password: settings.defaultPass.expose() };
+  return { mechanism: 'PLAIN', user, problem: 'the client sent no passcode' };
 }
 
 function intervalOf(askedMs: number): number {

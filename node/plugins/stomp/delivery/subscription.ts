@@ -7,7 +7,6 @@ import { Refusal } from '../../../broker/refusal.ts';
 import { DeliveryTags } from '../../../network/delivery-tags.ts';
 import { QueueSubscription } from '../../../network/queue-subscription.ts';
 import type { StompClient } from '../connection/client.ts';
-import { CHANNEL_NUMBER } from '../context.ts';
 
 export type AckMode = 'auto' | 'client' | 'client-individual';
 
@@ -43,18 +42,12 @@ export class Subscription extends QueueSubscription {
   private readonly client: StompClient;
 
   constructor(client: StompClient, queue: Queue, terms: SubscriptionTerms, idBase: number) {
-    const { context, identity, session } = client;
-    const { connectionName, user } = identity;
-    super(session, context.node.timers, queue, {
-      holder: context.node.broker.nextHolderId(),
-      isCancelledOnFailover: false,
+    const { node } = client.context;
+    super(node, client.session, queue, {
       consumerTag: consumerTagOf(terms),
       isAutoAck: terms.ackMode === 'auto',
-      isExclusive: false,
-      priority: 0,
       prefetch: terms.prefetch,
-      ackTimeoutMs: context.node.settings.consumerTimeoutMs,
-      description: { connectionName, channelNumber: CHANNEL_NUMBER, user, arguments: {} },
+      ackTimeoutMs: node.settings.consumerTimeoutMs,
     });
     this.client = client;
     this.terms = terms;

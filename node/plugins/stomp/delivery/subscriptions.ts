@@ -11,10 +11,10 @@ import { delay } from '../../../base/timers.ts';
 import type { AlarmListener } from '../../../broker/front-end.ts';
 import { type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
+import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { SETTLES_PER_TURN_MAX, UNSETTLED_CRITICAL_MAX, UNSETTLED_MAX } from '../../../network/delivery-tags.ts';
-import type { Ending } from '../../../network/endings.ts';
+import { endingOf } from '../../../network/endings.ts';
 import type { StompClient } from '../connection/client.ts';
-import { CHANNEL_NUMBER } from '../context.ts';
 import { booleanHeader, type Headers } from '../mapping/header-values.ts';
 import { MessageWriter } from './message-writer.ts';
 import { Subscription, type SubscriptionTerms } from './subscription.ts';
@@ -29,7 +29,7 @@ export interface Settle {
   readonly outcome: SettleOutcome;
 }
 
-export class Subscriptions implements Ending, AlarmListener {
+export class Subscriptions implements AlarmListener {
   unsettledCount = 0;
   private readonly client: StompClient;
   private readonly writer: MessageWriter;
@@ -198,22 +198,11 @@ export class Subscriptions implements Ending, AlarmListener {
     this.updateFlow();
   }
 
-  get remaining(): number {
-    return this.all.size;
-  }
-
-  stopSome(): number {
-    return 0; // `stop` has paused all of them
-  }
-
-  releaseSome(countMax: number): number {
-    let count = 0;
-    for (const subscription of this.all.values()) {
-      if (count === countMax) break;
-      this.release(subscription);
-      count++;
-    }
-    return count;
+  /** Stops all subscriptions and releases them, possibly over several turns. */
+  releaseAll(onReleased: () => void): void {
+    this.stop();
+    const ending = endingOf(this.all, (subscription) => this.release(subscription));
+    this.client.context.node.endings.begin(ending, onReleased);
   }
 
   private release(subscription: Subscription): void {

@@ -9,16 +9,15 @@ import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import { type Message, NO_PARTS } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
-import { BLOCKED_PROBE_MS } from '../../../amqp091/alarm-blocker.ts';
-import type { TimerHandle } from '../../../base/timers.ts';
+import { every, type TimerHandle } from '../../../base/timers.ts';
 import type { AlarmListener } from '../../../broker/front-end.ts';
 import { MessageValidator } from '../../../broker/message-validator.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/session.ts';
 import { PART_BUFFER_BYTES, partsOf } from '../../../network/buffer-pool.ts';
-import type { HoldReason } from '../../../network/input/reading-gate.ts';
+import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
+import { BLOCKED_PROBE_MS, type HoldReason } from '../../../network/input/reading-gate.ts';
 import type { StompClient } from '../connection/client.ts';
-import { CHANNEL_NUMBER } from '../context.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
 import { type Headers, shortHeader } from '../mapping/header-values.ts';
@@ -97,19 +96,18 @@ export class Publishing implements PublisherSink, AlarmListener {
     }
     this.heldBy = { what: alarms.reason ?? 'back-pressure from a queue', sinceMs: clock.wallMs() };
     alarms.subscribe(this);
-    this.probeLater();
+    this.startProbing();
     return new Promise((resolve) => {
       this.onWake = resolve;
     });
   }
 
   /** Writes heart-beats while the socket is not read, because only a failed write reveals that the client has gone. */
-  private probeLater(): void {
+  private startProbing(): void {
     const { connection, context } = this.client;
     if (connection.version === '1.0' && !context.settings.hasTrailingLineFeed) return; // it expects no line ends
-    this.probe = context.node.timers.after(BLOCKED_PROBE_MS, () => {
+    this.probe = every(context.node.timers, BLOCKED_PROBE_MS, () => {
       if (connection.input.isSocketPaused) connection.sendHeartbeat();
-      this.probeLater();
     });
   }
 

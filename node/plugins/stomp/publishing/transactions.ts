@@ -7,12 +7,15 @@
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
-import { TRANSACTION_BYTES_MAX, TRANSACTION_OPERATIONS_MAX } from '../../../amqp091/transaction.ts';
 import { delay } from '../../../base/timers.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import type { Route } from '../../../broker/session.ts';
 import { INPUT_MS_PER_TURN } from '../../../network/input/reading-gate.ts';
-import { UnfinishedShare } from '../../../network/unfinished-contents.ts';
+import {
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_OPERATIONS_MAX,
+  UnfinishedShare,
+} from '../../../network/unfinished-contents.ts';
 import type { StompClient } from '../connection/client.ts';
 import type { Settle } from '../delivery/subscriptions.ts';
 import { type Headers, shortHeader } from '../mapping/header-values.ts';

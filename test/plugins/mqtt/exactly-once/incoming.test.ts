@@ -114,7 +114,7 @@ function recorded(journal: Model | null): { incoming: Incoming; calls: string[] 
     forward: (packetId) => calls.push(`forward ${packetId}`),
     sendPubrec: (packetId) => calls.push(`pubrec ${packetId}`),
     sendPubcomp: (packetId, reasonCode) => calls.push(`pubcomp ${packetId} ${reasonCode}`),
-    setPublishFlow: (isOpen) => calls.push(`flow ${isOpen}`),
+    onExactlyOnceFlow: (isOpen) => calls.push(`flow ${isOpen}`),
   });
   return { incoming: new Incoming(connection, journal, [], true), calls };
 }

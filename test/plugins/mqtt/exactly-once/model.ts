@@ -4,7 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import type { Journal, JournalRow } from '../../../../node/plugins/mqtt/exactly-once/journal.ts';
-import type { ExactlyOnceClient } from '../../../../node/plugins/mqtt/interfaces/exactly-once.ts';
+import type {
+  ExactlyOnceClient,
+  ExactlyOnceDeliveries,
+  ExactlyOncePublishing,
+} from '../../../../node/plugins/mqtt/interfaces/exactly-once.ts';
 import { SeededRandom } from '../../../../proto/base/seeded-random.ts';
 
 export type Channel = (() => void)[];
@@ -78,19 +82,19 @@ export class Model implements Journal {
 }
 
 /** Returns a connection that fails the test on every call except the given ones. */
-export function connectionWith(calls: Partial<ExactlyOnceClient>): ExactlyOnceClient {
+export function connectionWith(calls: Partial<ExactlyOncePublishing & ExactlyOnceDeliveries>): ExactlyOnceClient {
   const unexpected = (): never => assert.fail('unexpected call of the connection');
-  return {
+  const parts = {
     forward: unexpected,
-    sendPublish: unexpected,
+    sendDeferred: unexpected,
     sendPubrec: unexpected,
     sendPubrel: unexpected,
     sendPubcomp: unexpected,
     freePacketId: unexpected,
-    setPublishFlow: unexpected,
-    fail: unexpected,
+    onExactlyOnceFlow: unexpected,
     ...calls,
   };
+  return { publishing: parts, deliveries: parts, fail: unexpected };
 }
 
 export const numbersBelow = (count: number): number[] => Array.from({ length: count }, (_, i) => i);

@@ -53,10 +53,10 @@ class Walk extends Model {
 
   private connect(): Outgoing {
     const connection = connectionWith({
-      sendPublish: (packetId) => this.sendPublish(packetId),
+      sendDeferred: (packetId) => this.sendPublish(packetId),
       sendPubrel: (packetId) => this.sendPubrel(packetId),
     });
-    return new Outgoing(connection, this.isPersistent ? this : null, this.rows);
+    return new Outgoing(connection.deliveries, this.isPersistent ? this : null, this.rows);
   }
 
   private reconnect(): void {
@@ -129,14 +129,18 @@ test('the client gets every message that has not expired, once and in order, whe
 
 test('the next connection releases the packet ids of shared and retained messages, unless the client refused them', () => {
   const journal = new Model(1);
-  const first = new Outgoing(connectionWith({ sendPublish: () => {} }), journal, []);
+  const first = new Outgoing(connectionWith({ sendDeferred: () => {} }).deliveries, journal, []);
   first.maySend(1, { ...deliveryOf(newQueue(), 5), isShared: true });
   first.maySend(2, null);
   first.maySend(3, null);
   first.onRefused(3);
   journal.drain();
   const released: number[] = [];
-  new Outgoing(connectionWith({ sendPubrel: (packetId) => released.push(packetId) }), journal, journal.rows).start();
+  new Outgoing(
+    connectionWith({ sendPubrel: (packetId) => released.push(packetId) }).deliveries,
+    journal,
+    journal.rows,
+  ).start();
   assert.deepEqual(released, [1, 2]);
 });
 

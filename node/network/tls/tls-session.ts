@@ -1,35 +1,20 @@
-/** One client's byte stream inside TLS. Protocols use it like any other `ClientSocket`. */
+/** The results of a client's TLS handshake: the negotiated parameters, and the names in its certificate. */
+import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { type CertificateNames, certificateNames } from '../../proto/x509/certificate-names.ts';
-import { MalformedDer } from '../../proto/x509/der.ts';
-import type { TlsStatus } from '../broker/front-end.ts';
-import { type ConnectionEnds, TcpClientSocket } from './client-socket.ts';
+import { type CertificateNames, certificateNames } from '../../../proto/x509/certificate-names.ts';
+import { MalformedDer } from '../../../proto/x509/der.ts';
+import type { TlsStatus } from '../../broker/front-end.ts';
 
 interface PeerCertificate {
   readonly names: CertificateNames;
   readonly validity: string;
 }
 
-export class TlsClientSocket extends TcpClientSocket {
-  override readonly isTls = true;
-  private readonly session: TlsSession;
-
-  /** @param secured after the handshake. Other parameters: see `TcpClientSocket` */
-  constructor(secured: TLSSocket, ends: ConnectionEnds, onGone: () => void) {
-    super(secured, ends, onGone);
-    this.session = new TlsSession(secured);
-  }
-
-  override peerNames(): CertificateNames | null {
-    return this.session.peerNames();
-  }
-
-  override tlsStatus(): TlsStatus | null {
-    return this.session.status();
-  }
+/** Returns null for a socket without TLS. Call it directly after the handshake. */
+export function tlsSessionOf(socket: Socket | TLSSocket): TlsSession | null {
+  return 'encrypted' in socket ? new TlsSession(socket) : null;
 }
 
-/** The results of a TLS handshake. */
 export class TlsSession {
   private readonly tlsSocket: TLSSocket;
   /** The certificate of the first handshake. A certificate that is sent in a renegotiation has not been verified. */
@@ -71,7 +56,7 @@ function peerCertificateOf(socket: TLSSocket): PeerCertificate | null {
 }
 
 /** Splits a name such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or TLS_AES_256_GCM_SHA384 of TLS 1.3. */
-export function cipherParts(standardName: string): Pick<TlsStatus, 'keyExchange' | 'cipher' | 'hash'> {
+function cipherParts(standardName: string): Pick<TlsStatus, 'keyExchange' | 'cipher' | 'hash'> {
   const name = standardName.toLowerCase().replace(/^tls_/, '');
   const [exchange, rest] = name.includes('_with_') ? name.split('_with_') : ['any', name];
   const [, cipher, hash] = /^(.*?)(?:_(sha\d*|md5))?$/.exec(rest!)!;

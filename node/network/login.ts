@@ -1,0 +1,85 @@
+/**
+ * The login of a client, for any protocol. The protocol finds the credentials and the vhost in its handshake. This file
+ * has them checked by the backends, reports the result to the event exchange, and creates the identity for a session.
+ */
+import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
+import type { AuthResult, LoginTarget } from '../access/access.ts';
+import type { Identity } from '../broker/session.ts';
+import { refusedLoginText } from '../logging/refused-login.ts';
+import { connectionName, type Transport } from './client-socket.ts';
+import type { FrontEndContext } from './front-end-context.ts';
+import { certificateUser } from './tls/certificate-user.ts';
+
+/** What a client learns about a refused login. */
+export const REFUSED_LOGIN_TEXT = 'the login was refused; for details see the log of the broker';
+
+/** A user name with its proof: a password or token, or a certificate. With a `problem`, the login is refused. */
+export type Credentials = { readonly mechanism: string; readonly user: string } & (
+  | { readonly password: string }
+  | { readonly certificate: CertificateNames }
+  | { readonly problem: string }
+);
+
+export type AcceptedLogin = Extract<AuthResult, { type: 'accepted' }>;
+
+/** The message is for the log, not for the client. */
+export class LoginRefused extends Error {
+  readonly user: string;
+
+  constructor(user: string, reason: string) {
+    super(refusedLoginText(user, reason));
+    this.user = user;
+  }
+}
+
+/** Returns null without a verified certificate. As in RabbitMQ, the client cannot ask for another user than it names. */
+export function certificateCredentials({ settings }: FrontEndContext, transport: Transport): Credentials | null {
+  const certificate = transport.peerNames();
+  if (certificate === null) return null;
+  const user = certificateUser(certificate, settings.certificateLogin);
+  if (user !== null) return { mechanism: 'EXTERNAL', user, certificate };
+  const problem = `the certificate has no ${settings.certificateLogin.from} (ssl_cert_login_from)`;
+  return { mechanism: 'EXTERNAL', user: '', problem };
+}
+
+/** Checks the credentials and reports the result. @throws LoginRefused */
+export async function logIn(
+  node: FrontEndContext,
+  transport: Transport,
+  credentials: Credentials,
+  target?: LoginTarget,
+): Promise<AcceptedLogin> {
+  const result = await check(node, credentials, transport.accessHost, target);
+  reportLogin(node, transport, credentials, result);
+  if (result.type === 'refused') throw new LoginRefused(credentials.user, result.reason);
+  return result;
+}
+
+export function reportLogin(
+  { broker }: FrontEndContext,
+  transport: Transport,
+  { user, mechanism }: Pick<Credentials, 'user' | 'mechanism'>,
+  result: AuthResult,
+): void {
+  const { peerHost, peerPort, host, isTls } = transport;
+  const error = result.type === 'refused' ? result.reason : null;
+  const name = connectionName(transport);
+  broker.events.listener?.onLogin({ user, connectionName: name, mechanism, peerHost, peerPort, host, isTls, error });
+}
+
+/** Returns the identity of a new connection. */
+export function identityOf(
+  { broker }: FrontEndContext,
+  transport: Transport,
+  { user, tags, rights }: AcceptedLogin,
+  own: Pick<Identity, 'protocol' | 'vhost' | 'clientId'>,
+): Identity {
+  const connectionId = broker.nextConnectionId();
+  return { user, tags, rights, connectionId, connectionName: connectionName(transport), ...own };
+}
+
+function check({ access }: FrontEndContext, credentials: Credentials, address: string, target?: LoginTarget) {
+  if ('password' in credentials) return access.authenticate(credentials.user, credentials.password, address, target);
+  if ('certificate' in credentials) return access.authenticateProven(credentials.user, address, target);
+  return { type: 'refused', reason: credentials.problem } as const;
+}
