@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { build } from 'esbuild';
 
-const entryPoints = { index: 'dist/node/index.js', main: 'dist/node/main.js', warrenctl: 'dist/node/cli/warrenctl.js' };
+const entryPoints = { index: 'dist/node/index.js', main: 'dist/node/main.js', warrenctl: 'dist/node/host/warrenctl.js' };
 /** Every node loads this module and its imports. */
 const core = 'dist/node/wiring/node.js';
 

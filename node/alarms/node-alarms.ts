@@ -4,7 +4,7 @@
  */
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';
-import type { NodeStores } from '../wiring/stores.ts';
+import type { NodeStores } from '../stores/stores.ts';
 import { type AlarmSetter, systemRepeater } from './alarm-setter.ts';
 import { DiskMonitor, diskLimit, systemDiskReader } from './disk-monitor.ts';
 import { MemoryMonitor, memoryLimits, type UnfinishedWork } from './memory-monitor.ts';

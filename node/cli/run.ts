@@ -6,7 +6,7 @@
 import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.ts';
 import { rabbitmqVersion, warrenVersion } from '../base/version.ts';
 import { nearest } from '../config/did-you-mean.ts';
-import { withoutSecrets } from '../host/process-title.ts';
+import { withoutSecrets } from '../config/process-title.ts';
 import { retainedCommands } from '../plugins/mqtt/commands.ts';
 import { traceCommands } from '../plugins/tracing/commands.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
@@ -42,8 +42,8 @@ import {
   parseLine,
   UsageMistake,
 } from './options.ts';
-import { connectionCommands } from './plugins/commands-connections.ts';
-import { pluginCommands } from './plugins/commands-plugins.ts';
+import { connectionCommands } from './commands/protocol-connections.ts';
+import { pluginCommands } from '../plugin-host/commands/commands.ts';
 import { type ConnectedNode, connect, connectUnlessOffline } from './reach/connect.ts';
 import { guessedName } from './reach/find-node.ts';
 import { waitCommands } from './reach/wait-commands.ts';

@@ -12,10 +12,10 @@ import { Warnings } from '../alarms/warnings.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { warrenVersion } from '../base/version.ts';
 import { ClusterNode } from '../wiring/cluster-node.ts';
-import { clusterSettingsOf } from '../wiring/cluster-settings.ts';
+import { clusterSettingsOf } from '../discovery/cluster-settings.ts';
 import { foundingOf } from '../wiring/founding.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';
-import type { NodeStores } from '../wiring/stores.ts';
+import type { NodeStores } from '../stores/stores.ts';
 
 const PATIENCE_MS = 10_000;
 const RESETTING_ONLY_DISC_NODE =

@@ -18,9 +18,9 @@ import { errorText } from '../../proto/base/error-text.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { resetDataDir } from '../../storage/directory/reset-data-dir.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
-import { addressesOf, type MembershipNote, memberText, noteText } from '../wiring/membership-note.ts';
+import { addressesOf, type MembershipNote, memberText, noteText } from '../stores/membership-note.ts';
 import type { NodeOptions } from '../wiring/node-options.ts';
-import { type NodeStores, nameOf, openStores } from '../wiring/stores.ts';
+import { type NodeStores, nameOf, openStores } from '../stores/stores.ts';
 import { leaveCluster } from './leave-cluster.ts';
 import { meetMember } from './meet-member.ts';
 

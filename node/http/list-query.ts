@@ -10,7 +10,7 @@ import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { compareTexts } from '../admin/objects/order.ts';
 import { Slices, takingTurns } from '../base/slices.ts';
-import { sampleCountOf } from '../plugins/management/statistics-json.ts';
+import { sampleCountOf } from './statistics-json.ts';
 import { jsonPieces } from './json-output.ts';
 import { type Answer, ApiError, badRequest, json, rows } from './route.ts';
 

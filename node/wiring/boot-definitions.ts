@@ -20,7 +20,7 @@ import { type DefinitionsSource, sourceOf } from '../admin/definitions/sources.t
 import type { Warnings } from '../alarms/warnings.ts';
 import { StartError } from '../base/start-error.ts';
 import type { NodeOptions } from './node-options.ts';
-import type { NodeStores } from './stores.ts';
+import type { NodeStores } from '../stores/stores.ts';
 
 /**
  * A file in the data directory that exists until the first import has succeeded. A refused start leaves metadata

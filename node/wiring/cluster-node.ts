@@ -28,12 +28,12 @@ import { StartError } from '../base/start-error.ts';
 import { searchNodes } from '../discovery/dns-search.ts';
 import { inCategory } from '../logging/category.ts';
 import type { WatchedTls } from '../network/tls/node-tls.ts';
-import { type ClusterSettings, mergeAddresses, peerAddressesOf } from './cluster-settings.ts';
+import { type ClusterSettings, mergeAddresses, peerAddressesOf } from '../discovery/cluster-settings.ts';
 import { readLinkFiles } from './link-files.ts';
-import { addressesOf, memberText } from './membership-note.ts';
+import { addressesOf, memberText } from '../stores/membership-note.ts';
 import type { NodeOptions } from './node-options.ts';
 import { NodeReplication } from './node-replication.ts';
-import type { NodeStores } from './stores.ts';
+import type { NodeStores } from '../stores/stores.ts';
 
 export interface ClusterNodeParts {
   readonly options: NodeOptions;

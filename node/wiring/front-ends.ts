@@ -37,7 +37,7 @@ import type { NodeTls } from '../network/tls/node-tls.ts';
 import type { ServerTls } from '../network/tls/server-tls.ts';
 import type { TrustStore } from '../network/tls/trust-store.ts';
 import type { UnfinishedContents } from '../network/unfinished-contents.ts';
-import { ProtocolPorts } from '../plugin-host/protocol-ports.ts';
+import { ProtocolPorts } from '../network/ports/protocol-ports.ts';
 import { pluginProtocols } from '../plugin-host/protocol-registry.ts';
 import type { ClientPorts, NodeOptions } from './node-options.ts';
 import { protocolsOf } from './protocols.ts';

@@ -41,7 +41,7 @@ import type { RetainedOperations } from '../plugins/mqtt/retained/operations.ts'
 import { ClusterTraces } from '../plugins/tracing/cluster-traces.ts';
 import type { FrontEnds } from './front-ends.ts';
 import type { NodeOptions } from './node-options.ts';
-import type { NodeStores } from './stores.ts';
+import type { NodeStores } from '../stores/stores.ts';
 
 export interface NodeParts {
   readonly options: NodeOptions;

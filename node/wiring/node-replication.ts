@@ -15,7 +15,7 @@ import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { inCategory } from '../logging/category.ts';
 import type { NodeOptions } from './node-options.ts';
-import type { NodeStores } from './stores.ts';
+import type { NodeStores } from '../stores/stores.ts';
 
 /** Bytes at the end of each queue's log that stay in memory, so that followers can catch up after a short absence. */
 const TAIL_BYTES_MAX = 1024 * 1024;

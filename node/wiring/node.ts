@@ -47,14 +47,14 @@ import { OnDemandRetained } from '../plugins/mqtt/retained/on-demand.ts';
 import { startSpanExport } from '../plugins/opentelemetry/span-export.ts';
 import { NodeMetrics } from '../plugins/prometheus/node-metrics.ts';
 import { BootDefinitions } from './boot-definitions.ts';
-import { BrokerClock } from './broker-clock.ts';
-import { clusterSettingsOf } from './cluster-settings.ts';
+import { BrokerClock } from '../base/broker-clock.ts';
+import { clusterSettingsOf } from '../discovery/cluster-settings.ts';
 import { foundingOf } from './founding.ts';
 import { FrontEnds } from './front-ends.ts';
 import { adminOperations } from './node-operations.ts';
 import type { NodeOptions, NodePorts, RunningNode } from './node-options.ts';
 import { stampOf } from './stamp-settings.ts';
-import { type NodeStores, nameOf, openStores } from './stores.ts';
+import { type NodeStores, nameOf, openStores } from '../stores/stores.ts';
 
 /** Stops one part of the node. */
 type StopPart = () => Promise<void> | void;

@@ -11,7 +11,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
-import { withoutSecrets } from '../../node/host/process-title.ts';
+import { withoutSecrets } from '../../node/config/process-title.ts';
 import { plainLine } from '../../node/logging/log.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';

@@ -8,9 +8,9 @@ import { parseClassicConfig } from '../../node/config/classic/classic-config.ts'
 import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
 import { findNodes } from '../../node/discovery/dns-search.ts';
 import { wantedName } from '../../node/discovery/stateful-set.ts';
-import { clusterSettingsOf } from '../../node/wiring/cluster-settings.ts';
+import { clusterSettingsOf } from '../../node/discovery/cluster-settings.ts';
 import { peerTlsFilesOf } from '../../node/wiring/link-files.ts';
-import { clusterOfNote, clusterOfRows, NO_CLUSTER } from '../../node/wiring/membership-note.ts';
+import { clusterOfNote, clusterOfRows, NO_CLUSTER } from '../../node/stores/membership-note.ts';
 
 function configOf(...lines: readonly string[]) {
   return resolveConfig(lines.map((line) => entryOfSet(line)!)).values;

@@ -12,7 +12,7 @@ import { connect } from '../support/raw-client/connect.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const warren = new URL('../../node/main.js', import.meta.url).href;
-const warrenctl = new URL('../../node/cli/warrenctl.js', import.meta.url).href;
+const warrenctl = new URL('../../node/host/warrenctl.js', import.meta.url).href;
 
 interface Ended {
   readonly code: number | null;

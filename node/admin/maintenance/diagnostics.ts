@@ -8,7 +8,7 @@ import { podsOf } from '../../discovery/stateful-set.ts';
 import type { NodeParts } from '../../wiring/node-operations.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import { criticalQueues } from './critical-queues.ts';
-import { EventTail } from './event-tail.ts';
+import { EventTail } from '../../plugins/events/event-tail.ts';
 
 /**
  * The part of `MetadataDriver` that is needed here. Naming that class would make the published types depend on the raft

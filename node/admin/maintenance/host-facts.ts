@@ -4,7 +4,7 @@ import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { HIDDEN, hideUrlSecrets, isSecretName } from '../../config/secret.ts';
-import { withoutSecrets } from '../../host/process-title.ts';
+import { withoutSecrets } from '../../config/process-title.ts';
 
 export type HostFacts = Readonly<Record<'commandLine' | 'variables' | 'interfaces' | 'resolver', readonly string[]>>;
 

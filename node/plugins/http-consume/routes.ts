@@ -3,7 +3,7 @@
 import type { JsonObject } from '../../../proto/base/json.ts';
 import { Refusal, type RefusalKind } from '../../broker/refusal.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../http/route.ts';
-import { encodingOf } from '../management/routes/messages/requests.ts';
+import { encodingOf } from '../../http/message-requests.ts';
 import type { ConsumeRequest, HttpConsuming, Outcome, QueueAccess, Settlement } from './operations.ts';
 
 const PATH = '/api/consume/:vhost/:queue';

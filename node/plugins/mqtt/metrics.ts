@@ -1,5 +1,5 @@
 /** Retained MQTT messages. Only the leader of their queue counts them, so the values of all nodes can be added. */
-import { counter, gauge, type Metric } from '../prometheus/metric.ts';
+import { counter, gauge, type Metric } from '../../base/metric.ts';
 import type { MetricSources } from '../prometheus/sources.ts';
 
 export function retainedMetrics({ operations }: MetricSources): Metric[] {

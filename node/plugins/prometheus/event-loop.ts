@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { Histogram } from '../../../proto/base/histogram.ts';
-import { bucketSamples, counter, histogram, type Metric } from './metric.ts';
+import { bucketSamples, counter, histogram, type Metric } from '../../base/metric.ts';
 
 const PROBE_INTERVAL_MS = 100;
 /** Timers have a resolution of 1 ms, so smaller buckets would show noise. */

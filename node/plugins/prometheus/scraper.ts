@@ -14,7 +14,7 @@ import {
 import { globalMetrics } from './families/global.ts';
 import { loginSourceMetrics } from './families/logins.ts';
 import { healthMetrics, identityMetrics, type NodeReading, spanMetrics } from './families/node.ts';
-import { type Metric, metricOf } from './metric.ts';
+import { type Metric, metricOf } from '../../base/metric.ts';
 import type { ListedMetric } from './object-metric.ts';
 import { QueueWaits, WAIT_METRIC, WINDOW_MS } from './queue-waits.ts';
 import { EVERYTHING, queueRows, type Selection } from './rows.ts';

@@ -5,7 +5,7 @@ import type { ClusterPeers } from '../../admin/peers/cluster-operations.ts';
 import type { Scrubber } from '../../alarms/scrubber.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { NodeOptions } from '../../wiring/node-options.ts';
-import type { NodeStores } from '../../wiring/stores.ts';
+import type { NodeStores } from '../../stores/stores.ts';
 import type { SpanCounts } from '../opentelemetry/span-exporter.ts';
 
 export interface MetricSources {

@@ -11,7 +11,7 @@ import { connect } from 'amqplib';
 import { bytesOf } from '../../../node/admin/admin-codec.ts';
 import { GrpcLink } from '../../../node/cli/grpc-link.ts';
 import { runCli } from '../../../node/cli/run.ts';
-import { world } from '../../../node/cli/warrenctl.ts';
+import { world } from '../../../node/host/warrenctl.ts';
 import { freePort } from '../../support/broker/ports.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { eventually } from '../../support/wait-for.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createConnection, createServer } from 'node:net';
 import { after, test } from 'node:test';
 import { type ChannelModel, connect } from 'amqplib';
-import { EventTail } from '../../../node/admin/maintenance/event-tail.ts';
+import { EventTail } from '../../../node/plugins/events/event-tail.ts';
 import { event } from '../../../node/plugins/events/event.ts';
 import type { EventObserver } from '../../../node/plugins/events/event-exchange.ts';
 import { TestSigner } from '../../access/support/tokens.ts';

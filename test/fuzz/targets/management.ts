@@ -5,7 +5,7 @@ import { objectList } from '../../../node/http/list-query.ts';
 import { type AnswerBody, ApiError } from '../../../node/http/route.ts';
 import { uploadedText } from '../../../node/plugins/management/routes/administration/upload.ts';
 import { propertiesFrom } from '../../../node/plugins/management/routes/messages/properties.ts';
-import { BadValue } from '../../../node/plugins/management/routes/messages/requests.ts';
+import { BadValue } from '../../../node/http/message-requests.ts';
 import { decodeProperties, encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { JSON_DEPTH_MAX, type JsonValue } from '../../../proto/base/json.ts';
 import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';

@@ -6,7 +6,7 @@ import type { BrokerOperations } from '../../../admin/operations.ts';
 import type { History, ObjectKind, StatisticsOperations } from '../../../admin/statistics/operations.ts';
 import { flagOf, isWanted, type Wanted } from '../../../http/list-query.ts';
 import { ApiError, notFound } from '../../../http/route.ts';
-import { counterFields, historyOf } from '../statistics-json.ts';
+import { counterFields, historyOf } from '../../../http/statistics-json.ts';
 
 /** Figures of an Erlang process. They have no meaning here, but typed clients expect the keys. */
 export const REDUCTIONS = { reductions: 0, reductions_details: { rate: 0 } };

@@ -5,7 +5,7 @@ import type { NodeStatistics } from '../../../admin/statistics/operations.ts';
 import { flagOf, objectAnswer, objectList, withoutPaging, withSilentNodes } from '../../../http/list-query.ts';
 import { json, NO_CONTENT, notFound, type Route } from '../../../http/route.ts';
 import { asJson } from '../objects/object-reader.ts';
-import { counterFields, historyOf, historyParameters } from '../statistics-json.ts';
+import { counterFields, historyOf, historyParameters } from '../../../http/statistics-json.ts';
 
 export const nodeRoutes: readonly Route[] = [
   {

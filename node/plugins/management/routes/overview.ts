@@ -8,7 +8,7 @@ import { objectAnswer } from '../../../http/list-query.ts';
 import { type Answer, type ApiRequest, json, type Route } from '../../../http/route.ts';
 import { shownStatistics } from '../objects/object-reader.ts';
 import { listedVhosts } from '../objects/requests.ts';
-import { counterFields, historyOf, historyParameters } from '../statistics-json.ts';
+import { counterFields, historyOf, historyParameters } from '../../../http/statistics-json.ts';
 
 export const overviewRoutes: readonly Route[] = [
   {

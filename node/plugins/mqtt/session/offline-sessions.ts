@@ -11,7 +11,7 @@ import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/def
 import { DeadlineHeap } from '../../../broker/deadlines.ts';
 import type { DeadlineItem } from '../../../broker/queue/context.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import { BrokerClock } from '../../../wiring/broker-clock.ts';
+import { BrokerClock } from '../../../base/broker-clock.ts';
 import type { SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
 import { dueAtMs, endRecord, endsAtMs, isAlone, putRecord } from './records.ts';

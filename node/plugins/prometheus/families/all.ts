@@ -1,7 +1,7 @@
 /** The metric families, by the names that `/metrics/detailed?family=` takes. */
 
 import { retainedMetrics } from '../../mqtt/metrics.ts';
-import type { Metric } from '../metric.ts';
+import type { Metric } from '../../../base/metric.ts';
 import { type ListedMetric, listed } from '../object-metric.ts';
 import { channelRows, connectionRows, exchangeRows, queueRows, vhostRows } from '../rows.ts';
 import { channelMetrics, connectionCoarseMetrics, connectionMetrics, publishOutcomeMetrics } from './clients.ts';

@@ -1,7 +1,7 @@
 /** The counts of objects and messages of a whole node. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
 import { type BrokerMeters, DEFAULT_PROTOCOL } from '../../../broker/meters/broker-meters.ts';
 import type { DeathReason } from '../../../broker/queue/context.ts';
-import { bucketSamples, counter, gauge, histogram, type Metric, type Sample } from '../metric.ts';
+import { bucketSamples, counter, gauge, histogram, type Metric, type Sample } from '../../../base/metric.ts';
 import type { MetricSources } from '../sources.ts';
 import type { ProtocolTotals, Totals } from '../totals.ts';
 

@@ -1,6 +1,6 @@
 /** The metrics of the process, its disk and its metadata log. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
 import type { NodeStatus } from '../../../admin/operations.ts';
-import { bucketSamples, counter, gauge, histogram, type Metric, untyped } from '../metric.ts';
+import { bucketSamples, counter, gauge, histogram, type Metric, untyped } from '../../../base/metric.ts';
 import type { MetricSources } from '../sources.ts';
 
 export interface NodeReading extends MetricSources {

@@ -15,7 +15,7 @@ import type { TakenMessage, TakenMessages } from '../../../../admin/messages/mes
 import { Slices } from '../../../../base/slices.ts';
 import { Refusal } from '../../../../broker/refusal.ts';
 import { ApiError, badRequest, notAuthorised, type Route } from '../../../../http/route.ts';
-import { asUser, encodingOf, optionalCount, requireKeys } from './requests.ts';
+import { asUser, encodingOf, optionalCount, requireKeys } from '../../../../http/message-requests.ts';
 
 type Outcome = Parameters<TakenMessages['finish']>[0];
 

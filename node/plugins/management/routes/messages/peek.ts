@@ -2,7 +2,7 @@
 import { peekedJson } from '../../../../admin/messages/content.ts';
 import { headerCondition } from '../../../../admin/messages/message-operations.ts';
 import { json, type Route } from '../../../../http/route.ts';
-import { asUser, encodingOf, optionalCount } from './requests.ts';
+import { asUser, encodingOf, optionalCount } from '../../../../http/message-requests.ts';
 
 const DEFAULT_COUNT = 10;
 const DEFAULT_BODY_BYTES = 50_000;

@@ -38,7 +38,7 @@ import {
 } from '../../objects/client-objects.ts';
 import { closePreview } from '../../objects/close-preview.ts';
 import { ObjectReader } from '../../objects/object-reader.ts';
-import { historyParameters } from '../../statistics-json.ts';
+import { historyParameters } from '../../../../http/statistics-json.ts';
 
 const DEFAULT_REASON = 'Closed via management plugin';
 const CLOSED_AT_ONCE = 20;

@@ -17,7 +17,7 @@ import {
   listedVhosts,
   textField,
 } from '../../objects/requests.ts';
-import { historyParameters } from '../../statistics-json.ts';
+import { historyParameters } from '../../../../http/statistics-json.ts';
 
 const EXCHANGE = '/api/exchanges/:vhost/:exchange';
 const READ_PARAMETERS = { disable_stats: 'true omits counts and rates.', ...historyParameters('msg_rates') };

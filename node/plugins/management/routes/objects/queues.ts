@@ -24,7 +24,7 @@ import {
   listedVhosts,
   textField,
 } from '../../objects/requests.ts';
-import { historyParameters } from '../../statistics-json.ts';
+import { historyParameters } from '../../../../http/statistics-json.ts';
 
 const QUEUE = '/api/queues/:vhost/:queue';
 const READ_PARAMETERS = {

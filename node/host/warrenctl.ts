@@ -9,10 +9,10 @@ import { isatty } from 'node:tty';
 import { fileText } from '../../proto/base/file-text.ts';
 import { isProcessRunning, registeredNodes } from '../admin/reach/node-records.ts';
 import { isReaderGone, writeText } from '../base/standard-output.ts';
-import { hideSecretsInTitle } from '../host/process-title.ts';
-import type { CliWorld } from './command.ts';
-import { ExitCode } from './exit-code.ts';
-import { runCli } from './run.ts';
+import { hideSecretsInTitle } from '../config/process-title.ts';
+import type { CliWorld } from '../cli/command.ts';
+import { ExitCode } from '../cli/exit-code.ts';
+import { runCli } from '../cli/run.ts';
 
 let isOutputClosed = false;
 
@@ -50,7 +50,7 @@ export const world: CliWorld = {
     return fileText(Buffer.concat(parts));
   },
   openLink: async (options) => {
-    const { GrpcLink } = await import('./grpc-link.ts');
+    const { GrpcLink } = await import('../cli/grpc-link.ts');
     return GrpcLink.open(options);
   },
 };

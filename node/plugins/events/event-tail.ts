@@ -1,8 +1,8 @@
 /** Keeps the latest events of the node for readers that poll. It records nothing while there is no reader. */
 
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
-import type { BrokerEvent } from '../../plugins/events/event.ts';
-import type { EventObserver } from '../../plugins/events/event-exchange.ts';
+import type { BrokerEvent } from './event.ts';
+import type { EventObserver } from './event-exchange.ts';
 
 /** Maximum total length of the kept events, chosen so that they fit into one gRPC message. */
 const CHARACTERS_MAX = 250_000;

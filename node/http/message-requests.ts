@@ -1,9 +1,9 @@
 /** Common parts of the routes for messages: fields of requests, and the answers to refusals. */
 
-import { isObject, type JsonObject, type JsonValue } from '../../../../../proto/base/json.ts';
-import type { PayloadEncoding } from '../../../../admin/messages/content.ts';
-import type { Actor, MessageOperations } from '../../../../admin/messages/message-operations.ts';
-import { Refusal } from '../../../../broker/refusal.ts';
+import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json.ts';
+import type { PayloadEncoding } from '../admin/messages/content.ts';
+import type { Actor, MessageOperations } from '../admin/messages/message-operations.ts';
+import { Refusal } from '../broker/refusal.ts';
 import {
   type Answer,
   ApiError,
@@ -12,7 +12,7 @@ import {
   json,
   notAuthorised,
   type Route,
-} from '../../../../http/route.ts';
+} from './route.ts';
 
 const QUOTED_CHARS_MAX = 100;
 

@@ -1,8 +1,8 @@
 /** The target of the plugin commands: a running node, or the plugins file of a node that is not contacted. */
 import { flagOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { type PluginAction, Plugins } from '../../plugin-host/plugins.ts';
-import type { PluginsFile } from '../../plugin-host/plugins-file.ts';
-import type { AdminLink } from '../admin-link.ts';
+import { type PluginAction, Plugins } from '../plugins.ts';
+import type { PluginsFile } from '../plugins-file.ts';
+import type { AdminLink } from '../../cli/admin-link.ts';
 
 export interface PluginState {
   /** Empty if the node has no plugins file. */

@@ -1,10 +1,10 @@
 /** `plugins list` and `plugins is_enabled`, with the output of rabbitmq-plugins 3.13. */
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { rabbitmqVersion } from '../../base/version.ts';
-import { availablePlugins, effectivePlugins, type PluginEntry } from '../../plugin-host/catalogue.ts';
-import type { OfflineContext } from '../command.ts';
-import { CommandFailure, ExitCode } from '../exit-code.ts';
-import { UsageMistake } from '../options.ts';
+import { availablePlugins, effectivePlugins, type PluginEntry } from '../catalogue.ts';
+import type { OfflineContext } from '../../cli/command.ts';
+import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
+import { UsageMistake } from '../../cli/options.ts';
 import type { PluginState, PluginTarget } from './plugin-target.ts';
 
 const MARKS = { enabled: 'E', implicit: 'e', not_enabled: ' ' } as const;

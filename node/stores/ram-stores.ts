@@ -8,7 +8,7 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { closeDatabase, lockDataDir } from '../../storage/directory/data-lock.ts';
 import { finishReset, writeMembership } from '../../storage/directory/reset-data-dir.ts';
 import { clusterOfNote, type MembershipNote, noteText } from './membership-note.ts';
-import type { NodeOptions } from './node-options.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
 import { memoryStores, type NodeStores } from './stores.ts';
 
 /** @throws DatabaseLocked when another process uses the directory */

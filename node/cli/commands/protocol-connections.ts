@@ -5,7 +5,7 @@
 import { messagesOf, textsOf } from '../../admin/admin-codec.ts';
 import type { Cell } from '../../admin/operations.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
-import { cellsOf } from '../commands/list.ts';
+import { cellsOf } from './list.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 
 interface ColumnSet {

@@ -1,5 +1,5 @@
 /** A metric with its current samples, independent of the output format. */
-import type { Histogram } from '../../../proto/base/histogram.ts';
+import type { Histogram } from '../../proto/base/histogram.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 

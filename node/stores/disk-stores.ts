@@ -18,7 +18,7 @@ import { LevelRaftStore } from '../../storage/raft/level-raft-store.ts';
 import type { RaftLoaded, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
 import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
-import type { NodeOptions } from './node-options.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
 import { type NodeStores, type SpaceListener, withRemedy } from './stores.ts';
 
 /** Delay before the reserve file is written, so that it does not slow down the start and the first messages. */

@@ -17,8 +17,8 @@ import {
 } from '../../cluster/drivers/peer/address.ts';
 import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';
-import { isPod, podsOf } from '../discovery/stateful-set.ts';
-import type { KnownCluster } from './membership-note.ts';
+import { isPod, podsOf } from './stateful-set.ts';
+import type { KnownCluster } from '../stores/membership-note.ts';
 
 export interface PeerListening {
   /** Null: all interfaces. */

@@ -5,13 +5,13 @@
 
 import { PLUGIN_ACTIONS } from '../../admin/plugin-methods.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { availablePlugins, isKnownPlugin, pluginWarnings } from '../../plugin-host/catalogue.ts';
-import type { PluginAction } from '../../plugin-host/plugins.ts';
-import { PluginsFile } from '../../plugin-host/plugins-file.ts';
-import { type CliCommand, command, type OfflineContext } from '../command.ts';
-import { printResult } from '../commands/command-parts.ts';
-import { CommandFailure, ExitCode } from '../exit-code.ts';
-import { type CliOptions, UsageMistake } from '../options.ts';
+import { availablePlugins, isKnownPlugin, pluginWarnings } from '../catalogue.ts';
+import type { PluginAction } from '../plugins.ts';
+import { PluginsFile } from '../plugins-file.ts';
+import { type CliCommand, command, type OfflineContext } from '../../cli/command.ts';
+import { printResult } from '../../cli/commands/command-parts.ts';
+import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
+import { type CliOptions, UsageMistake } from '../../cli/options.ts';
 import { checkEnabled, listPlugins } from './list-plugins.ts';
 import { fileTarget, nodeTarget, type PluginTarget } from './plugin-target.ts';
 

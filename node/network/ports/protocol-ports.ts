@@ -5,19 +5,19 @@
  * its replicas. A command that enables a plugin fails instead, unless the port is a default one.
  */
 
-import type { Warnings } from '../alarms/warnings.ts';
-import { ListenFault } from '../base/listen-fault.ts';
-import { StartError } from '../base/start-error.ts';
-import type { AcceptSteps } from '../network/accept/acceptor.ts';
-import type { ListenerStatus } from '../network/listener-status.ts';
-import { PluginPort } from '../network/ports/plugin-port.ts';
-import type { PortPlan } from '../network/ports/port-plans.ts';
-import type { PortService, ServiceParts } from '../network/ports/service.ts';
-import type { NodeTls } from '../network/tls/node-tls.ts';
-import type { ServerTls } from '../network/tls/server-tls.ts';
-import type { WebSocketPort } from '../network/websocket/example-ports.ts';
-import type { Plugins } from './plugins.ts';
-import type { PluginProtocol, ProtocolPlugin } from './protocol-registry.ts';
+import type { Warnings } from '../../alarms/warnings.ts';
+import { ListenFault } from '../../base/listen-fault.ts';
+import { StartError } from '../../base/start-error.ts';
+import type { AcceptSteps } from '../accept/acceptor.ts';
+import type { ListenerStatus } from '../listener-status.ts';
+import { PluginPort } from './plugin-port.ts';
+import type { PortPlan } from './port-plans.ts';
+import type { PortService, ServiceParts } from './service.ts';
+import type { NodeTls } from '../tls/node-tls.ts';
+import type { ServerTls } from '../tls/server-tls.ts';
+import type { WebSocketPort } from '../websocket/example-ports.ts';
+import type { Plugins } from '../../plugin-host/plugins.ts';
+import type { PluginProtocol, ProtocolPlugin } from '../../plugin-host/protocol-registry.ts';
 
 export interface ProtocolPortsParts extends ServiceParts {
   readonly plugins: Plugins;

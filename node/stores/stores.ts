@@ -21,7 +21,7 @@ import { type NodeName, resolveNodeName } from '../base/node-name.ts';
 import { StartError } from '../base/start-error.ts';
 import { wantedName } from '../discovery/stateful-set.ts';
 import { type KnownCluster, NO_CLUSTER, parseNote } from './membership-note.ts';
-import type { NodeOptions } from './node-options.ts';
+import type { NodeOptions } from '../wiring/node-options.ts';
 
 const REMEDIES: Readonly<Record<Remedy, string>> = {
   accept: '--accept-damage starts without what is lost',

@@ -3,10 +3,10 @@
  * histories (`lengths_age`, `lengths_incr`).
  */
 
-import type { JsonObject, JsonValue } from '../../../proto/base/json.ts';
-import { SAMPLES_MAX } from '../../admin/statistics/history-times.ts';
-import type { CounterStatistics, Counters, History, SampleRange } from '../../admin/statistics/operations.ts';
-import { ApiError } from '../../http/route.ts';
+import type { JsonObject, JsonValue } from '../../proto/base/json.ts';
+import { SAMPLES_MAX } from '../admin/statistics/history-times.ts';
+import type { CounterStatistics, Counters, History, SampleRange } from '../admin/statistics/operations.ts';
+import { ApiError } from './route.ts';
 
 const AGE_SECONDS_MAX = 86_400;
 const HISTORIES = {
