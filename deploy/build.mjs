@@ -27,7 +27,7 @@ writeSbom(bundled);
 cpSync(join(root, 'node/host/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
 await writeDoc('docs/reference/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
-await writeDoc('docs/reference/commands.md', 'node/cli/commands-doc.js', 'commandsDoc');
+await writeDoc('docs/reference/commands.md', 'node/wiring/commands-doc.js', 'commandsDoc');
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.
 writeFileSync(join(dist, 'stamp'), `${startedAt.toISOString()}\n`);
 utimesSync(join(dist, 'stamp'), startedAt, startedAt);

@@ -7,7 +7,11 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { build } from 'esbuild';
 
-const entryPoints = { index: 'dist/node/index.js', main: 'dist/node/main.js', warrenctl: 'dist/node/host/warrenctl.js' };
+const entryPoints = {
+  index: 'dist/node/index.js',
+  main: 'dist/node/main.js',
+  warrenctl: 'dist/node/host/warrenctl.js',
+};
 /** Every node loads this module and its imports. */
 const core = 'dist/node/wiring/node.js';
 
@@ -80,9 +84,11 @@ export async function bundle(root) {
 // these modules import the whole core, so that it stays in one piece.
 function undividedCore(root, inputs) {
   const isStatic = ({ kind }) => kind !== 'dynamic-import';
+  // warrenctl reads the list of plugins, but loads only their commands.
+  const isLoadedByWarrenctl = (edge) => isStatic(edge) || !/\/plugins\/(?!.*\/commands\.js)/.test(edge.path);
   const excluded = new Set([
     ...reachable(inputs, [entryPoints.main, entryPoints.index], isStatic), // the import would be circular
-    ...reachable(inputs, [entryPoints.warrenctl], () => true), // warrenctl does not need the core
+    ...reachable(inputs, [entryPoints.warrenctl], isLoadedByWarrenctl), // it does not need the core
   ]);
   const onDemand = Object.values(inputs)
     .flatMap(({ imports }) => imports)

@@ -15,16 +15,18 @@ import { resolveConfig } from './config/config.ts';
 import { type Entry, Layer } from './config/setting.ts';
 import type { LogLevel } from './config/settings/log.ts';
 import { NodeHost } from './host/node-host.ts';
-import { createLog, type Log } from './logging/log.ts';
+import { createLog } from './logging/log.ts';
 import type { LogOutput } from './logging/node-log.ts';
 import { openLog } from './logging/open-log.ts';
-import { pluginsOfSettings } from './plugin-host/catalogue.ts';
+import type { Log } from './plugin-api/log.ts';
+import { Catalogue } from './plugin-host/catalogue.ts';
 import { Plugins } from './plugin-host/plugins.ts';
+import { builtInPlugins } from './wiring/built-in-plugins.ts';
 import type { NodePorts, NodeTesting, RunningNode } from './wiring/node-options.ts';
 
 export { StartError } from './base/start-error.ts';
 export { ConfigError } from './config/config.ts';
-export type { Log } from './logging/log.ts';
+export type { Log } from './plugin-api/log.ts';
 export type { NodePorts } from './wiring/node-options.ts';
 
 export interface StartNodeOptions {
@@ -73,6 +75,7 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
   const isAdminOn = options.admin ?? false;
   const config = resolveConfig(entriesOf(options));
   const clock = new SystemClock();
+  const catalogue = new Catalogue(builtInPlugins);
   let started: RunningNode | null = null;
   const host: NodeHost = new NodeHost({
     config,
@@ -81,11 +84,11 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     hostName: hostname(),
     isAdminOn,
     configFiles: [],
-    plugins: new Plugins([
+    plugins: new Plugins(catalogue, [
       ...(options.plugins ?? []),
       ...(options.mqtt === true ? ['rabbitmq_mqtt', 'rabbitmq_web_mqtt'] : []),
       ...(options.stomp === true ? ['rabbitmq_stomp', 'rabbitmq_web_stomp'] : []),
-      ...pluginsOfSettings(Object.keys(options.config ?? {})),
+      ...catalogue.ofSettings(Object.keys(options.config ?? {})),
       ...(config.isSet.has('managementPort') || config.isSet.has('managementTlsPort') ? ['rabbitmq_management'] : []),
       ...(config.isSet.has('prometheusPort') || config.isSet.has('prometheusTlsPort') ? ['rabbitmq_prometheus'] : []),
     ]),

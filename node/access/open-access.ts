@@ -5,7 +5,7 @@
 import { type KeyObject, randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { StartError } from '../base/start-error.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
+import type { Basics } from '../config/basics.ts';
 import type { Access, AuthResult } from './access.ts';
 import { AnswerCache } from './answer-cache.ts';
 import type { InternalPermissions } from './internal-permissions.ts';
@@ -35,7 +35,7 @@ export interface OpenAccess {
 
 /** @throws StartError for settings of a backend that are missing or contradict each other */
 export async function openAccess(
-  { config, clock, log }: Pick<NodeOptions, 'config' | 'clock' | 'log'>,
+  { config, clock, log }: Basics,
   metadata: MetadataClient,
   permissions: InternalPermissions,
   broker: GuardedBroker,

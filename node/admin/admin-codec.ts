@@ -6,7 +6,6 @@
  */
 import { readFileSync } from 'node:fs';
 import protobuf from 'protobufjs';
-import { invariant } from '../../proto/base/invariant.ts';
 import type { Cell } from './operations.ts';
 
 /** A decoded message: fields by their lower camel case name, defaults filled in. */
@@ -24,51 +23,32 @@ export interface AdminMethodDefinition {
 }
 
 const serviceName = 'warren.admin.v1.Admin';
+const RPC_LINE = /^ *rpc (\w+) ?\((stream )?(\w+)\) returns \((stream )?(\w+)\)/gm;
 
-/** The text of admin.proto. It is parsed on first use, because parsing would take a twentieth of a node's start. */
-export class AdminProto {
-  private readonly source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
-  private parsed: protobuf.Service | null = null;
-
-  /** Returns the definitions of all methods in the file, by name. */
-  defineAll(): ReadonlyMap<string, AdminMethodDefinition> {
-    return new Map(
-      this.service.methodsArray.map(({ name, requestStream = false, responseStream = false }) => [
-        name,
-        this.define(name, { requestStream, responseStream }),
-      ]),
-    );
-  }
-
-  /** Returns the definition of a method without parsing the file. The caller states which directions are streams. */
-  define(name: string, streams: { requestStream: boolean; responseStream: boolean }): AdminMethodDefinition {
-    const request = (): protobuf.Type => this.typeOf(name, 'requestType');
-    const response = (): protobuf.Type => this.typeOf(name, 'responseType');
-    return {
-      path: `/${serviceName}/${name}`,
-      ...streams,
-      requestSerialize: (fields) => encode(request(), fields),
-      requestDeserialize: (bytes) => decode(request(), bytes),
-      responseSerialize: (fields) => encode(response(), fields),
-      responseDeserialize: (bytes) => decode(response(), bytes),
-    };
-  }
-
-  private get service(): protobuf.Service {
-    this.parsed ??= protobuf.parse(this.source).root.lookupService(serviceName);
-    return this.parsed;
-  }
-
-  private typeOf(name: string, direction: 'requestType' | 'responseType'): protobuf.Type {
-    const method = this.service.methods[name];
-    invariant(method !== undefined, `admin.proto has no method ${name}`);
-    return this.service.lookupType(method[direction]);
-  }
-}
-
-/** Returns all methods of the .proto file by name. Each call parses the file. */
+/**
+ * Returns all methods of admin.proto by name. The messages are parsed on first use, because parsing would take a
+ * twentieth of a node's start.
+ */
 export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
-  return new AdminProto().defineAll();
+  const source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
+  let service: protobuf.Service | null = null;
+  const typeOf = (name: string): protobuf.Type => {
+    service ??= protobuf.parse(source).root.lookupService(serviceName);
+    return service.lookupType(name);
+  };
+  const methods = new Map<string, AdminMethodDefinition>();
+  for (const [, name = '', inStream, request = '', outStream, response = ''] of source.matchAll(RPC_LINE)) {
+    methods.set(name, {
+      path: `/${serviceName}/${name}`,
+      requestStream: inStream !== undefined,
+      responseStream: outStream !== undefined,
+      requestSerialize: (fields) => encode(typeOf(request), fields),
+      requestDeserialize: (bytes) => decode(typeOf(request), bytes),
+      responseSerialize: (fields) => encode(typeOf(response), fields),
+      responseDeserialize: (bytes) => decode(typeOf(response), bytes),
+    });
+  }
+  return methods;
 }
 
 function encode(type: protobuf.Type, fields: Fields): Buffer {

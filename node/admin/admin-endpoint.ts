@@ -7,8 +7,8 @@
  */
 import type { Socket } from 'node:net';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
+import type { Basics } from '../config/basics.ts';
 import type { NodeTls } from '../network/tls/node-tls.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
 import { AdminListener } from './admin-listener.ts';
 import { CurrentOperations } from './current-operations.ts';
 import type { BrokerOperations, ProcessOperations } from './operations.ts';
@@ -30,7 +30,7 @@ export class AdminEndpoint {
   /** The current name of the node. */
   nodeName = '';
   readonly operations: CurrentOperations;
-  private readonly options: Pick<NodeOptions, 'config' | 'clock' | 'log'>;
+  private readonly options: Basics;
   private readonly events: AdminEndpointEvents;
   private listener: AdminListener | null = null;
   private nodeTls: NodeTls | null = null;
@@ -39,11 +39,7 @@ export class AdminEndpoint {
   private standby: Promise<GuardedListener | null> | null = null;
   private isClosed = false;
 
-  constructor(
-    options: Pick<NodeOptions, 'config' | 'clock' | 'log'>,
-    process: ProcessOperations,
-    events: AdminEndpointEvents,
-  ) {
+  constructor(options: Basics, process: ProcessOperations, events: AdminEndpointEvents) {
     this.options = options;
     this.operations = new CurrentOperations(process);
     this.events = events;

@@ -4,7 +4,7 @@
  */
 import { Metadata, status } from '@grpc/grpc-js';
 import { AdminRefusal } from '../base/admin-refusal.ts';
-import type { Log } from '../logging/log.ts';
+import type { Log } from '../plugin-api/log.ts';
 
 export const refusalKey = 'warren-refusal';
 

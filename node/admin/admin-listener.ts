@@ -12,11 +12,11 @@ import { join } from 'node:path';
 import { loadCookie, loadSecondaryCookie } from '../../cluster/drivers/cookie.ts';
 import { readPem } from '../../cluster/drivers/peer/pem.ts';
 import { StartError } from '../base/start-error.ts';
+import type { Basics } from '../config/basics.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { ListenerStatus } from '../network/listener-status.ts';
 import type { GrpcTls } from '../network/tls/grpc-tls.ts';
 import type { WatchedTls } from '../network/tls/node-tls.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
 import type { AdminServer, AdminTls } from './admin-server.ts';
 import type { AdminOperations } from './operations.ts';
 
@@ -89,7 +89,7 @@ export class AdminListener {
    * @throws StartError if the cookie is unusable, or a configured port is in use
    */
   static async start(
-    options: Pick<NodeOptions, 'config' | 'clock' | 'log'>,
+    options: Basics,
     amqpPort: number | null,
     operations: AdminOperations,
     standbyPort: number | null,

@@ -18,13 +18,13 @@ import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { gateStreams } from '../../cluster/drivers/peer/stream-gate.ts';
 import { ListenerCredentials } from '../../cluster/drivers/peer/tls.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
-import type { Log } from '../logging/log.ts';
+import type { Log } from '../plugin-api/log.ts';
 import { describeCall, resultOf } from './admin-audit.ts';
 import type { AdminAuth } from './admin-auth.ts';
-import { type AdminMethodDefinition, AdminProto, bytesOf, cellToMessage, type Fields } from './admin-codec.ts';
+import { type AdminMethodDefinition, bytesOf, cellToMessage, type Fields, loadAdminMethods } from './admin-codec.ts';
 import { failureOf } from './admin-failures.ts';
 import { AdminGate, userKey } from './admin-gate.ts';
-import { type AdminMethod, adminMethods } from './admin-service.ts';
+import { type AdminMethod, adminMethods, methodOf } from './admin-service.ts';
 import { AuditLog } from './audit.ts';
 import type { AdminOperations, Table } from './operations.ts';
 
@@ -88,7 +88,7 @@ export class AdminServer {
     operations: AdminOperations,
     log: Log,
   ): Promise<AdminServer> {
-    const definitions = servedMethods();
+    const definitions = Object.fromEntries(loadAdminMethods());
     const { tls } = options;
     const isEncrypted = tls !== null;
     const grpc = newServer(definitions, { isEncrypted, auth, operations, log, audit: new AuditLog(log) });
@@ -155,17 +155,6 @@ export function usualAdminPort(amqpPort: number | null): number {
   return amqpPort !== null && amqpPort !== 0 && port <= 65_535 ? port : 0;
 }
 
-/** Returns the definitions of the served methods by name. */
-export function servedMethods(): Record<string, AdminMethodDefinition> {
-  const proto = new AdminProto();
-  return Object.fromEntries(
-    Object.entries(adminMethods).map(([name, { kind }]) => [
-      name,
-      proto.define(name, { requestStream: kind === 'import', responseStream: kind === 'table' || kind === 'export' }),
-    ]),
-  );
-}
-
 function newServer(definitions: Record<string, AdminMethodDefinition>, context: Context): Server {
   keepGrpcQuiet();
   const server = new Server({
@@ -176,7 +165,11 @@ function newServer(definitions: Record<string, AdminMethodDefinition>, context: 
     'grpc-node.max_session_memory': 4,
   });
   const handlers: Record<string, UntypedHandleCall> = {};
-  for (const [name, method] of Object.entries(adminMethods)) handlers[name] = handlerOf(name, method, context);
+  for (const [name, { responseStream }] of Object.entries(definitions)) {
+    // Look the method up for each call, because plugins register theirs when the broker starts.
+    handlers[name] = (...call: unknown[]) =>
+      Reflect.apply(handlerOf(name, methodOf(name, responseStream, context.operations), context), null, call);
+  }
   server.addService(definitions, handlers);
   return server;
 }

@@ -5,7 +5,7 @@
  * Callers describe the change; passwords, keys and contents must not be part of the description.
  */
 import { hideCredentials } from '../config/secret.ts';
-import type { Log } from '../logging/log.ts';
+import type { Log } from '../plugin-api/log.ts';
 
 /** Longer texts are truncated, because a client chooses names, and a refusal may list a thousand mistakes. */
 const TEXT_CHARS_MAX = 1000;

@@ -16,7 +16,7 @@ import { membersOf } from '../../cluster/metadata/members.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { Clock } from '../../proto/base/clock.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
-import type { Log } from '../logging/log.ts';
+import type { Log } from '../plugin-api/log.ts';
 import { propose } from './metadata-proposer.ts';
 import type { DrainOperations, DrainRequest } from './operations.ts';
 import type { ClusterPeers } from './peers/cluster-operations.ts';

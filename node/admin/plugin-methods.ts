@@ -1,9 +1,9 @@
 /** The methods of the admin service for plugins. They also work while the broker is stopped. */
 
 import { AdminRefusal } from '../base/admin-refusal.ts';
-import type { PluginAction } from '../plugin-host/plugins.ts';
 import { textOf, textsOf } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
+import type { PluginAction } from './operations.ts';
 
 export const PLUGIN_ACTIONS: readonly PluginAction[] = ['enable', 'disable', 'set'];
 

@@ -1,6 +1,4 @@
-/**
- * The dependencies of the monitors: the receiver of alarms, which blocks publishers, and a timer. Tests replace both.
- */
+/** The receiver of the alarms of the monitors, which blocks publishers. */
 
 export type AlarmName = 'memory' | 'disk';
 
@@ -10,17 +8,3 @@ export interface AlarmSetter {
   /** While memory is critical, the broker refuses new objects. Memory can be critical only during a memory alarm. */
   setMemoryCritical(isCritical: boolean): void;
 }
-
-export interface Repeater {
-  /** Calls `run` at this interval until the returned function is called. */
-  every(intervalMs: number, run: () => void): () => void;
-}
-
-/** Uses the system's timers. They do not keep the process alive. */
-export const systemRepeater: Repeater = {
-  every: (intervalMs, run) => {
-    const timer = setInterval(run, intervalMs);
-    timer.unref();
-    return () => clearInterval(timer);
-  },
-};

@@ -3,9 +3,10 @@
  * read, the alarm keeps its state and one warning is logged.
  */
 import { statfs } from 'node:fs/promises';
+import type { Repeater } from '../base/repeaters.ts';
 import type { Watermark } from '../config/settings/limits.ts';
-import type { Log } from '../logging/log.ts';
-import type { AlarmSetter, Repeater } from './alarm-setter.ts';
+import type { Log } from '../plugin-api/log.ts';
+import type { AlarmSetter } from './alarm-setter.ts';
 
 export interface DiskReader {
   /** Bytes that this process may still write. */

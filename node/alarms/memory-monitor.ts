@@ -12,9 +12,11 @@
  * Blocked clients cannot finish their transactions and messages. If only this work keeps the alarm from ending, some of
  * the clients are refused.
  */
+
+import type { Repeater } from '../base/repeaters.ts';
 import type { Watermark } from '../config/settings/limits.ts';
-import type { Log } from '../logging/log.ts';
-import type { AlarmSetter, Repeater } from './alarm-setter.ts';
+import type { Log } from '../plugin-api/log.ts';
+import type { AlarmSetter } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 
 /** Time between two checks. A fast publisher on the same machine fills 100 MB in this time. */

@@ -2,10 +2,12 @@
  * Creates the memory and disk monitors of a node, and connects them to the alarm board, from which the protocols learn
  * about alarms.
  */
+
+import { systemRepeater } from '../base/repeaters.ts';
 import type { BrokerAlarmBoard } from '../broker/alarm-board.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
+import type { Basics } from '../config/basics.ts';
 import type { NodeStores } from '../stores/stores.ts';
-import { type AlarmSetter, systemRepeater } from './alarm-setter.ts';
+import type { AlarmSetter } from './alarm-setter.ts';
 import { DiskMonitor, diskLimit, systemDiskReader } from './disk-monitor.ts';
 import { MemoryMonitor, memoryLimits, type UnfinishedWork } from './memory-monitor.ts';
 import { SystemMemoryReaders } from './process-memory.ts';
@@ -34,7 +36,7 @@ export class NodeAlarms {
   }
 
   static async start(
-    options: NodeOptions,
+    options: Basics,
     stores: NodeStores,
     board: BrokerAlarmBoard,
     unfinished: UnfinishedWork,

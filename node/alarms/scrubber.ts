@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '../../proto/base/error-text.ts';
 import { readText, writeFileSynced } from '../../storage/database/synced-file.ts';
 import type { Finding, ScrubbedDatabase } from '../../storage/directory/scrub.ts';
-import type { Log } from '../logging/log.ts';
+import type { Log } from '../plugin-api/log.ts';
 import type { Warnings } from './warnings.ts';
 
 /** Time between two calls of `tick`. */

@@ -4,7 +4,7 @@
  *
  * The code that detects a problem raises and clears its warning under a unique name.
  */
-import type { Log } from '../logging/log.ts';
+import type { Log } from '../plugin-api/log.ts';
 
 export class Warnings {
   private readonly log: Log;

@@ -1,25 +1,6 @@
-/** A metric with its current samples, independent of the output format. */
+/** Functions that create metrics. */
 import type { Histogram } from '../../proto/base/histogram.ts';
-
-export type Labels = Readonly<Record<string, string>>;
-
-export interface Sample {
-  readonly labels: Labels;
-  readonly value: number;
-  /** Appended to the name of a histogram or summary. */
-  readonly suffix?: '_bucket' | '_sum' | '_count';
-}
-
-export interface MetricHead {
-  readonly name: string;
-  readonly type: 'counter' | 'gauge' | 'untyped' | 'histogram' | 'summary';
-  /** One line without backslashes. */
-  readonly help: string;
-}
-
-export interface Metric extends MetricHead {
-  readonly samples: readonly Sample[];
-}
+import type { Labels, Metric, MetricHead, Sample } from '../plugin-api/metric.ts';
 
 /** The samples, or the value of a single sample without labels. Null if the value is unknown. */
 type Values = readonly Sample[] | number | null;

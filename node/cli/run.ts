@@ -7,33 +7,11 @@ import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.t
 import { rabbitmqVersion, warrenVersion } from '../base/version.ts';
 import { nearest } from '../config/did-you-mean.ts';
 import { withoutSecrets } from '../config/process-title.ts';
-import { retainedCommands } from '../plugins/mqtt/commands.ts';
-import { traceCommands } from '../plugins/tracing/commands.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
+import { allCommands } from './all-commands.ts';
 import type { CliCommand, CliWorld, CommandContext } from './command.ts';
-import { accessCommands } from './commands/access.ts';
-import { administrationCommands } from './commands/administration.ts';
-import { autocompleteCommand } from './commands/autocomplete.ts';
-import { changeCommands } from './commands/change.ts';
-import { clusterCommands } from './commands/cluster.ts';
-import { explainCommands } from './commands/explain.ts';
-import { healthCommands } from './commands/health.ts';
-import { limitCommands } from './commands/limits.ts';
-import { listCommands } from './commands/list.ts';
-import { logCommands } from './commands/log.ts';
-import { loginCommands } from './commands/logins.ts';
-import { memberCommands } from './commands/members.ts';
-import { membershipCommands } from './commands/membership.ts';
-import { messageCommands } from './commands/messages.ts';
-import { nodeCommands } from './commands/node.ts';
-import { podCommands } from './commands/pod.ts';
-import { replicaCommands } from './commands/replicas.ts';
-import { reportCommands } from './commands/report.ts';
-import { tlsCommands } from './commands/tls.ts';
-import { diagnosticsCommands } from './diagnostics/all.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
 import { bold, createTableSink, escapeHighControls, isForPeople } from './formatters.ts';
-import { maintenanceCommands } from './maintenance/all.ts';
 import {
   type CliOptions,
   commandNameOf,
@@ -42,45 +20,13 @@ import {
   parseLine,
   UsageMistake,
 } from './options.ts';
-import { connectionCommands } from './commands/protocol-connections.ts';
-import { pluginCommands } from '../plugin-host/commands/commands.ts';
 import { type ConnectedNode, connect, connectUnlessOffline } from './reach/connect.ts';
 import { guessedName } from './reach/find-node.ts';
-import { waitCommands } from './reach/wait-commands.ts';
 import { whyUnavailable } from './unavailable.ts';
-
-export const cliCommands: readonly CliCommand[] = [
-  ...nodeCommands,
-  ...waitCommands,
-  ...healthCommands,
-  ...tlsCommands,
-  ...messageCommands,
-  ...explainCommands,
-  ...clusterCommands,
-  ...podCommands,
-  ...pluginCommands,
-  ...traceCommands,
-  ...membershipCommands,
-  ...replicaCommands,
-  ...memberCommands,
-  ...listCommands,
-  ...connectionCommands,
-  ...accessCommands,
-  ...loginCommands,
-  ...logCommands,
-  ...retainedCommands,
-  ...reportCommands(commandOf),
-  ...limitCommands,
-  ...changeCommands,
-  ...administrationCommands,
-  ...diagnosticsCommands,
-  ...maintenanceCommands,
-  autocompleteCommand(() => cliCommands),
-];
 
 const usageHead = 'warrenctl [--node <node>] [--address <host:port>] [--timeout <timeout>] [--quiet]';
 
-export async function runCli(words: readonly string[], world: CliWorld): Promise<ExitCode> {
+export async function runCli(words: readonly string[], world: CliWorld, commands = allCommands([])): Promise<ExitCode> {
   const advice = whyUnavailable(commandNameOf(words));
   if (advice !== null) {
     world.writeErr(`${advice}\n`);
@@ -91,14 +37,15 @@ export async function runCli(words: readonly string[], world: CliWorld): Promise
     line = parseLine(words);
   } catch (error) {
     if (!(error instanceof UsageMistake)) throw error;
-    return usageFailure(world, words, error.message, commandOf(commandNameOf(words)));
+    return usageFailure(world, words, error.message, commandOf(commands, commandNameOf(words)));
   }
   const { command: name, args, options } = line;
   if (options.isVersion) {
     world.writeOut(`warrenctl ${warrenVersion} (RabbitMQ ${rabbitmqVersion})\n`);
     return ExitCode.ok;
   }
-  if (name === null || name === 'help' || options.isHelp) return help(world, name === 'help' ? args[0] : name);
+  if (name === null || name === 'help' || options.isHelp)
+    return help(world, commands, name === 'help' ? args[0] : name);
   if (name === 'version') {
     world.writeOut(`${rabbitmqVersion}\n`);
     return ExitCode.ok;
@@ -107,8 +54,8 @@ export async function runCli(words: readonly string[], world: CliWorld): Promise
     world.writeErr(`Error:\n${startHint(options)}\n`);
     return ExitCode.usage;
   }
-  const command = commandOf(name);
-  if (command === null) return unknownCommand(world, name);
+  const command = commandOf(commands, name);
+  if (command === null) return unknownCommand(world, commands, name);
   const mistake = mistakeOf(command, args, options);
   if (mistake !== null) return usageFailure(world, words, mistake, command);
   return execute(command, words, args, options, world);
@@ -256,8 +203,8 @@ function startHint(options: CliOptions): string {
   return `a node's process is not started by warrenctl; type: warren${dataDir}`;
 }
 
-function commandOf(name: string): CliCommand | null {
-  return cliCommands.find((command) => command.name === name) ?? null;
+function commandOf(commands: readonly CliCommand[], name: string): CliCommand | null {
+  return commands.find((command) => command.name === name) ?? null;
 }
 
 function mistakeOf(command: CliCommand, args: readonly string[], options: CliOptions): string | null {
@@ -287,29 +234,33 @@ function usageOf(command: CliCommand): string {
   return `${usageHead} ${command.name}${command.usage === '' ? '' : ` ${command.usage}`}`;
 }
 
-function unknownCommand(world: CliWorld, name: string): ExitCode {
+function unknownCommand(world: CliWorld, commands: readonly CliCommand[], name: string): ExitCode {
   const suggestion = nearest(
     name,
-    cliCommands.map((command) => command.name),
+    commands.map((command) => command.name),
   );
   const hint = suggestion === null ? '' : `Did you mean '${suggestion}'? \n`;
   world.writeErr(`\nCommand '${name}' not found. \n${hint}\nUse 'warrenctl help' to see all commands\n`);
   return ExitCode.usage;
 }
 
-async function help(world: CliWorld, name: string | null | undefined): Promise<ExitCode> {
+async function help(
+  world: CliWorld,
+  commands: readonly CliCommand[],
+  name: string | null | undefined,
+): Promise<ExitCode> {
   if (name !== null && name !== undefined) {
-    const command = commandOf(name);
-    if (command === null) return unknownCommand(world, name);
+    const command = commandOf(commands, name);
+    if (command === null) return unknownCommand(world, commands, name);
     const { columnHelp } = await import('./column-help.ts');
     world.writeOut(
       `\n${bold('Usage', world.isTerminal)}\n\n${usageOf(command)}\n\n${command.summary}\n${columnHelp(name)}`,
     );
     return ExitCode.ok;
   }
-  const groups = [...new Set(cliCommands.map((command) => command.group))];
+  const groups = [...new Set(commands.map((command) => command.group))];
   const sections = groups.map((group) => {
-    const own = cliCommands.filter((command) => command.group === group);
+    const own = commands.filter((command) => command.group === group);
     const lines = own.map((command) => `   ${command.name.padEnd(29)} ${command.summary}`);
     return `${bold(group, world.isTerminal)}:\n\n${lines.join('\n')}\n`;
   });

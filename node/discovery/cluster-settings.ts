@@ -17,7 +17,7 @@ import {
 } from '../../cluster/drivers/peer/address.ts';
 import { StartError } from '../base/start-error.ts';
 import type { NodeConfig } from '../config/config.ts';
-import { isPod, podsOf } from './stateful-set.ts';
+import { isPod, podsOf } from '../config/stateful-set.ts';
 import type { KnownCluster } from '../stores/membership-note.ts';
 
 export interface PeerListening {

@@ -14,8 +14,8 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Founders } from '../../cluster/drivers/discovery.ts';
 import type { NodeConfig } from '../config/config.ts';
+import { type Pod, podOf, podsOf } from '../config/stateful-set.ts';
 import { KubernetesApi, type Unknown } from './kubernetes-api.ts';
-import { type Pod, podOf, podsOf } from './stateful-set.ts';
 
 const EVERY_MS = 1000;
 const PATIENCE_MS = 5000;

@@ -11,11 +11,11 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { Warnings } from '../alarms/warnings.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { warrenVersion } from '../base/version.ts';
-import { ClusterNode } from '../wiring/cluster-node.ts';
+import type { Basics } from '../config/basics.ts';
 import { clusterSettingsOf } from '../discovery/cluster-settings.ts';
-import { foundingOf } from '../wiring/founding.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
 import type { NodeStores } from '../stores/stores.ts';
+import { ClusterNode } from '../wiring/cluster-node.ts';
+import { foundingOf } from '../wiring/founding.ts';
 
 const PATIENCE_MS = 10_000;
 const RESETTING_ONLY_DISC_NODE =
@@ -31,7 +31,7 @@ const HINT = 'force_reset empties this node without asking the others';
  * @throws AdminRefusal unavailable
  */
 export async function leaveCluster(
-  options: NodeOptions,
+  options: Basics,
   stores: NodeStores,
   name: string,
   turn: TurnQueue,
@@ -56,7 +56,7 @@ export async function leaveCluster(
   const fault = new Promise<never>((_resolve, reject) => {
     fail = reject;
   });
-  const own = { ...options, onFatal: (error: Error) => fail(error) };
+  const own = { ...options, adminEndpoint: null, giveUp: null, onFatal: (error: Error) => fail(error) };
   const time = new RunningTime(options.clock, stores.timeNotes);
   const founding = foundingOf(options.config.values, name, randomBytes, false);
   const warnings = new Warnings(options.log);

@@ -9,14 +9,14 @@ import type { PeerIdentity } from '../../cluster/peer-network.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { warrenVersion } from '../base/version.ts';
+import type { Basics } from '../config/basics.ts';
 import { readLinkFiles } from '../wiring/link-files.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
 import { requestLinks } from './first-join.ts';
 
 const PATIENCE_MS = 5000;
 
 /** Returns the identity of the node at `address`. `name` is the name of this node. @throws AdminRefusal no-peer */
-export async function meetMember(options: NodeOptions, name: string, address: PeerAddress): Promise<PeerIdentity> {
+export async function meetMember(options: Basics, name: string, address: PeerAddress): Promise<PeerIdentity> {
   const { cookie, tls } = await readLinkFiles(options.config.values);
   if (tls === null) await requestLinks(address, cookie);
   const where = addressText(address);

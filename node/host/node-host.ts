@@ -14,11 +14,10 @@ import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
 import type { AppState, ProcessOperations } from '../admin/operations.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { NodeLog } from '../logging/node-log.ts';
-import { WarrenNode } from '../wiring/node.ts';
+import { runNode } from '../wiring/node.ts';
 import type { NodeOptions, RunningNode } from '../wiring/node-options.ts';
 
-export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp' | 'recentLog' | 'logFiles'> {
-  readonly log: NodeLog;
+export interface HostOptions extends Omit<NodeOptions, 'adminEndpoint' | 'giveUp'> {
   /** If false, the admin service is not started and grpc-js is not loaded. */
   readonly isAdminOn: boolean;
   /** Called when the admin service starts to listen on a port of 127.0.0.1. */
@@ -37,9 +36,9 @@ interface Start {
 }
 
 export class NodeHost implements ProcessOperations {
-  private readonly options: HostOptions & Pick<NodeOptions, 'recentLog' | 'logFiles'>;
+  private readonly options: HostOptions;
   private readonly adminEndpoint: AdminEndpoint | null;
-  private node: WarrenNode | null = null;
+  private node: RunningNode | null = null;
   private starting: Start | null = null;
   private stopping: Promise<void> | null = null;
   private isCommandRunning = false;
@@ -51,7 +50,7 @@ export class NodeHost implements ProcessOperations {
   private isJoinRequested = false;
 
   constructor(options: HostOptions) {
-    this.options = { ...options, recentLog: options.log.recent, logFiles: options.log.locations };
+    this.options = options;
     this.adminEndpoint = options.isAdminOn ? new AdminEndpoint(this.options, this, options) : null;
   }
 
@@ -74,11 +73,11 @@ export class NodeHost implements ProcessOperations {
 
   /** Bytes of messages that are not yet written to disk. */
   get unwrittenBytes(): number {
-    return this.node?.unwrittenBytes ?? 0;
+    return this.node?.unwrittenBytes() ?? 0;
   }
 
   /**
-   * Starts the broker. Resolves when it serves clients or an operator aborts the start. @throws as `WarrenNode.start`
+   * Starts the broker. Resolves when it serves clients or an operator aborts the start. @throws as `runNode`
    */
   async start(): Promise<void> {
     const { giveUp, done } = this.begin();
@@ -188,7 +187,7 @@ export class NodeHost implements ProcessOperations {
     const { values } = this.options.config;
     const clusterPort = values.clusterPort ?? (this.isJoinRequested ? values.clusterJoinPort : null);
     const config = { ...this.options.config, values: { ...values, clusterPort } };
-    const done = WarrenNode.start({ ...this.options, config, adminEndpoint, giveUp: giveUp.signal }).then(
+    const done = runNode({ ...this.options, config, adminEndpoint, giveUp: giveUp.signal }).then(
       (node) => {
         this.node = node;
         this.isJoinRequested = false; // the metadata has recorded the port
@@ -225,7 +224,7 @@ export class NodeHost implements ProcessOperations {
     try {
       await this.adminEndpoint?.closeStandby(); // leaving a cluster needs the port
       const { OfflineCommands } = await import('./offline-commands.ts');
-      return await run(new OfflineCommands({ ...this.options, adminEndpoint: null, giveUp: null }));
+      return await run(new OfflineCommands(this.options));
     } finally {
       this.isCommandRunning = false;
       await this.standBy();

@@ -18,9 +18,9 @@ import { errorText } from '../../proto/base/error-text.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { resetDataDir } from '../../storage/directory/reset-data-dir.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
+import type { Basics } from '../config/basics.ts';
 import { addressesOf, type MembershipNote, memberText, noteText } from '../stores/membership-note.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
-import { type NodeStores, nameOf, openStores } from '../stores/stores.ts';
+import { type NodeStores, nameOf, openStores, type StoreOptions } from '../stores/stores.ts';
 import { leaveCluster } from './leave-cluster.ts';
 import { meetMember } from './meet-member.ts';
 
@@ -29,10 +29,12 @@ const NOT_A_MEMBER = "{:not_a_cluster_node, 'The node selected is not in the clu
 const ONLY_DISC_NODE =
   "{:clustering_only_disc_node, 'You cannot cluster a node if it is the only disc node in its existing cluster.'}";
 
-export class OfflineCommands {
-  private readonly options: NodeOptions;
+type OfflineOptions = Basics & StoreOptions & { readonly hostName: string };
 
-  constructor(options: NodeOptions) {
+export class OfflineCommands {
+  private readonly options: OfflineOptions;
+
+  constructor(options: OfflineOptions) {
     this.options = options;
   }
 
@@ -143,7 +145,7 @@ export class OfflineCommands {
       throw new AdminRefusal('unavailable', errorText(error));
     }
     try {
-      return await use(stores, nameOf(this.options, stores).name, turn);
+      return await use(stores, nameOf(this.options.config.values, this.options.hostName, stores).name, turn);
     } finally {
       await stores.close();
     }

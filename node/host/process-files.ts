@@ -7,7 +7,7 @@ import { dirname, join, resolve } from 'node:path';
 import type { AdminContact } from '../admin/admin-endpoint.ts';
 import { isProcessRunning, parsePid, RECORD_FILE_NAME, registerNode } from '../admin/reach/node-records.ts';
 import type { NodeConfig } from '../config/config.ts';
-import type { Log } from '../logging/log.ts';
+import type { Log } from '../plugin-api/log.ts';
 
 export class ProcessFiles {
   private readonly config: NodeConfig;

@@ -9,10 +9,11 @@ import { isatty } from 'node:tty';
 import { fileText } from '../../proto/base/file-text.ts';
 import { isProcessRunning, registeredNodes } from '../admin/reach/node-records.ts';
 import { isReaderGone, writeText } from '../base/standard-output.ts';
-import { hideSecretsInTitle } from '../config/process-title.ts';
 import type { CliWorld } from '../cli/command.ts';
 import { ExitCode } from '../cli/exit-code.ts';
 import { runCli } from '../cli/run.ts';
+import { hideSecretsInTitle } from '../config/process-title.ts';
+import { cliCommands } from '../wiring/commands.ts';
 
 let isOutputClosed = false;
 
@@ -58,6 +59,6 @@ export const world: CliWorld = {
 /** @param words the command-line arguments, without the paths of Node.js and the script */
 export async function main(words: readonly string[]): Promise<void> {
   hideSecretsInTitle('warrenctl', words);
-  const code = await runCli(words, world);
+  const code = await runCli(words, world, cliCommands);
   if (process.exitCode !== ExitCode.output) process.exitCode = code;
 }

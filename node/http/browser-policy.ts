@@ -5,7 +5,6 @@
  * Source: the Fetch standard (CORS protocol) and Fetch Metadata; RabbitMQ's settings `management.cors.*`.
  */
 import type { IncomingMessage } from 'node:http';
-import type { NodeConfig } from '../config/config.ts';
 import { pageOriginOf } from '../network/page-origin.ts';
 import { ApiError } from './route.ts';
 
@@ -36,21 +35,6 @@ const DEFAULT_HEADERS: Headers = {
   'x-content-type-options': 'nosniff',
   'x-frame-options': 'DENY',
 };
-
-export function managementPolicy(values: NodeConfig): BrowserPolicy {
-  const headers = Object.entries({
-    'content-security-policy': values.managementCsp,
-    'strict-transport-security': values.managementHsts,
-    'x-content-type-options': values.managementContentTypeOptions,
-    'x-frame-options': values.managementFrameOptions,
-    'x-xss-protection': values.managementXssProtection,
-  });
-  return {
-    allowedOrigins: values.managementCorsOrigins,
-    preflightSeconds: values.managementCorsSeconds,
-    headers: Object.fromEntries(headers.flatMap(([name, value]) => (value === null ? [] : [[name, value]]))),
-  };
-}
 
 /** Returns the headers of a response. @param own those of the route */
 export function responseHeaders(policy: BrowserPolicy, request: Request, own: Headers = {}): Headers {

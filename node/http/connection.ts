@@ -10,8 +10,8 @@ import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted } from '../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../network/handshakes.ts';
 import { TlsSession } from '../network/tls/tls-session.ts';
-import type { RequestTransport } from '../plugins/http-consume/operations.ts';
 import type { HttpRoom } from './room.ts';
+import type { RequestTransport } from './route.ts';
 
 /** Time for the headers of the first request. */
 export const FIRST_REQUEST_MS = 10_000;

@@ -5,7 +5,6 @@
 import type { IncomingMessage } from 'node:http';
 import { type FastifyBaseLogger, type FastifyReply, type FastifyRequest, fastify, type HTTPMethods } from 'fastify';
 import type { BrokerOperations } from '../admin/operations.ts';
-import type { Sessions } from '../plugins/management/sessions/sessions.ts';
 import {
   type BrowserPolicy,
   checkEncodedSlashes,
@@ -38,7 +37,7 @@ export interface HttpServerOptions {
   /** Null if no route needs a login. */
   readonly login: Pick<Login, 'userOf'> | null;
   /** Absent if browsers cannot log in. */
-  readonly sessions?: Pick<Sessions, 'userOf'>;
+  readonly sessions?: { userOf(request: Pick<ApiRequest, 'headers' | 'address'>): Promise<ApiUser | null> };
   /** '' or a path such as `/rabbitmq`. */
   readonly pathPrefix: string;
   readonly bodyBytesMax: number;

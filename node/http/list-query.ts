@@ -10,9 +10,9 @@ import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { compareTexts } from '../admin/objects/order.ts';
 import { Slices, takingTurns } from '../base/slices.ts';
-import { sampleCountOf } from './statistics-json.ts';
 import { jsonPieces } from './json-output.ts';
 import { type Answer, ApiError, badRequest, json, rows } from './route.ts';
+import { sampleCountOf } from './statistics-json.ts';
 
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 500;

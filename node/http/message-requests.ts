@@ -4,15 +4,7 @@ import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json
 import type { PayloadEncoding } from '../admin/messages/content.ts';
 import type { Actor, MessageOperations } from '../admin/messages/message-operations.ts';
 import { Refusal } from '../broker/refusal.ts';
-import {
-  type Answer,
-  ApiError,
-  type ApiRequest,
-  badRequest,
-  json,
-  notAuthorised,
-  type Route,
-} from './route.ts';
+import { type Answer, ApiError, type ApiRequest, badRequest, json, notAuthorised, type Route } from './route.ts';
 
 const QUOTED_CHARS_MAX = 100;
 

@@ -1,14 +1,14 @@
 /**
  * The types of a route of the HTTP API: what it needs, what it gets, and what it answers.
  *
- * A route is thin: it reads the request, calls the operations, and formats the result as RabbitMQ does. Tables of
- * routes are constants, so the OpenAPI document can be written without a node.
+ * A route is thin: it reads the request, calls the operations, and formats the result as RabbitMQ does.
  */
 
 import type { JsonObject, JsonValue } from '../../proto/base/json.ts';
 import { noRights, type Rights } from '../access/access.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
-import type { RequestTransport } from '../plugins/http-consume/operations.ts';
+import type { TlsStatus } from '../broker/front-end.ts';
+import type { ConnectionEnds } from '../network/client-socket.ts';
 
 /** Tags of users. An administrator may do everything; `monitoring` and `policymaker` include `management`. */
 export type UserTag = 'administrator' | 'monitoring' | 'policymaker' | 'management';
@@ -42,6 +42,16 @@ export const NOBODY: ApiUser = {
   mayList: () => false,
   maySee: () => false,
 };
+
+/** The connection on which a request has arrived. */
+export interface RequestTransport {
+  readonly ends: ConnectionEnds;
+  readonly tls: TlsStatus | null;
+  /** Maximum number of connections of its listener. */
+  readonly connectionsMax: number;
+  /** Resolves when the response has ended: with true if it was written completely. */
+  readonly ended: Promise<boolean>;
+}
 
 export interface ApiRequest {
   /** Decoded parameters of the path. See also `takesVhostHeader`. */

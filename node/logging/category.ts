@@ -1,5 +1,5 @@
 /** Assigns log lines to RabbitMQ's categories. The category selects a level and a file, and is not part of the line. */
-import type { LogFields } from './log.ts';
+import type { LogFields } from '../plugin-api/log.ts';
 
 export const LOG_CATEGORIES = ['connection', 'channel', 'queue', 'mirroring', 'ra'] as const;
 export type LogCategory = (typeof LOG_CATEGORIES)[number];

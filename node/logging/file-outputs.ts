@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import type { Clock } from '../../proto/base/clock.ts';
 import { resolveNodeName } from '../base/node-name.ts';
 import type { NodeConfig } from '../config/config.ts';
-import { wantedName } from '../discovery/stateful-set.ts';
+import { wantedName } from '../config/stateful-set.ts';
 import { LOG_CATEGORIES } from './category.ts';
 import { isFileName } from './file-names.ts';
 import { layoutOf } from './layout.ts';

@@ -10,15 +10,7 @@
 import { type TextStream, writeText } from '../base/standard-output.ts';
 import { hideCredentials, Secret } from '../config/secret.ts';
 import type { LogLevel } from '../config/settings/log.ts';
-
-export type LogFields = Readonly<Record<string, unknown>>;
-
-export interface Log {
-  debug(text: string, fields?: LogFields): void;
-  info(text: string, fields?: LogFields): void;
-  warn(text: string, fields?: LogFields): void;
-  error(text: string, fields?: LogFields): void;
-}
+import type { Log, LogFields } from '../plugin-api/log.ts';
 
 export const silentLog: Log = {
   debug: () => {},

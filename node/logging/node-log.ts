@@ -5,8 +5,8 @@
 import type { Clock } from '../../proto/base/clock.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { LogLevel } from '../config/settings/log.ts';
+import type { Log, LogFields } from '../plugin-api/log.ts';
 import { categoryOf, type LogCategory } from './category.ts';
-import type { Log, LogFields } from './log.ts';
 import type { LogFile } from './log-file.ts';
 import { RecentLog } from './recent-log.ts';
 
@@ -29,6 +29,8 @@ export type LogOperations = Pick<NodeLog, 'recent' | 'locations' | 'setLevel' | 
 
 export class NodeLog implements Log {
   readonly recent: RecentLog;
+  /** Gets every line, whatever its level. */
+  copy: Log | null = null;
   private readonly config: NodeConfig;
   private readonly outputs: readonly LogOutput[];
   private readonly files: readonly FileOutput[];
@@ -92,6 +94,7 @@ export class NodeLog implements Log {
       if (this.isWanted(output, level, categoryOf(fields))) output.log[level](text, fields);
     }
     this.writeToFiles(level, text, fields);
+    this.copy?.[level](text, fields);
   }
 
   private writeToFiles(level: keyof Log, text: string, fields?: LogFields): void {

@@ -5,7 +5,8 @@
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
-import { type Log, type LogFields, plainText } from './log.ts';
+import type { Log, LogFields } from '../plugin-api/log.ts';
+import { plainText } from './log.ts';
 
 /** RabbitMQ's names, the least severe first. */
 export const LINE_LEVELS = ['debug', 'info', 'warning', 'error'] as const;

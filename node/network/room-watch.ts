@@ -4,8 +4,8 @@
  */
 import { closeSync, openSync, readdirSync, statSync } from 'node:fs';
 import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
-import type { Repeater } from '../alarms/alarm-setter.ts';
 import type { Warnings } from '../alarms/warnings.ts';
+import type { Repeater } from '../base/repeaters.ts';
 import type { ConnectionRoom, Shortage } from './connection-room.ts';
 
 const LOOK_INTERVAL_MS = 1000;

@@ -21,7 +21,7 @@ import { dirname, join } from 'node:path';
 import { errorText } from '../../proto/base/error-text.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { type ErlangTerm, parseErlangTerm } from '../config/classic/erlang-terms.ts';
-import { DEFAULT_PLUGINS } from './catalogue.ts';
+import type { Catalogue } from './catalogue.ts';
 import { type PluginStore, Plugins } from './plugins.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -32,10 +32,11 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * @param defaults the plugins if there is no file
  */
 export function loadPlugins(
+  catalogue: Catalogue,
   environment: Environment,
   { dataDir, isEphemeral }: { readonly dataDir: string; readonly isEphemeral: boolean },
   warn: (text: string) => void,
-  defaults = DEFAULT_PLUGINS,
+  defaults = catalogue.defaults(),
 ): Plugins {
   const readOrWarn = (read: () => readonly string[]): readonly string[] => {
     try {
@@ -48,14 +49,14 @@ export function loadPlugins(
   };
   if (isEphemeral) {
     const path = namedPath(environment);
-    return new Plugins(path === null ? defaults : readOrWarn(() => readList(path, defaults)));
+    return new Plugins(catalogue, path === null ? defaults : readOrWarn(() => readList(path, defaults)));
   }
   const file = new PluginsFile(environment, dataDir, defaults);
   const names = readOrWarn(() => {
     file.removeStaleOverride();
     return file.read();
   });
-  return new Plugins(names, file);
+  return new Plugins(catalogue, names, file);
 }
 
 export class PluginsFile implements PluginStore {
@@ -63,7 +64,7 @@ export class PluginsFile implements PluginStore {
   private readonly overridePath: string;
   private readonly defaults: readonly string[];
 
-  constructor(environment: Environment, dataDir: string, defaults = DEFAULT_PLUGINS) {
+  constructor(environment: Environment, dataDir: string, defaults: readonly string[]) {
     this.defaults = defaults;
     this.path = namedPath(environment) ?? join(dataDir, 'enabled_plugins');
     this.overridePath = join(dataDir, 'enabled_plugins.override');
@@ -77,7 +78,7 @@ export class PluginsFile implements PluginStore {
     const fault = faultOf(() => replaceFile(this.path, `${listText(names)}.\n`));
     const overrideFault = faultOf(() => {
       if (fault === null) rmSync(this.overridePath, { force: true });
-      else replaceFile(this.overridePath, `{${listText(readList(this.path))},\n ${listText(names)}}.\n`);
+      else replaceFile(this.overridePath, `{${listText(readList(this.path, this.defaults))},\n ${listText(names)}}.\n`);
     });
     if (overrideFault === null) return;
     const faults = fault === null ? overrideFault : `${fault}; ${overrideFault}`;
@@ -96,7 +97,7 @@ export class PluginsFile implements PluginStore {
     if (term === null) return null;
     const [base, names] = term.type === 'tuple' ? term.items.map((item) => namesOf(item, this.overridePath)) : [];
     if (base === undefined || names === undefined) throw unreadable(this.overridePath, 'expected two lists; delete it');
-    return listText(base) === listText(readList(this.path)) ? names : null;
+    return listText(base) === listText(readList(this.path, this.defaults)) ? names : null;
   }
 }
 
@@ -104,7 +105,7 @@ function namedPath(environment: Environment): string | null {
   return environment['RABBITMQ_ENABLED_PLUGINS_FILE'] || null;
 }
 
-function readList(path: string, defaults = DEFAULT_PLUGINS): readonly string[] {
+function readList(path: string, defaults: readonly string[]): readonly string[] {
   const term = readTerm(path);
   return term === null ? defaults : namesOf(term, path);
 }

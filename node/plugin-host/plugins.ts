@@ -1,15 +1,13 @@
 /**
- * The enabled plugins of a node. Warren loads no plugins: the names of RabbitMQ's plugins switch parts of the node on
- * and off while it runs. Those parts subscribe to this object.
+ * The enabled plugins of a node. Their names switch parts of the node on and off while it runs.
  *
  * The *configured* plugins are the names that the operator gave. The *enabled* plugins also include their dependencies,
  * and exclude the plugins that Warren does not support.
  */
 import { errorText } from '../../proto/base/error-text.ts';
+import type { PluginAction, PluginOperations } from '../admin/operations.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
-import { effectivePlugins, isKnownPlugin, withDependencies } from './catalogue.ts';
-
-export type PluginAction = 'enable' | 'disable' | 'set';
+import type { Catalogue } from './catalogue.ts';
 
 /** Keeps the configured plugins. Both methods throw an AdminRefusal that names the file and the problem. */
 export interface PluginStore {
@@ -19,25 +17,11 @@ export interface PluginStore {
   write(names: readonly string[]): void;
 }
 
-export interface PluginOperations {
-  /** The path of the plugins file, or null. */
-  readonly file: string | null;
-  /** Returns the stored names. They may have been changed offline since the node started. */
-  configured(): readonly string[];
-  /** Returns the names of the enabled plugins, sorted. */
-  enabled(): readonly string[];
-  /**
-   * Changes the configured plugins. Resolves when the change is in effect and stored.
-   * @throws AdminRefusal invalid for an unknown name; unavailable if a port or the file can't be used. The plugins are
-   *   unchanged then.
-   */
-  change(action: PluginAction, names: readonly string[]): Promise<void>;
-}
-
 /** Starts or stops a part of the node. A rejection cancels the change. */
 type PluginListener = () => Promise<void> | void;
 
 export class Plugins implements PluginOperations {
+  readonly catalogue: Catalogue;
   private names: readonly string[];
   private readonly store: PluginStore;
   private readonly listeners = new Set<PluginListener>();
@@ -45,8 +29,9 @@ export class Plugins implements PluginOperations {
   private changing: Promise<void> = Promise.resolve();
 
   /** @param store by default, changes last until the process ends */
-  constructor(names: readonly string[], store: PluginStore = memoryStore(names)) {
-    this.names = effectivePlugins(names);
+  constructor(catalogue: Catalogue, names: readonly string[], store: PluginStore = memoryStore(names)) {
+    this.catalogue = catalogue;
+    this.names = catalogue.effective(names);
     this.store = store;
   }
 
@@ -67,12 +52,13 @@ export class Plugins implements PluginOperations {
   }
 
   change(action: PluginAction, names: readonly string[]): Promise<void> {
-    const done = this.changing.then(() => this.configure(changedNames(this.store.read(), action, names)));
+    const done = this.changing.then(() =>
+      this.configure(changedNames(this.catalogue, this.store.read(), action, names)),
+    );
     this.changing = done.catch(() => {}); // the caller gets the error
     return done;
   }
 
-  /** Calls `listener` after each change. Returns a function that ends the subscription. */
   subscribe(listener: PluginListener): () => void {
     this.listeners.add(listener);
     return () => void this.listeners.delete(listener);
@@ -85,7 +71,7 @@ export class Plugins implements PluginOperations {
   private async configure(names: readonly string[]): Promise<void> {
     const before = this.names;
     try {
-      await this.apply(effectivePlugins(names));
+      await this.apply(this.catalogue.effective(names));
       this.store.write(names);
     } catch (error) {
       // A fault of a port or of the disk.
@@ -101,11 +87,16 @@ export class Plugins implements PluginOperations {
 }
 
 /** Returns the configured names after an action. Disabling a plugin also disables the plugins that need it. */
-function changedNames(before: readonly string[], action: PluginAction, names: readonly string[]): readonly string[] {
+function changedNames(
+  catalogue: Catalogue,
+  before: readonly string[],
+  action: PluginAction,
+  names: readonly string[],
+): readonly string[] {
   if (action === 'disable') {
-    return before.filter((name) => !withDependencies([name]).some((needed) => names.includes(needed)));
+    return before.filter((name) => !catalogue.withDependencies([name]).some((needed) => names.includes(needed)));
   }
-  const unknown = names.filter((name) => !isKnownPlugin(name));
+  const unknown = names.filter((name) => !catalogue.isKnown(name));
   if (unknown.length > 0) {
     throw new AdminRefusal('invalid', `The following plugins were not found: ${unknown.join(', ')}`);
   }

@@ -18,8 +18,7 @@ import { LevelRaftStore } from '../../storage/raft/level-raft-store.ts';
 import type { RaftLoaded, RaftStoreEvents } from '../../storage/raft/raft-store-api.ts';
 import { LevelReplicaStore } from '../../storage/replicas/level-replica-store.ts';
 import { clusterOfRows, type KnownCluster, type MembershipNote } from './membership-note.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
-import { type NodeStores, type SpaceListener, withRemedy } from './stores.ts';
+import { type NodeStores, type SpaceListener, type StoreOptions, withRemedy } from './stores.ts';
 
 /** Delay before the reserve file is written, so that it does not slow down the start and the first messages. */
 const RESERVE_AFTER_MS = 1000;
@@ -31,7 +30,7 @@ const patience: Patience = {
 
 /** Locks the data directory and opens its stores. @throws DamageError, DatabaseLocked, or an I/O error */
 export async function openDiskStores(
-  options: NodeOptions,
+  options: StoreOptions,
   turn: TurnQueue,
   note: MembershipNote | null,
 ): Promise<NodeStores> {
@@ -47,7 +46,7 @@ export async function openDiskStores(
 
 async function openIn(
   dataDir: DataDir,
-  options: NodeOptions,
+  options: StoreOptions,
   turn: TurnQueue,
   note: MembershipNote | null,
 ): Promise<NodeStores> {
@@ -79,7 +78,7 @@ async function openIn(
     dropLeftBehind(raft, onLoss);
     names = queueNames(raft.loadedRows);
   }
-  const database = options.testing?.wrapDatabase?.(dataDir.messages) ?? dataDir.messages;
+  const database = options.wrapDatabase?.(dataDir.messages) ?? dataDir.messages;
   const messageOptions = { ...damage, name: 'messages', patience };
   const messages = await LevelMessageStore.open(
     database,

@@ -8,11 +8,10 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { closeDatabase, lockDataDir } from '../../storage/directory/data-lock.ts';
 import { finishReset, writeMembership } from '../../storage/directory/reset-data-dir.ts';
 import { clusterOfNote, type MembershipNote, noteText } from './membership-note.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
-import { memoryStores, type NodeStores } from './stores.ts';
+import { memoryStores, type NodeStores, type StoreOptions } from './stores.ts';
 
 /** @throws DatabaseLocked when another process uses the directory */
-export async function openRamStores(options: NodeOptions, turn: TurnQueue, note: MembershipNote): Promise<NodeStores> {
+export async function openRamStores(options: StoreOptions, turn: TurnQueue, note: MembershipNote): Promise<NodeStores> {
   const { dataDir } = options.config.values;
   const lock = await lockDataDir(dataDir);
   await finishReset(dataDir);

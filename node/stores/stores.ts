@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { CommitMeters } from '../../storage/database/database.ts';
-import { DamageError, type Remedy } from '../../storage/database/key-value.ts';
+import { DamageError, type KeyValueDatabase, type Remedy } from '../../storage/database/key-value.ts';
 import { StallWatch } from '../../storage/database/stall-watch.ts';
 import type { ScrubbedDatabase } from '../../storage/directory/scrub.ts';
 import { NO_TIME_NOTES, type TimeNotes } from '../../storage/directory/time-notes.ts';
@@ -19,9 +19,10 @@ import { MemoryReplicaStore } from '../../storage/replicas/memory-replica-store.
 import type { ReplicaStore } from '../../storage/replicas/replica-store.ts';
 import { type NodeName, resolveNodeName } from '../base/node-name.ts';
 import { StartError } from '../base/start-error.ts';
-import { wantedName } from '../discovery/stateful-set.ts';
+import type { Basics } from '../config/basics.ts';
+import type { NodeConfig } from '../config/config.ts';
+import { wantedName } from '../config/stateful-set.ts';
 import { type KnownCluster, NO_CLUSTER, parseNote } from './membership-note.ts';
-import type { NodeOptions } from '../wiring/node-options.ts';
 
 const REMEDIES: Readonly<Record<Remedy, string>> = {
   accept: '--accept-damage starts without what is lost',
@@ -29,6 +30,13 @@ const REMEDIES: Readonly<Record<Remedy, string>> = {
   restore:
     'nothing starts without it: put a backup of the whole directory in its place, or move it away, start anew and import the definitions',
 };
+
+export interface StoreOptions extends Pick<Basics, 'config' | 'log'> {
+  /** Wraps the database of the message store in tests. */
+  readonly wrapDatabase?: ((database: KeyValueDatabase) => KeyValueDatabase) | undefined;
+  /** Called after a fatal fault of the disk or database. */
+  onFatal(error: Error): void;
+}
 
 export interface SpaceListener {
   onNoSpace(error: Error): void;
@@ -72,7 +80,7 @@ export interface NodeStores {
 }
 
 /** Opens the stores that the configuration and the membership note select. @throws StartError with a remedy */
-export async function openStores(options: NodeOptions, turn: TurnQueue): Promise<NodeStores> {
+export async function openStores(options: StoreOptions, turn: TurnQueue): Promise<NodeStores> {
   if (options.config.values.isEphemeral) return memoryStores(turn);
   const [{ openDiskStores }, { readMembership }] = await Promise.all([
     import('./disk-stores.ts'),
@@ -90,14 +98,8 @@ export async function openStores(options: NodeOptions, turn: TurnQueue): Promise
 }
 
 /** Returns the name of this node: see `node-name.ts`. */
-export function nameOf({ config, hostName }: NodeOptions, { dataDir, cluster }: NodeStores): NodeName {
-  return resolveNodeName(
-    wantedName(config.values, hostName),
-    dataDir,
-    hostName,
-    cluster.formerName,
-    config.values.hasLongName,
-  );
+export function nameOf(values: NodeConfig, hostName: string, { dataDir, cluster }: NodeStores): NodeName {
+  return resolveNodeName(wantedName(values, hostName), dataDir, hostName, cluster.formerName, values.hasLongName);
 }
 
 /** Adds advice for the operator to a `DamageError`. Returns other errors unchanged. */

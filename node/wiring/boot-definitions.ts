@@ -19,7 +19,7 @@ import { type DefinitionsFile, usersIn } from '../admin/definitions/reader.ts';
 import { type DefinitionsSource, sourceOf } from '../admin/definitions/sources.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { StartError } from '../base/start-error.ts';
-import type { NodeOptions } from './node-options.ts';
+import type { Basics } from '../config/basics.ts';
 import type { NodeStores } from '../stores/stores.ts';
 
 /**
@@ -32,14 +32,14 @@ export class BootDefinitions {
   /** Names of the users in the definitions. Set by `read`. */
   users: readonly string[] = [];
   private files: readonly DefinitionsFile[] = [];
-  private readonly options: NodeOptions;
+  private readonly options: Basics;
   private readonly nodeId: string;
   private readonly warnings: Warnings;
   private readonly source: DefinitionsSource | null;
   private readonly pendingFile: string | null;
   private readonly isNewNode: boolean;
 
-  constructor(options: NodeOptions, { nodeId, dataDir, incarnation, cluster }: NodeStores, warnings: Warnings) {
+  constructor(options: Basics, { nodeId, dataDir, incarnation, cluster }: NodeStores, warnings: Warnings) {
     this.options = options;
     this.nodeId = nodeId;
     this.warnings = warnings;

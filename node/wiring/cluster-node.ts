@@ -23,20 +23,20 @@ import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { ClusterPeers } from '../admin/peers/cluster-operations.ts';
 import { PeerQuestions } from '../admin/peers/peer-questions.ts';
 import type { Warnings } from '../alarms/warnings.ts';
-import { referencedTimers } from '../base/referenced-timers.ts';
+import { referencedTimers } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
+import { type ClusterSettings, mergeAddresses, peerAddressesOf } from '../discovery/cluster-settings.ts';
 import { searchNodes } from '../discovery/dns-search.ts';
 import { inCategory } from '../logging/category.ts';
 import type { WatchedTls } from '../network/tls/node-tls.ts';
-import { type ClusterSettings, mergeAddresses, peerAddressesOf } from '../discovery/cluster-settings.ts';
-import { readLinkFiles } from './link-files.ts';
 import { addressesOf, memberText } from '../stores/membership-note.ts';
-import type { NodeOptions } from './node-options.ts';
-import { NodeReplication } from './node-replication.ts';
 import type { NodeStores } from '../stores/stores.ts';
+import { readLinkFiles } from './link-files.ts';
+import type { MemberOptions } from './node-options.ts';
+import { NodeReplication } from './node-replication.ts';
 
 export interface ClusterNodeParts {
-  readonly options: NodeOptions;
+  readonly options: MemberOptions;
   readonly settings: ClusterSettings;
   readonly stores: NodeStores;
   readonly turn: TurnQueue;

@@ -2,15 +2,15 @@
  * The options and the result of starting a node. They are shared by the
  * process (`main`), the embedding program (`index`) and the wiring (`node`).
  */
-import type { Clock } from '../../proto/base/clock.ts';
 import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
 import type { AdminEndpoint } from '../admin/admin-endpoint.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { AlarmSetter } from '../alarms/alarm-setter.ts';
 import type { QueueFactory } from '../broker/queue/registry.ts';
-import type { ResolvedConfig } from '../config/config.ts';
-import type { Log } from '../logging/log.ts';
-import type { RecentLog } from '../logging/recent-log.ts';
+import type { Basics } from '../config/basics.ts';
+import type { NodeLog } from '../logging/node-log.ts';
+import type { ListenerStatus } from '../network/listener-status.ts';
+import type { Additions } from '../plugin-host/built-in.ts';
 import type { Plugins } from '../plugin-host/plugins.ts';
 
 /** Additional options for Warren's own tests. */
@@ -26,33 +26,31 @@ export interface NodeTesting {
 export interface Operable {
   readonly admin: BrokerOperations;
   readonly alarms: AlarmSetter;
+  readonly added: Additions;
 }
 
-export interface NodeOptions {
-  readonly config: ResolvedConfig;
-  readonly clock: Clock;
-  readonly log: Log;
-  /** Has the latest lines of `log`. */
-  readonly recentLog: RecentLog;
-  /** The outputs of `log`, for `status`. */
-  readonly logFiles: readonly string[];
-  /** The short host name. The default node name is `rabbit@HOST`. */
-  readonly hostName: string;
+export interface MemberOptions extends Basics {
   /** The admin service of the process. With null, the node has none and does not load grpc-js for it. */
   readonly adminEndpoint: AdminEndpoint | null;
   /** Cancels a start that is waiting for other nodes. */
   readonly giveUp: AbortSignal | null;
+  /** Called after a fatal fault of the disk or database. The node stops confirming, and its owner ends the process. */
+  onFatal(error: Error): void;
+}
+
+export interface NodeOptions extends MemberOptions {
+  readonly log: NodeLog;
+  /** The short host name. The default node name is `rabbit@HOST`. */
+  readonly hostName: string;
   /** Configuration files that were read, for `status`. */
   readonly configFiles: readonly string[];
   readonly plugins: Plugins;
   /** Null outside tests. */
   readonly testing: NodeTesting | null;
-  /** Called after a fatal fault of the disk or database. The node stops confirming, and its owner ends the process. */
-  onFatal(error: Error): void;
 }
 
 /** The port of the first listener of each kind when the node started, or null. Names that end in `s` have TLS. */
-export interface ClientPorts {
+export interface NodePorts {
   readonly amqp: number | null;
   readonly amqps: number | null;
   /** HTTP publishing, without and with TLS. */
@@ -68,9 +66,6 @@ export interface ClientPorts {
   /** STOMP over WebSocket. */
   readonly webStomp: number | null;
   readonly webStomps: number | null;
-}
-
-export interface NodePorts extends ClientPorts {
   readonly admin: number | null;
   /** The management API over HTTP. */
   readonly management: number | null;
@@ -78,13 +73,36 @@ export interface NodePorts extends ClientPorts {
   readonly prometheus: number | null;
 }
 
-/** What `WarrenNode.start` resolves to, once clients can connect. */
+export function portsOf(listeners: readonly ListenerStatus[], admin: number | null): NodePorts {
+  const portOf = (wanted: string) => listeners.find(({ protocol }) => protocol === wanted)?.port ?? null;
+  return {
+    amqp: portOf('amqp'),
+    amqps: portOf('amqp/ssl'),
+    httpPublish: portOf('http/publish'),
+    httpsPublish: portOf('https/publish'),
+    mqtt: portOf('mqtt'),
+    mqtts: portOf('mqtt/ssl'),
+    webMqtt: portOf('http/web-mqtt'),
+    webMqtts: portOf('https/web-mqtt'),
+    stomp: portOf('stomp'),
+    stomps: portOf('stomp/ssl'),
+    webStomp: portOf('http/web-stomp'),
+    webStomps: portOf('https/web-stomp'),
+    admin,
+    management: portOf('http') ?? portOf('https'),
+    prometheus: portOf('http/prometheus') ?? portOf('https/prometheus'),
+  };
+}
+
+/** A node to which clients can connect. */
 export interface RunningNode {
   /** name@host. */
   readonly name: string;
   readonly ports: NodePorts;
   /** Null without an admin service, or when the cookie came from the environment. */
   readonly cookieFile: string | null;
-  /** Resolves when all confirmed messages are on disk. A second call returns the same promise. */
+  /** Returns the bytes of messages that are not yet written to disk. */
+  unwrittenBytes(): number;
+  /** Resolves when all confirmed messages are on disk. */
   stop(): Promise<void>;
 }

@@ -13,8 +13,8 @@ import { withSessionReplicas } from '../../cluster/replicas/session-replicas.ts'
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { ReplicaWarnings } from '../alarms/replica-warnings.ts';
 import type { Warnings } from '../alarms/warnings.ts';
+import type { Basics } from '../config/basics.ts';
 import { inCategory } from '../logging/category.ts';
-import type { NodeOptions } from './node-options.ts';
 import type { NodeStores } from '../stores/stores.ts';
 
 /** Bytes at the end of each queue's log that stay in memory, so that followers can catch up after a short absence. */
@@ -23,7 +23,7 @@ const TAIL_BYTES_MAX = 1024 * 1024;
 const WARNING_TICKS = 1000 / REPLICATION_TICK_MS;
 
 export interface NodeReplicationParts {
-  readonly options: NodeOptions;
+  readonly options: Basics;
   readonly stores: NodeStores;
   readonly turn: TurnQueue;
   readonly node: NodeDefinition;

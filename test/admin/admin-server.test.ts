@@ -5,9 +5,12 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
+import protobuf from 'protobufjs';
 import { deriveKey, makeProof } from '../../cluster/drivers/peer-auth.ts';
 import { AdminAuth, adminChallenge, tokenLifetimeMs } from '../../node/admin/admin-auth.ts';
 import {
@@ -17,12 +20,15 @@ import {
   messagesOf,
   textsOf,
 } from '../../node/admin/admin-codec.ts';
-import { AdminServer, adminStrangers, servedMethods, usualAdminPort } from '../../node/admin/admin-server.ts';
+import { AdminServer, adminStrangers, usualAdminPort } from '../../node/admin/admin-server.ts';
+import { adminMethods } from '../../node/admin/admin-service.ts';
 import { AdminRefusal } from '../../node/base/admin-refusal.ts';
 import { LinkFault, NodeRefusal } from '../../node/cli/admin-link.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import { createFakeOperations } from '../cli/support/fake-operations.ts';
+import { partsOfNode } from '../support/broker/parts-of-node.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
 
 const cookie = 'a cookie for this test';
 const operations = createFakeOperations();
@@ -87,10 +93,17 @@ test('without a valid token, every method except the two for authentication is U
   assert.equal(operations.calls.length, callsBefore, 'nothing was done');
 });
 
-test('the server offers the methods of the .proto file, with the same streams', () => {
-  const outline = (methods: Iterable<AdminMethodDefinition>): string[] =>
-    [...methods].map(({ path, requestStream, responseStream }) => `${path} ${requestStream} ${responseStream}`).sort();
-  assert.deepEqual(outline(Object.values(servedMethods())), outline(loadAdminMethods().values()));
+test('every method of admin.proto has a handler in the core or in a plugin', async () => {
+  const { admin } = await partsOfNode();
+  const { root } = protobuf.parse(readFileSync(join(repositoryRoot, 'proto/peer/admin.proto'), 'utf8'));
+  const declared = root.lookupService('Admin').methodsArray.map(({ name }) => name);
+  assert.deepEqual([...loadAdminMethods().keys()], declared);
+  const handlers = new Map([...Object.entries(adminMethods), ...admin.pluginMethods]);
+  assert.deepEqual([...handlers.keys()].sort(), declared.sort());
+  for (const [name, { requestStream, responseStream }] of loadAdminMethods()) {
+    const { kind } = handlers.get(name)!;
+    assert.deepEqual([requestStream, responseStream], [kind === 'import', kind === 'table' || kind === 'export'], name);
+  }
 });
 
 test('a token is valid on its own connection only', async () => {

@@ -9,7 +9,8 @@ import { AdminServer, adminStrangers } from '../../node/admin/admin-server.ts';
 import { AuditLog } from '../../node/admin/audit.ts';
 import { AdminRefusal } from '../../node/base/admin-refusal.ts';
 import { GrpcLink } from '../../node/cli/grpc-link.ts';
-import { type LogFields, silentLog } from '../../node/logging/log.ts';
+import { silentLog } from '../../node/logging/log.ts';
+import type { LogFields } from '../../node/plugin-api/log.ts';
 import { createFakeOperations } from '../cli/support/fake-operations.ts';
 import { certificates } from '../cluster/drivers/support/tls-certificates.ts';
 

@@ -3,11 +3,12 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AlarmName, Repeater } from '../../node/alarms/alarm-setter.ts';
+import type { AlarmName } from '../../node/alarms/alarm-setter.ts';
 import { DiskMonitor, diskLimit } from '../../node/alarms/disk-monitor.ts';
 import { MemoryMonitor, memoryLimits, STUCK_CHECKS_MAX } from '../../node/alarms/memory-monitor.ts';
 import { SystemMemoryReaders } from '../../node/alarms/process-memory.ts';
 import { totalMemoryBytes } from '../../node/alarms/total-memory.ts';
+import type { Repeater } from '../../node/base/repeaters.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import { UnfinishedContents, UnfinishedShare } from '../../node/network/unfinished-contents.ts';
 

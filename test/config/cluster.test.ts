@@ -6,11 +6,11 @@ import { test } from 'node:test';
 import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
 import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
-import { findNodes } from '../../node/discovery/dns-search.ts';
-import { wantedName } from '../../node/discovery/stateful-set.ts';
+import { wantedName } from '../../node/config/stateful-set.ts';
 import { clusterSettingsOf } from '../../node/discovery/cluster-settings.ts';
-import { peerTlsFilesOf } from '../../node/wiring/link-files.ts';
+import { findNodes } from '../../node/discovery/dns-search.ts';
 import { clusterOfNote, clusterOfRows, NO_CLUSTER } from '../../node/stores/membership-note.ts';
+import { peerTlsFilesOf } from '../../node/wiring/link-files.ts';
 
 function configOf(...lines: readonly string[]) {
   return resolveConfig(lines.map((line) => entryOfSet(line)!)).values;

@@ -1,7 +1,11 @@
 /** Reads settings in both formats, and describes the ports that they give to the plugins of a protocol. */
 import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { entryOfSet, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
-import { pluginProtocols } from '../../node/plugin-host/protocol-registry.ts';
+import type { ClientProtocol } from '../../node/plugin-host/built-in.ts';
+import { Catalogue } from '../../node/plugin-host/catalogue.ts';
+import { builtInPlugins } from '../../node/wiring/built-in-plugins.ts';
+
+export const catalogue = new Catalogue(builtInPlugins);
 
 export const configOf = (...lines: readonly string[]) => resolveConfig(lines.map((line) => entryOfSet(line)!));
 
@@ -10,8 +14,7 @@ export function classic(text: string): ResolvedConfig {
   return resolveConfig(entries, problems, warnings);
 }
 
-export function portsOf(protocolName: string, { values }: ResolvedConfig): string {
-  const { plugins } = pluginProtocols.find(({ name }) => name === protocolName)!;
-  const plans = plugins.flatMap((plugin) => plugin.ports(values));
+export function portsText(ports: ClientProtocol['ports']): string {
+  const plans = ports.flatMap((port) => port.plans);
   return plans.map(({ protocol, address }) => `${protocol} ${address.host ?? '*'}:${address.port}`).join(', ');
 }

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parseLine } from '../../node/cli/options.ts';
-import { cliCommands } from '../../node/cli/run.ts';
 import { entriesOfEnvironment, resolveConfig } from '../../node/config/config.ts';
 import { parseWarrenLine } from '../../node/host/main-options.ts';
+import { cliCommands } from '../../node/wiring/commands.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { readYaml } from './support/manifests.ts';
 

@@ -13,11 +13,11 @@ import type { Role, RoleBinding } from 'kubernetes-types/rbac/v1.js';
 import { USUAL_PEER_PORT } from '../../cluster/drivers/peer/address.ts';
 import { warrenVersion } from '../../node/base/version.ts';
 import { parseLine } from '../../node/cli/options.ts';
-import { cliCommands } from '../../node/cli/run.ts';
 import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
-import { podsOf, wantedName } from '../../node/discovery/stateful-set.ts';
+import { podsOf, wantedName } from '../../node/config/stateful-set.ts';
 import { parseWarrenLine } from '../../node/host/main-options.ts';
+import { cliCommands } from '../../node/wiring/commands.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { kustomizedFiles, manifestFolder, readPod, readResources, resourceOf } from './support/manifests.ts';
 

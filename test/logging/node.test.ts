@@ -4,7 +4,8 @@ import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import amqp from 'amqplib';
 import { connectAsync } from 'mqtt';
-import { type LogFields, plainText, silentLog } from '../../node/logging/log.ts';
+import { plainText, silentLog } from '../../node/logging/log.ts';
+import type { LogFields } from '../../node/plugin-api/log.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
 
 test('a refused login is logged with user, address and reason, and without the password', async (t) => {

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { LinkFault } from '../../node/cli/admin-link.ts';
 import { loadPlugins } from '../../node/plugin-host/plugins-file.ts';
 import { run } from '../cli/support/run-line.ts';
+import { catalogue } from '../config/plugin-settings.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const root = temporaryFolder('plugins-file');
@@ -22,7 +23,7 @@ function stoppedNode(content: string | null) {
     path,
     dataDir,
     load: (warn: (text: string) => void = assert.fail) =>
-      loadPlugins(environment, { dataDir, isEphemeral: false }, warn),
+      loadPlugins(catalogue, environment, { dataDir, isEphemeral: false }, warn),
     cli: (line: string) => run(['--data-dir', dataDir, 'plugins', ...line.split(' ')], { environment, fault }),
   };
 }

@@ -1,11 +1,10 @@
 /** Starts to record the timeline of a node. The code that reads it is loaded on first use. */
-import type { NodeParts } from '../../wiring/node-operations.ts';
+import type { NodeParts } from '../node-parts.ts';
 import type { Inspection } from './inspection.ts';
 import { Timeline } from './timeline.ts';
 
 export function startInspection(parts: NodeParts): () => Promise<Inspection> {
-  const { options, name, metadata, broker, stores, alarms, peers } = parts;
-  const { config, recentLog, clock } = options;
+  const { config, clock, log, name, metadata, broker, stores, alarms, peers } = parts;
   const { view } = metadata;
   const nowMs = (): number => clock.wallMs();
   const timeline = new Timeline({ nodeName: name, view, alarmNames: () => alarms.names(), nowMs });
@@ -13,6 +12,6 @@ export function startInspection(parts: NodeParts): () => Promise<Inspection> {
   broker.alarms.subscribe(timeline);
   return async () => {
     const { Inspection } = await import('./inspection.ts');
-    return new Inspection({ nodeId: stores.nodeId, view, config, recentLog, timeline, peers, nowMs });
+    return new Inspection({ nodeId: stores.nodeId, view, config, recentLog: log.recent, timeline, peers, nowMs });
   };
 }

@@ -3,12 +3,11 @@ import { addressText } from '../../../cluster/drivers/peer/address.ts';
 import { type PolicyDefinition, type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/policy-match.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
+import { podsOf } from '../../config/stateful-set.ts';
 import { findNodes, systemResolver } from '../../discovery/dns-search.ts';
-import { podsOf } from '../../discovery/stateful-set.ts';
-import type { NodeParts } from '../../wiring/node-operations.ts';
+import type { NodeParts } from '../node-parts.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import { criticalQueues } from './critical-queues.ts';
-import { EventTail } from '../../plugins/events/event-tail.ts';
 
 /**
  * The part of `MetadataDriver` that is needed here. Naming that class would make the published types depend on the raft
@@ -20,6 +19,8 @@ export interface MetadataProgress {
     readonly nodeId: string;
     readonly isLeader: boolean;
     readonly membership: { readonly voters: readonly string[] };
+    readonly leader: string | null;
+    readonly snapshotIndex: number;
     readonly lastIndex: number;
     readonly committedIndex: number;
     readonly term: number;
@@ -36,14 +37,12 @@ export interface MetadataStoreStatus {
 }
 
 export class Diagnostics {
-  readonly events: EventTail;
   private readonly parts: NodeParts;
   private readonly objects: ObjectOperations;
 
   constructor(parts: NodeParts, objects: ObjectOperations) {
     this.parts = parts;
     this.objects = objects;
-    this.events = new EventTail((observer) => parts.announcements.observe(observer));
   }
 
   /** Asks the configured backends, as for a local client. Returns null, or the reason for the refusal. */
@@ -96,8 +95,8 @@ export class Diagnostics {
 
   /** Returns the nodes that the configured discovery finds. @throws AdminRefusal unavailable */
   async discoverPeers(): Promise<readonly string[]> {
-    const { name, options, metadata } = this.parts;
-    const { peerDiscovery, discoveryDnsHost, clusterNodes, clusterSizeHint } = options.config.values;
+    const { name, config, metadata } = this.parts;
+    const { peerDiscovery, discoveryDnsHost, clusterNodes, clusterSizeHint } = config.values;
     try {
       if (peerDiscovery === 'k8s') return podsOf(name, Math.max(clusterSizeHint ?? 0, metadata.view.size('nodes')));
       if (peerDiscovery !== 'dns' || discoveryDnsHost === null) return clusterNodes;

@@ -3,8 +3,8 @@ import { getDefaultResultOrder, getServers } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { HIDDEN, hideUrlSecrets, isSecretName } from '../../config/secret.ts';
 import { withoutSecrets } from '../../config/process-title.ts';
+import { HIDDEN, hideUrlSecrets, isSecretName } from '../../config/secret.ts';
 
 export type HostFacts = Readonly<Record<'commandLine' | 'variables' | 'interfaces' | 'resolver', readonly string[]>>;
 

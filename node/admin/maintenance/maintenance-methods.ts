@@ -1,6 +1,6 @@
 /** The methods of the admin service for maintenance and diagnostics. */
 import { garbageCollector } from '../../base/garbage-collector.ts';
-import { flagOf, numberOf, textOf } from '../admin-codec.ts';
+import { flagOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
 import { action, change, question } from '../method-kinds.ts';
 
@@ -46,9 +46,6 @@ export const maintenanceMethods: Readonly<Record<string, AdminMethod>> = {
   }),
   MetadataStoreStatus: question(async ({ diagnostics }) => ({ ...(await diagnostics()).metadataStore() })),
   DiscoverPeers: question(async ({ diagnostics }) => ({ names: await (await diagnostics()).discoverPeers() })),
-  ReadEvents: question(async ({ diagnostics }, request) => ({
-    ...(await diagnostics()).events.read(numberOf(request, 'cursor')),
-  })),
   MemoryBreakdown: question(async ({ statistics, node }) => {
     const parts = Object.entries((await statistics.memory(node.name)) ?? {}).map(([name, bytes]) => ({ name, bytes }));
     return { parts: parts.filter(({ bytes }) => typeof bytes === 'number') };

@@ -15,8 +15,8 @@ import { Slices } from '../../base/slices.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
 import { byteSize, type ValueType } from '../../config/values.ts';
 import { parseKey } from '../../plugins/oauth2/static-keys.ts';
-import type { NodeParts } from '../../wiring/node-operations.ts';
 import { propose } from '../metadata-proposer.ts';
+import type { NodeParts } from '../node-parts.ts';
 
 export class Maintenance {
   private readonly parts: NodeParts;
@@ -33,10 +33,10 @@ export class Maintenance {
 
   /** @throws AdminRefusal invalid */
   async setDiskLimit(text: string, isRelative: boolean): Promise<void> {
-    const { alarms, stores, options } = this.parts;
+    const { alarms, stores, log } = this.parts;
     const watermark = watermarkOf(text, isRelative, diskFraction);
     const { bytes, warning } = diskLimit(watermark, true, stores.writeBufferBytes, totalMemoryBytes());
-    if (warning !== null) options.log.warn(warning);
+    if (warning !== null) log.warn(warning);
     await alarms.disk?.setLimit(bytes);
   }
 

@@ -12,7 +12,7 @@ import { within } from '../../base/within.ts';
 import type { Broker } from '../../broker/broker.ts';
 import { preconditionFailed, Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
-import type { Log } from '../../logging/log.ts';
+import type { Log } from '../../plugin-api/log.ts';
 import type { ActingUser } from '../objects/user-declarations.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
 import { Getter } from './getter.ts';

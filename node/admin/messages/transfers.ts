@@ -1,6 +1,6 @@
 /** The running and the most recent transfers of this node. They are kept in memory only. */
 import { Refusal } from '../../broker/refusal.ts';
-import type { Log } from '../../logging/log.ts';
+import type { Log } from '../../plugin-api/log.ts';
 import { isActive, type TransferStatus } from './message-operations.ts';
 import type { Transfer } from './transfer.ts';
 

@@ -5,8 +5,8 @@
 import type { Socket } from 'node:net';
 import { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.ts';
 import { detectTunnel } from '../../../cluster/drivers/peer/tool-tunnel.ts';
-import type { Log } from '../../logging/log.ts';
 import type { PeerListening } from '../../discovery/cluster-settings.ts';
+import type { Log } from '../../plugin-api/log.ts';
 import { adminStrangers } from '../admin-server.ts';
 
 export interface StandbyPlace extends PeerListening {

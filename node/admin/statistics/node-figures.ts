@@ -8,8 +8,7 @@ import { availableParallelism } from 'node:os';
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapCodeStatistics } from 'node:v8';
 import type { Churn } from '../../broker/churn.ts';
-import type { Plugins } from '../../plugin-host/plugins.ts';
-import type { NodeStatus } from '../operations.ts';
+import type { NodeStatus, PluginOperations } from '../operations.ts';
 import type { HistoryTimes } from './history-times.ts';
 import { layouts } from './layouts.ts';
 import type { Row } from './live-objects.ts';
@@ -27,7 +26,7 @@ export interface FiguresParts {
   readonly samples: TieredSamples;
   readonly ratesMode: string;
   readonly authMechanisms: readonly string[];
-  readonly plugins: Pick<Plugins, 'enabled' | 'isEnabled' | 'subscribe'>;
+  readonly plugins: Pick<PluginOperations, 'enabled' | 'isEnabled' | 'subscribe'>;
   status(): NodeStatus;
   /** Memory of all samples. */
   sampleBytes(): number;

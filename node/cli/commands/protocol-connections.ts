@@ -5,8 +5,8 @@
 import { messagesOf, textsOf } from '../../admin/admin-codec.ts';
 import type { Cell } from '../../admin/operations.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
-import { cellsOf } from './list.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
+import { cellsOf } from './list.ts';
 
 interface ColumnSet {
   /** Columns of `list_connections`. */

@@ -3,7 +3,6 @@
 import type { TcpPortSettings, WebSocketSettings } from '../../config/settings/ports.ts';
 import type { TlsSettings } from '../../config/settings/tls.ts';
 import { addressOf, type ListenAddress } from '../../config/values.ts';
-import { HTTP_PUBLISH, type HttpPublishSettings } from '../../plugins/http-publish/settings.ts';
 import type { TcpOptions } from '../listener.ts';
 import type { WebSocketEndpoint } from '../websocket/endpoint.ts';
 
@@ -82,33 +81,6 @@ export function webSocketPlans(
       address: secure,
       tcp: { backlog: settings.tlsBacklog },
       tls: { prefix: `${prefix}.ssl`, settings: settings.tls },
-    });
-  }
-  return plans;
-}
-
-export function httpPublishPlans(settings: HttpPublishSettings): readonly PortPlan[] {
-  const { host, plainPort, tlsPort, hasProxyProtocol, backlog } = settings;
-  const common = { tcp: { backlog }, hasProxyProtocol, webSocket: null };
-  const plans: PortPlan[] = [];
-  if (plainPort !== null) {
-    plans.push({
-      ...common,
-      protocol: 'http/publish',
-      purpose: 'HTTP publishing',
-      key: `${HTTP_PUBLISH}.port`,
-      address: { host, port: plainPort, isExplicit: true },
-      tls: null,
-    });
-  }
-  if (tlsPort !== null) {
-    plans.push({
-      ...common,
-      protocol: 'https/publish',
-      purpose: 'HTTP publishing over TLS (HTTPS)',
-      key: `${HTTP_PUBLISH}.ssl.port`,
-      address: { host, port: tlsPort, isExplicit: true },
-      tls: { prefix: `${HTTP_PUBLISH}.ssl`, settings: settings.tls },
     });
   }
   return plans;

@@ -8,7 +8,7 @@ import type { Warnings } from '../../alarms/warnings.ts';
 import { StartError } from '../../base/start-error.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
 import type { TlsSettings } from '../../config/settings/tls.ts';
-import type { Log } from '../../logging/log.ts';
+import type { Log } from '../../plugin-api/log.ts';
 import type { CertificateStatus, ServerTls } from './server-tls.ts';
 import type { TrustStore } from './trust-store.ts';
 

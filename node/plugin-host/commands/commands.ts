@@ -3,22 +3,22 @@
  * file if the node is down or `--offline` is given. Output and exit codes are those of rabbitmq-plugins 3.13.
  */
 
+import type { PluginAction } from '../../admin/operations.ts';
 import { PLUGIN_ACTIONS } from '../../admin/plugin-methods.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { availablePlugins, isKnownPlugin, pluginWarnings } from '../catalogue.ts';
-import type { PluginAction } from '../plugins.ts';
-import { PluginsFile } from '../plugins-file.ts';
 import { type CliCommand, command, type OfflineContext } from '../../cli/command.ts';
 import { printResult } from '../../cli/commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 import { type CliOptions, UsageMistake } from '../../cli/options.ts';
+import type { Catalogue } from '../catalogue.ts';
+import { PluginsFile } from '../plugins-file.ts';
 import { checkEnabled, listPlugins } from './list-plugins.ts';
 import { fileTarget, nodeTarget, type PluginTarget } from './plugin-target.ts';
 
 const VERBS = ['list', 'is_enabled', 'directories', 'autocomplete', ...PLUGIN_ACTIONS];
 
-export const pluginCommands: readonly CliCommand[] = [
-  command({
+export function pluginsCommand(catalogue: Catalogue): CliCommand {
+  return command({
     name: 'plugins',
     group: 'Plugins',
     usage:
@@ -28,10 +28,10 @@ export const pluginCommands: readonly CliCommand[] = [
     ownOptions: ['online', 'offline', 'all', 'verbose', 'minimal', 'enabled', 'implicitlyEnabled', 'ifEmpty'],
     needs: () => 'nothing',
     check,
-    run: (context) => runOn(context, nodeTarget(context.link)),
-    runOffline,
-  }),
-];
+    run: (context) => runOn(context, nodeTarget(catalogue, context.link)),
+    runOffline: (context) => runOffline(catalogue, context),
+  });
+}
 
 function check([verb = '', ...names]: readonly string[], { own }: CliOptions): void {
   if (!VERBS.includes(verb)) throw new UsageMistake(`${verb}: expected one of ${VERBS.join(', ')}`);
@@ -44,14 +44,17 @@ function check([verb = '', ...names]: readonly string[], { own }: CliOptions): v
   if (verb === 'list' && names.length > 1) throw new UsageMistake('too many arguments.');
 }
 
-async function runOffline(context: OfflineContext): Promise<void> {
+async function runOffline(catalogue: Catalogue, context: OfflineContext): Promise<void> {
   const { args, options, world, nodeName } = context;
   // Health checks use is_enabled, so it must fail for a node that is down.
   if (args[0] === 'is_enabled' && options.own['offline'] !== true) {
     throw new UsageMistake(`node ${nodeName} can't be reached; --offline reads its plugins file`);
   }
   try {
-    await runOn(context, fileTarget(new PluginsFile(world.environment, options.dataDir)));
+    await runOn(
+      context,
+      fileTarget(catalogue, new PluginsFile(world.environment, options.dataDir, catalogue.defaults())),
+    );
   } catch (error) {
     throw error instanceof AdminRefusal ? new CommandFailure(ExitCode.configuration, error.message) : error;
   }
@@ -87,16 +90,16 @@ async function change(
   given: readonly string[],
 ): Promise<void> {
   const before = await target.state();
-  const all = action === 'disable' ? before.configured : [...availablePlugins.keys()];
+  const all = action === 'disable' ? before.configured : [...target.catalogue.available.keys()];
   const names = options.own['all'] === true ? all : given;
   say([`${action === 'disable' ? 'Disabling' : 'Enabling'} plugins on node ${nodeName}:`, ...names].join('\n'));
-  const unknown = action === 'disable' ? [] : names.filter((name) => !isKnownPlugin(name));
+  const unknown = action === 'disable' ? [] : names.filter((name) => !target.catalogue.isKnown(name));
   if (unknown.length > 0) {
     const code = action === 'set' ? ExitCode.data : ExitCode.software;
     throw new CommandFailure(code, `The following plugins were not found: ${unknown.join(', ')}`);
   }
   await target.change(action, names);
-  for (const warning of pluginWarnings(names)) world.writeErr(`Warning: ${warning}\n`);
+  for (const warning of target.catalogue.warnings(names)) world.writeErr(`Warning: ${warning}\n`);
   const after = await target.state();
   const result: ChangeResult = {
     mode: after.isRunning ? 'online' : 'offline',

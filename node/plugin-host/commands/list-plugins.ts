@@ -1,10 +1,11 @@
 /** `plugins list` and `plugins is_enabled`, with the output of rabbitmq-plugins 3.13. */
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { rabbitmqVersion } from '../../base/version.ts';
-import { availablePlugins, effectivePlugins, type PluginEntry } from '../catalogue.ts';
 import type { OfflineContext } from '../../cli/command.ts';
 import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 import { UsageMistake } from '../../cli/options.ts';
+import type { PluginEntry } from '../built-in.ts';
+import type { Catalogue } from '../catalogue.ts';
 import type { PluginState, PluginTarget } from './plugin-target.ts';
 
 const MARKS = { enabled: 'E', implicit: 'e', not_enabled: ' ' } as const;
@@ -27,7 +28,9 @@ export async function listPlugins(context: OfflineContext, target: PluginTarget,
   const withImplicit = own['implicitlyEnabled'] === true || own['ifEmpty'] === true;
   const isShown = ({ enabled }: Row): boolean =>
     withImplicit ? enabled !== 'not_enabled' : own['enabled'] !== true || enabled === 'enabled';
-  const rows = rowsOf(await target.state()).filter((row) => isShown(row) && pattern.test(row.name) === 'match');
+  const rows = rowsOf(target.catalogue, await target.state()).filter(
+    (row) => isShown(row) && pattern.test(row.name) === 'match',
+  );
   const format =
     own['verbose'] === true ? 'verbose' : own['minimal'] === true || options.isSilent ? 'minimal' : 'normal';
   if (context.isJson) {
@@ -75,31 +78,35 @@ function subjectOf(names: readonly string[]): string {
 }
 
 /** A configured plugin that Warren lacks is listed too. Otherwise, Ansible and Puppet would enable it at every run. */
-function rowsOf({ configured, enabled, isRunning }: PluginState): readonly Row[] {
-  const effective = effectivePlugins(configured);
-  return [...new Set([...availablePlugins.keys(), ...configured])].sort().map((name) => ({
-    ...(availablePlugins.get(name) ?? { description: 'Warren does not have this function', needs: [] }),
+function rowsOf(catalogue: Catalogue, { configured, enabled, isRunning }: PluginState): readonly Row[] {
+  const effective = catalogue.effective(configured);
+  return [...new Set([...catalogue.available.keys(), ...configured])].sort().map((name) => ({
+    ...(catalogue.available.get(name) ?? { description: 'Warren does not have this function' }),
     name,
-    version: availablePlugins.has(name) ? rabbitmqVersion : 'not available',
+    version: catalogue.available.has(name) ? rabbitmqVersion : 'not available',
     enabled: configured.includes(name) ? 'enabled' : effective.includes(name) ? 'implicit' : 'not_enabled',
     running: isRunning && enabled.includes(name),
   }));
 }
 
-function rowText({ name, version, enabled, running, needs, description }: Row, format: Format, width: number): string {
+function rowText(
+  { name, version, enabled, running, requires = [], description }: Row,
+  format: Format,
+  width: number,
+): string {
   if (format === 'minimal') return name;
   const marks = `[${MARKS[enabled]}${running ? '*' : ' '}]`;
   if (format === 'normal') return `${marks} ${name.padEnd(width)} ${version}`;
   return [
     `${marks} ${name}`,
     `     Version:     \t${version}`,
-    `     Dependencies:\t[${needs.join(',')}]`,
+    `     Dependencies:\t[${requires.join(',')}]`,
     `     Description: \t${description}`,
   ].join('\n');
 }
 
-function rowJson({ name, version, enabled, running, needs, description }: Row, format: Format): object {
+function rowJson({ name, version, enabled, running, requires = [], description }: Row, format: Format): object {
   if (format === 'minimal') return { name };
   const normal = { enabled, name, running, version, running_version: running ? version : null };
-  return format === 'normal' ? normal : { ...normal, dependencies: needs, description };
+  return format === 'normal' ? normal : { ...normal, dependencies: requires, description };
 }

@@ -1,8 +1,10 @@
 /** The target of the plugin commands: a running node, or the plugins file of a node that is not contacted. */
 import { flagOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import { type PluginAction, Plugins } from '../plugins.ts';
-import type { PluginsFile } from '../plugins-file.ts';
+import type { PluginAction } from '../../admin/operations.ts';
 import type { AdminLink } from '../../cli/admin-link.ts';
+import type { Catalogue } from '../catalogue.ts';
+import { Plugins } from '../plugins.ts';
+import type { PluginsFile } from '../plugins-file.ts';
 
 export interface PluginState {
   /** Empty if the node has no plugins file. */
@@ -14,13 +16,15 @@ export interface PluginState {
 }
 
 export interface PluginTarget {
+  readonly catalogue: Catalogue;
   readonly isOnline: boolean;
   state(): Promise<PluginState>;
   change(action: PluginAction, names: readonly string[]): Promise<void>;
 }
 
-export function nodeTarget(link: AdminLink): PluginTarget {
+export function nodeTarget(catalogue: Catalogue, link: AdminLink): PluginTarget {
   return {
+    catalogue,
     isOnline: true,
     state: async () => {
       const reply = await link.call('ListPlugins', {});
@@ -36,9 +40,10 @@ export function nodeTarget(link: AdminLink): PluginTarget {
 }
 
 /** @throws AdminRefusal if the file is invalid */
-export function fileTarget(file: PluginsFile): PluginTarget {
-  const plugins = new Plugins(file.read(), file);
+export function fileTarget(catalogue: Catalogue, file: PluginsFile): PluginTarget {
+  const plugins = new Plugins(catalogue, file.read(), file);
   return {
+    catalogue,
     isOnline: false,
     state: async () => ({
       file: file.path,

@@ -4,7 +4,7 @@ import type { PeerQuestions } from '../../admin/peers/peer-questions.ts';
 import type { Timers } from '../../base/timers.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { NodeConfig } from '../../config/config.ts';
-import type { Log } from '../../logging/log.ts';
+import type { Log } from '../../plugin-api/log.ts';
 
 /** The field `about` of the questions between nodes. */
 export const QUESTION_SUBJECT = 'http-consume';
@@ -15,7 +15,7 @@ export interface ConsumeContext {
   readonly broker: Broker;
   readonly view: MetadataView;
   /** Null on a single node. */
-  readonly questions: Pick<PeerQuestions, 'ask' | 'serveAbout'> | null;
+  readonly questions: Pick<PeerQuestions, 'ask'> | null;
   readonly timers: Timers;
   readonly log: Log;
   /** False in maintenance mode, and while the listeners are suspended. */

@@ -6,25 +6,14 @@
  */
 import type { Rights } from '../../access/access.ts';
 import type { PayloadEncoding } from '../../admin/messages/content.ts';
-import type { TlsStatus } from '../../broker/front-end.ts';
 import type { SettleOutcome } from '../../broker/queue/queue.ts';
-import type { ConnectionEnds } from '../../network/client-socket.ts';
+import type { RequestTransport } from '../../http/route.ts';
 
 /** The user of a request, and the queue in its path. */
 export interface QueueAccess {
   readonly user: { readonly name: string; readonly tags: readonly string[]; readonly rights: Rights };
   readonly vhost: string;
   readonly queue: string;
-}
-
-/** The connection on which a request has arrived. */
-export interface RequestTransport {
-  readonly ends: ConnectionEnds;
-  readonly tls: TlsStatus | null;
-  /** Maximum number of connections of its listener. */
-  readonly connectionsMax: number;
-  /** Resolves when the response has ended: with true if it was written completely. */
-  readonly ended: Promise<boolean>;
 }
 
 export interface ConsumeRequest extends QueueAccess {

@@ -2,8 +2,8 @@
 
 import type { JsonObject } from '../../../proto/base/json.ts';
 import { Refusal, type RefusalKind } from '../../broker/refusal.ts';
-import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../http/route.ts';
 import { encodingOf } from '../../http/message-requests.ts';
+import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../http/route.ts';
 import type { ConsumeRequest, HttpConsuming, Outcome, QueueAccess, Settlement } from './operations.ts';
 
 const PATH = '/api/consume/:vhost/:queue';
@@ -36,7 +36,9 @@ const TOKEN_FIELDS = {
   tokens: { type: 'array', text: `Instead of token: the tokens of up to ${TOKENS_MAX} messages.` },
 } as const;
 
-export const consumeRoutes: readonly Route[] = [
+type Load = () => Promise<HttpConsuming>;
+
+export const consumeRoutes = (load: Load): readonly Route[] => [
   {
     method: 'GET',
     path: PATH,
@@ -54,7 +56,7 @@ export const consumeRoutes: readonly Route[] = [
       auth: 'Instead of the header Authorization: the base64 form of name:password.',
       access_token: 'Instead of the header Authorization: an OAuth 2 token.',
     },
-    handle: consuming(async (request, consumers) => {
+    handle: consuming(load, async (request, consumers) => {
       const isStream = String(request.headers['accept']).toLowerCase().includes(EVENT_STREAM);
       const pieces = await (isStream ? stream(request, consumers) : poll(request, consumers));
       const contentType = isStream ? `${EVENT_STREAM}; charset=utf-8` : 'application/json';
@@ -66,14 +68,14 @@ export const consumeRoutes: readonly Route[] = [
     path: `${PATH}/ack`,
     summary: 'Acknowledges messages that were consumed on any node.',
     body: TOKEN_FIELDS,
-    handle: settling(() => 'accept'),
+    handle: settling(load, () => 'accept'),
   },
   {
     ...SETTLING,
     path: `${PATH}/nack`,
     summary: 'Requeues or rejects messages that were consumed on any node.',
     body: { ...TOKEN_FIELDS, requeue: { type: 'boolean', text: 'false dead-letters or drops them. Default: true.' } },
-    handle: settling(({ requeue = true }) => {
+    handle: settling(load, ({ requeue = true }) => {
       if (typeof requeue !== 'boolean') throw badRequest('requeue: expected true or false');
       return requeue ? 'requeue' : 'reject';
     }),
@@ -125,8 +127,8 @@ function accessOf({ user, params: { vhost = '', queue = '' } }: ApiRequest): Que
   return { user, vhost, queue };
 }
 
-function settling(outcomeOf: (body: JsonObject) => Outcome): Route['handle'] {
-  return consuming(async (request, consumers) => {
+function settling(load: Load, outcomeOf: (body: JsonObject) => Outcome): Route['handle'] {
+  return consuming(load, async (request, consumers) => {
     const { body } = request;
     return answerOfSettlement(await consumers.settle(accessOf(request), tokensOf(body), outcomeOf(body)));
   });
@@ -152,10 +154,13 @@ function answerOfSettlement({ gone, unconfirmed }: Settlement): Answer {
   return json({ error: 'gone', reason, gone, unconfirmed }, 410);
 }
 
-function consuming(handle: (request: ApiRequest, consumers: HttpConsuming) => Promise<Answer>): Route['handle'] {
-  return async (request, operations) => {
+function consuming(
+  load: Load,
+  handle: (request: ApiRequest, consumers: HttpConsuming) => Promise<Answer>,
+): Route['handle'] {
+  return async (request) => {
     try {
-      return await handle(request, await operations.httpConsumers());
+      return await handle(request, await load());
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       const status = STATUS_BY_KIND[error.kind];

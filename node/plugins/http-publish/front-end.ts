@@ -10,11 +10,13 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { HEADER_BYTES_MAX } from '../../access/authorization.ts';
+import type { NodeParts } from '../../admin/node-parts.ts';
 import type { TimerHandle } from '../../base/timers.ts';
 import type { Acceptor } from '../../network/accept/acceptor.ts';
+import type { FrontEndContext } from '../../network/front-end-context.ts';
 import { HttpInput } from '../../network/input/http-input.ts';
 import { MergingRequest } from '../../network/input/merging-request.ts';
-import type { HttpService, ServiceParts } from '../../network/ports/service.ts';
+import type { HttpService } from '../../network/ports/service.ts';
 import { Arrivals } from './arrivals.ts';
 import { Call } from './call.ts';
 import { HttpConnection } from './connection.ts';
@@ -33,8 +35,8 @@ export class HttpPublishFrontEnd implements HttpService {
   /** Null while there are no connections. */
   private timer: TimerHandle | null = null;
 
-  constructor({ context: node, values, metadata, time }: ServiceParts) {
-    const settings = httpPublishSettingsOf(values);
+  constructor({ config, metadata, time }: Pick<NodeParts, 'config' | 'metadata' | 'time'>, node: FrontEndContext) {
+    const settings = httpPublishSettingsOf(config.values);
     const arrivals = new Arrivals(node.broker.clock);
     this.context = { node, settings, view: metadata.view, time, arrivals, stats: new Stats(), usersVersion: 0 };
     metadata.subscribe({

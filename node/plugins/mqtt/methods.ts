@@ -2,13 +2,15 @@
 import { textOf } from '../../admin/admin-codec.ts';
 import type { AdminMethod } from '../../admin/admin-service.ts';
 import type { Cell } from '../../admin/operations.ts';
+import { clearRetained, listRetained } from './retained/operations.ts';
+import type { RetainedStore } from './retained/retained-store.ts';
 
-export const retainedMethods: Readonly<Record<string, AdminMethod>> = {
+export const retainedMethods = (store: () => Promise<RetainedStore>): Readonly<Record<string, AdminMethod>> => ({
   ListRetainedMessages: {
     kind: 'table',
-    handle: ({ retained }, request) => {
+    handle: (_operations, request) => {
       async function* rows(): AsyncGenerator<readonly Cell[]> {
-        const messages = await retained.list(textOf(request, 'vhost'), textOf(request, 'filter') || null);
+        const messages = await listRetained(await store(), textOf(request, 'vhost'), textOf(request, 'filter') || null);
         for await (const { topic, payloadBytes, expiresAtMs } of messages) {
           yield [topic, payloadBytes, expiresAtMs === null ? null : new Date(expiresAtMs).toISOString()];
         }
@@ -19,8 +21,8 @@ export const retainedMethods: Readonly<Record<string, AdminMethod>> = {
   ClearRetainedMessages: {
     kind: 'unary',
     isChange: true,
-    handle: async ({ retained }, request) => ({
-      count: await retained.clear(textOf(request, 'vhost'), textOf(request, 'filter')),
+    handle: async (_operations, request) => ({
+      count: await clearRetained(await store(), textOf(request, 'vhost'), textOf(request, 'filter')),
     }),
   },
-};
+});

@@ -2,19 +2,21 @@
 
 import type { JsonValue } from '../../../proto/base/json.ts';
 import { badRequest, json, type Route, rows } from '../../http/route.ts';
+import { clearRetained, listRetained } from './retained/operations.ts';
 import type { RecordSummary } from './retained/record.ts';
+import type { RetainedStore } from './retained/retained-store.ts';
 
 const path = '/api/mqtt/retained/:vhost';
 
-export const retainedRoutes: readonly Route[] = [
+export const retainedRoutes = (store: () => Promise<RetainedStore>): readonly Route[] => [
   {
     method: 'GET',
     path,
     tag: 'administrator',
     summary: 'Lists the topics that have a retained MQTT message.',
     query: { filter: 'An MQTT topic filter. Default: all topics.' },
-    handle: async ({ params: { vhost = '' }, query }, { retained }) =>
-      rows(rowsOf(await retained.list(vhost, query.get('filter')))),
+    handle: async ({ params: { vhost = '' }, query }) =>
+      rows(rowsOf(await listRetained(await store(), vhost, query.get('filter')))),
   },
   {
     method: 'DELETE',
@@ -22,10 +24,10 @@ export const retainedRoutes: readonly Route[] = [
     tag: 'administrator',
     summary: 'Deletes the retained MQTT messages that match a topic filter.',
     query: { filter: 'An MQTT topic filter. Required.' },
-    handle: async ({ params: { vhost = '' }, query }, { retained }) => {
+    handle: async ({ params: { vhost = '' }, query }) => {
       const filter = query.get('filter');
       if (filter === null) throw badRequest('filter: expected an MQTT topic filter, such as %23 for #');
-      return json({ deleted: await retained.clear(vhost, filter) });
+      return json({ deleted: await clearRetained(await store(), vhost, filter) });
     },
   },
 ];

@@ -1,16 +1,18 @@
 /** Creates the parts of MQTT and connects them. Importing this file loads the code of the protocol. */
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
-import type { ProtocolService, ServiceParts } from '../../network/ports/service.ts';
+import type { NodeParts } from '../../admin/node-parts.ts';
+import type { FrontEndContext } from '../../network/front-end-context.ts';
+import type { ProtocolService } from '../../network/ports/service.ts';
 import { ExactlyOnceStates } from './exactly-once/states.ts';
 import { MqttFrontEnd } from './front-end.ts';
 import { TopicMapping } from './mapping/topic-mapping.ts';
+import type { RetainedStore } from './retained/retained-store.ts';
 import { NodeSessions } from './session/node-sessions.ts';
 import { mqttSettingsOf } from './settings.ts';
 
-export async function startMqtt(parts: ServiceParts): Promise<ProtocolService> {
-  const { context, broker, metadata } = parts;
-  const settings = mqttSettingsOf(parts.values);
-  const retained = await parts.retained.load();
+export function startMqtt(parts: NodeParts, context: FrontEndContext, retained: RetainedStore): ProtocolService {
+  const { broker, metadata } = parts;
+  const settings = mqttSettingsOf(parts.config.values);
   const sessions = new NodeSessions({
     ...parts,
     retained,

@@ -1,6 +1,6 @@
 /** Writes the aggregated metrics, and measures the scrapes themselves. The only file that imports prom-client. */
 import { Counter, Gauge, Registry, Summary } from 'prom-client';
-import type { Metric } from '../../base/metric.ts';
+import type { Metric } from '../../plugin-api/metric.ts';
 import { CONTENT_TYPE, metricLines } from './text-format.ts';
 
 export async function aggregatedText(metrics: readonly Metric[]): Promise<string> {

@@ -4,7 +4,8 @@
  */
 import { performance } from 'node:perf_hooks';
 import { Histogram } from '../../../proto/base/histogram.ts';
-import { bucketSamples, counter, histogram, type Metric } from '../../base/metric.ts';
+import { bucketSamples, counter, histogram } from '../../base/metric.ts';
+import type { Metric } from '../../plugin-api/metric.ts';
 
 const PROBE_INTERVAL_MS = 100;
 /** Timers have a resolution of 1 ms, so smaller buckets would show noise. */

@@ -1,5 +1,5 @@
 /** Declares metrics that have one series for each queue, exchange, connection or channel. */
-import type { Labels, MetricHead } from '../../base/metric.ts';
+import type { Labels, MetricHead } from '../../plugin-api/metric.ts';
 import type { Row, RowList, Selection } from './rows.ts';
 import type { MetricSources } from './sources.ts';
 import { headLines, sampleLine } from './text-format.ts';

@@ -6,7 +6,7 @@
  */
 import { Histogram } from '../../../proto/base/histogram.ts';
 import type { QueueCounters } from '../../broker/queue/queue.ts';
-import type { Labels, MetricHead, Sample } from '../../base/metric.ts';
+import type { Labels, MetricHead, Sample } from '../../plugin-api/metric.ts';
 
 export const WAIT_METRIC: MetricHead = {
   name: 'warren_detailed_queue_wait_seconds',

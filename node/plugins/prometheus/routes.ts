@@ -1,10 +1,12 @@
 /** The routes of the Prometheus port. Source: the rabbitmq_prometheus plugin of RabbitMQ 3.13. */
 import type { NodeConfig } from '../../config/config.ts';
+import { DEFAULT_POLICY } from '../../http/browser-policy.ts';
+import type { HttpSite } from '../../http/http-services.ts';
 import { badRequest, type Route } from '../../http/route.ts';
 import type { Scraper } from './scraper.ts';
 import { CONTENT_TYPE } from './text-format.ts';
 
-export function metricRoutes(values: NodeConfig, scraper: Scraper): readonly Route[] {
+export function metricSite(values: NodeConfig, scraper: Scraper): HttpSite {
   const route = (path: string, summary: string, scrape: (query: URLSearchParams) => AsyncIterable<string>): Route => ({
     method: 'GET',
     path: `${values.prometheusPath}${path}`.replace('//', '/'),
@@ -12,13 +14,14 @@ export function metricRoutes(values: NodeConfig, scraper: Scraper): readonly Rou
     summary,
     handle: ({ query }) => ({ status: 200, body: { type: 'text', contentType: CONTENT_TYPE, pieces: scrape(query) } }),
   });
-  return [
+  const routes = [
     route('', 'Returns the metrics of this node.', () =>
       values.isPrometheusPerObject ? scraper.perObject() : scraper.aggregated(),
     ),
     route('/per-object', 'Returns the metrics of each queue, connection and channel.', () => scraper.perObject()),
     route('/detailed', 'Returns the selected metric families.', (query) => detailed(scraper, query)),
   ];
+  return { routes, pathPrefix: '', browserPolicy: DEFAULT_POLICY };
 }
 
 function detailed(scraper: Scraper, query: URLSearchParams): AsyncIterable<string> {

@@ -12,7 +12,7 @@ import type { ChannelStatus, ClientConnection } from '../../broker/front-end.ts'
 import { DEFAULT_PROTOCOL } from '../../broker/meters/broker-meters.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../../broker/queue/queue.ts';
-import type { Labels } from '../../base/metric.ts';
+import type { Labels } from '../../plugin-api/metric.ts';
 import type { MetricSources } from './sources.ts';
 
 /** The names that a scrape asks for. An empty set selects all. */

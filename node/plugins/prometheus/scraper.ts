@@ -1,5 +1,7 @@
 /** Puts together the text of the three endpoints from the metric families. Knows nothing about HTTP. */
 import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
+import { metricOf } from '../../base/metric.ts';
+import type { Metric } from '../../plugin-api/metric.ts';
 import { aggregatedText, ScrapeTelemetry } from './client-registry.ts';
 import { EventLoopProbe } from './event-loop.ts';
 import {
@@ -13,8 +15,7 @@ import {
 } from './families/all.ts';
 import { globalMetrics } from './families/global.ts';
 import { loginSourceMetrics } from './families/logins.ts';
-import { healthMetrics, identityMetrics, type NodeReading, spanMetrics } from './families/node.ts';
-import { type Metric, metricOf } from '../../base/metric.ts';
+import { healthMetrics, identityMetrics, type NodeReading } from './families/node.ts';
 import type { ListedMetric } from './object-metric.ts';
 import { QueueWaits, WAIT_METRIC, WINDOW_MS } from './queue-waits.ts';
 import { EVERYTHING, queueRows, type Selection } from './rows.ts';
@@ -26,8 +27,6 @@ import { type Totals, TotalsReader } from './totals.ts';
 const allObjectMetrics = objectMetricsOf(objectFamilies.keys());
 
 export class Scraper {
-  /** The families that `detailed` knows. */
-  readonly familyNames = familyNames;
   private readonly sources: MetricSources;
   private readonly totals: TotalsReader;
   private readonly slicer = new Slicer(() => performance.now());
@@ -39,6 +38,11 @@ export class Scraper {
   constructor(sources: MetricSources) {
     this.sources = sources;
     this.totals = new TotalsReader(sources, hiddenQueuesOf(sources));
+  }
+
+  /** The families that `detailed` knows. */
+  get familyNames(): readonly string[] {
+    return [...familyNames, ...this.sources.added.metrics.keys()];
   }
 
   stop(): void {
@@ -79,7 +83,10 @@ export class Scraper {
     const node = this.readNode();
     for (const metric of identityMetrics(node)) yield* metricLines(metric);
     for (const family of families) {
-      const read = family === LOGIN_SOURCE_FAMILY ? loginSourceMetrics : nodeFamilies.get(family);
+      const read =
+        family === LOGIN_SOURCE_FAMILY
+          ? loginSourceMetrics
+          : (nodeFamilies.get(family) ?? node.added.metrics.get(family));
       for (const metric of read?.(node) ?? []) {
         yield* metricLines({ ...metric, name: detailedName(metric.name) });
       }
@@ -104,7 +111,7 @@ export class Scraper {
       ...healthMetrics(node),
       ...[...nodeFamilies.values()].flatMap((family) => family(node)),
       ...globalMetrics(node, totals),
-      ...spanMetrics(node),
+      ...[...node.added.metrics.values()].flatMap((read) => read()),
       ...this.eventLoop.metrics(),
     ];
   }
@@ -128,11 +135,11 @@ function detailedName(name: string): string {
  * Returns the pattern of the queues that aggregated metrics omit, or null. An unsupported pattern causes only a
  * warning, so that it fails neither the start nor the scrape.
  */
-function hiddenQueuesOf({ options }: MetricSources): Pattern | null {
-  const text = options.config.values.prometheusQueueFilter;
+function hiddenQueuesOf({ config, log }: MetricSources): Pattern | null {
+  const text = config.values.prometheusQueueFilter;
   if (text === '') return null;
   const pattern = compilePattern(text);
   if (pattern.type === 'pattern') return pattern;
-  options.log.warn(`prometheus.filter_aggregated_queue_metrics_pattern has no effect: ${pattern.message}`);
+  log.warn(`prometheus.filter_aggregated_queue_metrics_pattern has no effect: ${pattern.message}`);
   return null;
 }

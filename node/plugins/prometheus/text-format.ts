@@ -2,7 +2,7 @@
  * Writes metrics line by line in the Prometheus text format 0.0.4. prom-client cannot do this: it keeps every series in
  * memory and returns one string.
  */
-import type { Metric, MetricHead, Sample } from '../../base/metric.ts';
+import type { Metric, MetricHead, Sample } from '../../plugin-api/metric.ts';
 
 export const CONTENT_TYPE = 'text/plain; version=0.0.4';
 

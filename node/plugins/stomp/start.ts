@@ -7,13 +7,18 @@
  *   mapping/       destinations and headers, to and from AMQP
  */
 import { HEAD_BYTES_MAX } from '../../../proto/stomp/frame-parser.ts';
-import type { ProtocolService, ServiceParts } from '../../network/ports/service.ts';
+import type { NodeParts } from '../../admin/node-parts.ts';
+import type { FrontEndContext } from '../../network/front-end-context.ts';
+import type { ProtocolService } from '../../network/ports/service.ts';
 import { StompConnection } from './connection/connection.ts';
 import type { StompContext } from './context.ts';
 import { stompSettingsOf } from './settings.ts';
 
-export function startStomp({ context: node, values, metadata }: ServiceParts): ProtocolService {
-  const configured = stompSettingsOf(values);
+export function startStomp(
+  { config, metadata }: Pick<NodeParts, 'config' | 'metadata'>,
+  node: FrontEndContext,
+): ProtocolService {
+  const configured = stompSettingsOf(config.values);
   const frameBytesMax = Math.min(configured.frameBytesMax, node.settings.maxMessageBytes + HEAD_BYTES_MAX);
   const context: StompContext = {
     node,

@@ -53,10 +53,10 @@ export class ClusterTraces implements TraceOperations {
   }
 
   private async loadLocal(): Promise<LocalTraces> {
-    const { options, nodeName } = this.parts;
+    const { plugins, nodeName } = this.parts;
     const { LocalTraces } = await import('./local-traces.ts');
     if (this.isStopped) throw new AdminRefusal('unavailable', `${nodeName} is stopping`);
-    if (!options.plugins.isEnabled(TRACING_PLUGIN)) {
+    if (!plugins.isEnabled(TRACING_PLUGIN)) {
       throw new AdminRefusal('no-trace', `the plugin ${TRACING_PLUGIN} is not enabled on ${nodeName}`);
     }
     this.local ??= new LocalTraces(this.parts);

@@ -5,11 +5,11 @@
  */
 
 import { join } from 'node:path';
+import type { NodeParts } from '../../admin/node-parts.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import type { FirehoseTap, TracedMessage } from '../../broker/firehose.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
-import type { NodeOptions } from '../../wiring/node-options.ts';
 import {
   checkTrace,
   type NodeTraces,
@@ -25,8 +25,7 @@ import { formatRecord, matchesTopic } from './trace-record.ts';
 /** Maximum number of running traces. Each trace formats every matching message on the event loop. */
 export const TRACES_MAX = 16;
 
-export interface TraceParts {
-  readonly options: Pick<NodeOptions, 'config' | 'clock' | 'log' | 'plugins'>;
+export interface TraceParts extends Pick<NodeParts, 'config' | 'clock' | 'log' | 'plugins'> {
   readonly nodeName: string;
   readonly topology: Pick<Topology, 'vhosts' | 'expireRoutes'>;
 }
@@ -48,7 +47,7 @@ export class LocalTraces implements NodeTraces {
 
   /** @throws AdminRefusal invalid if the node has no place for files */
   constructor(parts: TraceParts) {
-    const { config, plugins } = parts.options;
+    const { config, plugins } = parts;
     const { traceDirectory, traceBytesMax, dataDir, isEphemeral } = config.values;
     if (traceDirectory === null && isEphemeral) {
       throw new AdminRefusal('invalid', 'this node has no data directory: set tracing.dir');
@@ -121,21 +120,21 @@ export class LocalTraces implements NodeTraces {
 
   private record(running: RunningTrace, traced: TracedMessage): void {
     const { trace, fileName } = running;
-    const { nodeName, options } = this.parts;
+    const { nodeName, clock, log } = this.parts;
     if (!matchesTopic(trace.pattern, traced.key)) return;
     const isAccepted =
       !running.isFailed &&
       this.directory.hasRoom &&
-      this.directory.append(fileName, formatRecord(trace, traced, nodeName, options.clock.wallMs()));
+      this.directory.append(fileName, formatRecord(trace, traced, nodeName, clock.wallMs()));
     if (isAccepted) return;
     running.dropped++;
     if (running.dropped > 1) return;
     const reason = this.directory.isFull ? 'the files have reached warren.tracing.max_size' : 'the disk is too slow';
-    options.log.warn(`trace '${trace.name}' omits messages: ${reason}`);
+    log.warn(`trace '${trace.name}' omits messages: ${reason}`);
   }
 
   private onWriteFault(fileName: string, lostRecords: number, error: unknown): void {
-    this.parts.options.log.warn(`trace file '${fileName}' can't be written`, { error });
+    this.parts.log.warn(`trace file '${fileName}' can't be written`, { error });
     const running = this.running.get(fileName);
     if (running === undefined) return;
     running.isFailed = true;
@@ -144,10 +143,10 @@ export class LocalTraces implements NodeTraces {
 
   /** Removes the traces of deleted vhosts, and all traces if the plugin is disabled. */
   private removeEnded(): void {
-    const { options, topology } = this.parts;
+    const { plugins, topology } = this.parts;
     for (const running of this.running.values()) {
       const hasVhost = topology.vhosts.get(running.trace.vhost) === running.vhost;
-      if (!hasVhost || !options.plugins.isEnabled(TRACING_PLUGIN)) this.remove(running);
+      if (!hasVhost || !plugins.isEnabled(TRACING_PLUGIN)) this.remove(running);
     }
   }
 

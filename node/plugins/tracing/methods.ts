@@ -1,30 +1,15 @@
 /** The methods of the admin service for the traces of this node. */
-
-import { type Fields, textOf } from '../../admin/admin-codec.ts';
+import { textOf } from '../../admin/admin-codec.ts';
 import type { AdminMethod } from '../../admin/admin-service.ts';
-import type { NodeTraces } from './trace.ts';
+import { action, question } from '../../admin/method-kinds.ts';
+import type { TraceOperations } from './trace.ts';
 
-function change(run: (traces: NodeTraces, request: Fields) => Promise<void>): AdminMethod {
+export function traceMethods(traces: TraceOperations): Readonly<Record<string, AdminMethod>> {
+  const local = () => traces.of(null);
   return {
-    kind: 'unary',
-    isChange: true,
-    handle: async ({ traces }, request) => {
-      await run(await traces.of(null), request);
-      return {};
-    },
+    ListTraces: question(async () => ({ files: await (await local()).files(), traces: await (await local()).list() })),
+    StartTrace: action(async (_, request) => (await local()).start({ ...request })),
+    StopTrace: action(async (_, request) => (await local()).stop(textOf(request, 'vhost'), textOf(request, 'name'))),
+    DeleteTraceFile: action(async (_, request) => (await local()).deleteFile(textOf(request, 'name'))),
   };
 }
-
-export const traceMethods: Readonly<Record<string, AdminMethod>> = {
-  ListTraces: {
-    kind: 'unary',
-    isChange: false,
-    handle: async (operations) => {
-      const traces = await operations.traces.of(null);
-      return { files: await traces.files(), traces: await traces.list() };
-    },
-  },
-  StartTrace: change((traces, request) => traces.start({ ...request })),
-  StopTrace: change((traces, request) => traces.stop(textOf(request, 'vhost'), textOf(request, 'name'))),
-  DeleteTraceFile: change((traces, request) => traces.deleteFile(textOf(request, 'name'))),
-};

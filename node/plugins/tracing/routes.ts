@@ -6,7 +6,7 @@
 import type { JsonObject } from '../../../proto/base/json.ts';
 import { objectList } from '../../http/list-query.ts';
 import { type Answer, type ApiRequest, CREATED, json, NO_CONTENT, notFound, type Route } from '../../http/route.ts';
-import type { NodeTraces, TraceFile, TraceStatus } from './trace.ts';
+import type { NodeTraces, TraceFile, TraceOperations, TraceStatus } from './trace.ts';
 
 interface TraceRoute extends Pick<Route, 'method' | 'path' | 'summary' | 'body'> {
   run(traces: NodeTraces, request: ApiRequest): Promise<Answer>;
@@ -82,16 +82,18 @@ const routes: readonly TraceRoute[] = [
 ];
 
 /** Each route exists for the node that gets the request, and with `/node/:node` for any member. */
-export const traceRoutes: readonly Route[] = routes.flatMap(({ run, ...route }) =>
-  [route.path, route.path.replace(/^\/api\/[^/]+/, '$&/node/:node')].map(
-    (path): Route => ({
-      ...route,
-      path,
-      tag: 'administrator',
-      handle: async (request, { traces }) => run(await traces.of(request.params['node'] ?? null), request),
-    }),
-  ),
-);
+export function traceRoutes(traces: TraceOperations): readonly Route[] {
+  return routes.flatMap(({ run, ...route }) =>
+    [route.path, route.path.replace(/^\/api\/[^/]+/, '$&/node/:node')].map(
+      (path): Route => ({
+        ...route,
+        path,
+        tag: 'administrator',
+        handle: async (request) => run(await traces.of(request.params['node'] ?? null), request),
+      }),
+    ),
+  );
+}
 
 async function listTraces(traces: NodeTraces, { params: { vhost }, query }: ApiRequest): Promise<Answer> {
   const found = (await traces.list()).filter((trace) => vhost === undefined || trace.vhost === vhost);

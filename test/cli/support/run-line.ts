@@ -7,6 +7,7 @@ import type { NodeRecord } from '../../../node/admin/reach/node-records.ts';
 import type { LinkFault } from '../../../node/cli/admin-link.ts';
 import type { CliWorld } from '../../../node/cli/command.ts';
 import { runCli } from '../../../node/cli/run.ts';
+import { cliCommands } from '../../../node/wiring/commands.ts';
 import { createFakeLink } from './fake-link.ts';
 import { createFakeOperations } from './fake-operations.ts';
 
@@ -62,6 +63,6 @@ export async function run(line: readonly string[], options: RunOptions = {}): Pr
       return options.openLink?.(link) ?? createFakeLink(operations);
     },
   };
-  const code = await runCli(line, world);
+  const code = await runCli(line, world, cliCommands);
   return { code, out, err, address, written };
 }

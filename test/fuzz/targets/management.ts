@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { parseBody } from '../../../node/http/json-input.ts';
 import { objectList } from '../../../node/http/list-query.ts';
+import { BadValue } from '../../../node/http/message-requests.ts';
 import { type AnswerBody, ApiError } from '../../../node/http/route.ts';
 import { uploadedText } from '../../../node/plugins/management/routes/administration/upload.ts';
 import { propertiesFrom } from '../../../node/plugins/management/routes/messages/properties.ts';
-import { BadValue } from '../../../node/http/message-requests.ts';
 import { decodeProperties, encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { JSON_DEPTH_MAX, type JsonValue } from '../../../proto/base/json.ts';
 import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';

@@ -9,10 +9,10 @@ import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
 import type { Route, UserTag } from '../../../node/http/route.ts';
 import { isList, LIST_PARAMETERS } from '../../../node/plugins/management/openapi/document.ts';
-import { apiRoutes } from '../../../node/plugins/management/routes/all.ts';
 import { SAMPLE_DEFINITIONS, samplePath } from './administration/sample-definitions.ts';
 import { ALL_PERMISSIONS, userWithTag } from './administration/steps.ts';
 import { startApiNode } from './support/api.ts';
+import { apiRoutes } from './support/api-routes.ts';
 
 /** Maps the tag of a user to the tags of the routes that the user may call. */
 const GRANTS: Readonly<Record<string, readonly UserTag[]>> = {

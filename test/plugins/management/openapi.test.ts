@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { apiRoutes } from '../../../node/plugins/management/routes/all.ts';
 import { startApiNode } from './support/api.ts';
+import { apiRoutes } from './support/api-routes.ts';
 
 test('the document and the page describe every route, and the page needs no script or other file', async (t) => {
   const { api } = await startApiNode(t, { config: { 'management.path_prefix': '/mq' } });

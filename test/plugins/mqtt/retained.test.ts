@@ -18,7 +18,10 @@ async function start(t: TestContext, config: StartNodeOptions['config'] = {}) {
   const newClient = () => RawMqttClient.connect(node.port, { protocolVersion: 5 });
   const topics = async (path = PATH): Promise<string[]> =>
     (await node.api.ok('GET', path)).map(({ topic }: { topic: string }) => topic);
-  return { ...node, newClient, topics, client: await newClient() };
+  const metrics = node.added.metrics.get('mqtt_retained_metrics')!;
+  const total = (what: string) =>
+    metrics().find(({ name }) => name === `warren_mqtt_retained_${what}`)?.samples[0]?.value;
+  return { ...node, newClient, topics, total, client: await newClient() };
 }
 
 test('a new subscription gets the last message of each matching topic', async (t) => {
@@ -72,7 +75,7 @@ test('Retain Handling and shared subscriptions decide whether retained messages 
 });
 
 test('an expired message is removed, and the message that it replaced does not return', async (t) => {
-  const { client, topics, admin } = await start(t);
+  const { client, topics, total } = await start(t);
   await retain(client, { short: 'old' });
   for (const [topic, messageExpiryInterval] of [
     ['short', 1],
@@ -81,7 +84,7 @@ test('an expired message is removed, and the message that it replaced does not r
   ] as const) {
     await client.publish(topic, 'x', { ...RETAIN, properties: { messageExpiryInterval } });
   }
-  await eventually(1, () => admin.retained.totals().count);
+  await eventually(1, () => total('messages'));
   assert.deepEqual(await topics(), ['long']);
   await client.subscribe('#');
   const left = (await client.receive()).properties?.messageExpiryInterval ?? 0;
@@ -116,7 +119,10 @@ test('a slow subscriber never gets a retained message after a newer one', async 
 });
 
 test('a message above a limit is refused with a warning, and a deletion makes room', async (t) => {
-  const { client, port, admin } = await start(t, { 'mqtt.max_retained_messages': 2, 'mqtt.max_retained_bytes': 1000 });
+  const { client, port, admin, total } = await start(t, {
+    'mqtt.max_retained_messages': 2,
+    'mqtt.max_retained_bytes': 1000,
+  });
   const { noMatchingSubscribers, quotaExceeded } = ReasonCode;
   assert.deepEqual(await Promise.all(['a', 'b', 'c'].map((topic) => client.publish(topic, '1', RETAIN))), [
     noMatchingSubscribers,
@@ -128,7 +134,7 @@ test('a message above a limit is refused with a warning, and a deletion makes ro
   await retain(client, { b: '', c: '2' });
   await retain(client, { c: '3' });
   assert.deepEqual(await firstRetained(port, '#', 2), { a: '1', c: '3' });
-  assert.equal(admin.retained.totals().refusedCount, 2);
+  assert.equal(total('refused_total'), 2);
 });
 
 test('a message that is too large for a page is refused', async (t) => {
@@ -151,7 +157,7 @@ test('a subscription does not create the internal queue', async (t) => {
 });
 
 test('retained messages belong to their vhost, need no permission for queues, and end with the vhost', async (t) => {
-  const { api, port, topics, admin } = await start(t);
+  const { api, port, topics, admin, total } = await start(t);
   for (const topic of ['first', 'second']) {
     await api.ok('PUT', '/api/vhosts/v');
     await api.ok('PUT', '/api/permissions/v/guest', { configure: '^$', write: '^amq.topic$', read: '^$' });
@@ -160,7 +166,7 @@ test('retained messages belong to their vhost, need no permission for queues, an
     });
     assert.deepEqual([await topics('/api/mqtt/retained/v'), await topics()], [[topic], []]);
     await api.ok('DELETE', '/api/vhosts/v');
-    assert.deepEqual([admin.retained.totals().count, admin.objects.declared.size('queues')], [0, 0]);
+    assert.deepEqual([total('messages'), admin.objects.declared.size('queues')], [0, 0]);
   }
 });
 

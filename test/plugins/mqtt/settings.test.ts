@@ -1,9 +1,9 @@
 /** The settings of MQTT, in both formats, and the ports that follow from them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { pluginsOfSettings } from '../../../node/plugin-host/catalogue.ts';
+import { portsOf } from '../../../node/plugins/mqtt/plugin.ts';
 import { mqttSettingsOf } from '../../../node/plugins/mqtt/settings.ts';
-import { classic, configOf, portsOf } from '../../config/plugin-settings.ts';
+import { catalogue, classic, configOf, portsText } from '../../config/plugin-settings.ts';
 
 test('a classic file is read without warnings and asks for the plugin', () => {
   const { values, warnings, isSet } = classic(`[{rabbit, [{tcp_listeners, [5672]}]}, {rabbitmq_mqtt, [
@@ -13,7 +13,7 @@ test('a classic file is read without warnings and asks for the plugin', () => {
     {tcp_listen_options, [binary, {packet, raw}, {reuseaddr, true}, {backlog, 128}, {nodelay, true}]}]}].`);
   const defaults = mqttSettingsOf(configOf().values);
   assert.deepEqual(mqttSettingsOf(values), { ...defaults, exchange: 'webos.topic', sessionExpirySecondsMax: 1800 });
-  assert.deepEqual([values['mqtt.backlog'], warnings, pluginsOfSettings(isSet)], [128, [], ['rabbitmq_mqtt']]);
+  assert.deepEqual([values['mqtt.backlog'], warnings, catalogue.ofSettings(isSet)], [128, [], ['rabbitmq_mqtt']]);
 });
 
 test('the settings determine the ports', () => {
@@ -27,7 +27,7 @@ test('the settings determine the ports', () => {
       'mqtt *:1883, http/web-mqtt 127.0.0.1:1, https/web-mqtt *:2',
     ],
   ] as const) {
-    assert.equal(portsOf('mqtt', config), expected);
+    assert.equal(portsText(portsOf(config.values)), expected);
   }
 });
 

@@ -1,8 +1,8 @@
 /** Histograms, and the percentiles of single queues with their windows and limits. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { QueueCounters } from '../../../node/broker/queue/queue.ts';
 import { bucketSamples } from '../../../node/base/metric.ts';
+import { QueueCounters } from '../../../node/broker/queue/queue.ts';
 import { IDLE_WINDOWS_MAX, MEASURED_QUEUES_MAX, QueueWaits } from '../../../node/plugins/prometheus/queue-waits.ts';
 import { Histogram } from '../../../proto/base/histogram.ts';
 

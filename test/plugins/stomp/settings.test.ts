@@ -1,9 +1,9 @@
 /** The settings of STOMP, in both formats, and the ports that follow from them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { effectivePlugins, pluginsOfSettings } from '../../../node/plugin-host/catalogue.ts';
+import { portsOf } from '../../../node/plugins/stomp/plugin.ts';
 import { stompPorts, stompSettingsOf, webStompPorts } from '../../../node/plugins/stomp/settings.ts';
-import { classic, configOf, portsOf } from '../../config/plugin-settings.ts';
+import { catalogue, classic, configOf, portsText } from '../../config/plugin-settings.ts';
 
 /** Each row has a key, a value that is not the default, and the same setting in the classic format. */
 const STOMP = [
@@ -70,7 +70,7 @@ for (const [application, prefix, rows] of [
       assert.notDeepEqual(effectOf(config), effectOf(configOf()), key);
       assert.deepEqual(effectOf(classicConfig), effectOf(config), key);
       for (const { isSet } of [config, classicConfig])
-        assert.deepEqual(pluginsOfSettings(isSet), [`rabbitmq_${prefix}`], key);
+        assert.deepEqual(catalogue.ofSettings(isSet), [`rabbitmq_${prefix}`], key);
     }
   });
 }
@@ -89,7 +89,7 @@ test('the settings determine the ports', () => {
     ],
     [classic('[{rabbit_stomp, [{tcp_listeners, []}]}, {rabbitmq_web_stomp, [{tcp_config, []}]}].'), ''],
   ] as const) {
-    assert.equal(portsOf('stomp', config), expected);
+    assert.equal(portsText(portsOf(config.values)), expected);
   }
 });
 
@@ -111,6 +111,6 @@ test('keys and limits without effect cause a warning, but an invalid access rule
 test('the plugin of an example page enables its own protocol only', () => {
   for (const name of ['mqtt', 'stomp']) {
     const plugin = `rabbitmq_web_${name}_examples`;
-    assert.deepEqual(effectivePlugins([plugin]), [`rabbitmq_${name}`, `rabbitmq_web_${name}`, plugin]);
+    assert.deepEqual(catalogue.effective([plugin]), [`rabbitmq_${name}`, `rabbitmq_web_${name}`, plugin]);
   }
 });

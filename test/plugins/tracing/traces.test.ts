@@ -140,7 +140,7 @@ test('only administrators can use traces', async (context) => {
   const { api } = await start(context);
   await api.ok('PUT', '/api/users/m', { password: 'p', tags: 'monitoring,policymaker' });
   await api.ok('PUT', '/api/permissions/%2F/m', { configure: '.*', write: '.*', read: '.*' });
-  for (const { method, path } of traceRoutes) {
+  for (const { method, path } of traceRoutes({ of: () => assert.fail('not called') })) {
     assert.equal((await api.as('m', 'p').request(method, path.replace(':vhost', '%2F'))).status, 401, path);
   }
 });

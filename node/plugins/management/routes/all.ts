@@ -1,7 +1,6 @@
 /** The routes of the management API. Each resource has its own file. */
 
 import type { Route } from '../../../http/route.ts';
-import { traceRoutes } from '../../tracing/routes.ts';
 import { administrationRoutes } from './administration/all.ts';
 import { authRoutes } from './auth.ts';
 import { cliRoutes } from './cli.ts';
@@ -17,20 +16,24 @@ import { ownPermissionsRoute } from './own-permissions.ts';
 import { referenceRoutes } from './reference.ts';
 import { warningRoutes } from './warnings.ts';
 
-export const apiRoutes: readonly Route[] = [
-  ...referenceRoutes(() => apiRoutes),
-  ...overviewRoutes,
-  ...administrationRoutes,
-  ownPermissionsRoute,
-  ...authRoutes,
-  ...configRoutes,
-  ...cliRoutes,
-  ...traceRoutes,
-  ...messageRoutes,
-  ...explainRoutes,
-  ...nodeRoutes,
-  ...inspectionRoutes,
-  ...healthRoutes,
-  ...warningRoutes,
-  ...objectRoutes,
-];
+/** @param added the routes of other plugins */
+export function apiRoutes(added: readonly Route[]): readonly Route[] {
+  const routes: readonly Route[] = [
+    ...referenceRoutes(() => routes),
+    ...overviewRoutes,
+    ...administrationRoutes,
+    ownPermissionsRoute,
+    ...authRoutes,
+    ...configRoutes,
+    ...cliRoutes,
+    ...added,
+    ...messageRoutes,
+    ...explainRoutes,
+    ...nodeRoutes,
+    ...inspectionRoutes,
+    ...healthRoutes,
+    ...warningRoutes,
+    ...objectRoutes,
+  ];
+  return routes;
+}

@@ -4,8 +4,8 @@ import type { JsonObject, JsonValue } from '../../../../proto/base/json.ts';
 import type { NodeStatistics } from '../../../admin/statistics/operations.ts';
 import { flagOf, objectAnswer, objectList, withoutPaging, withSilentNodes } from '../../../http/list-query.ts';
 import { json, NO_CONTENT, notFound, type Route } from '../../../http/route.ts';
-import { asJson } from '../objects/object-reader.ts';
 import { counterFields, historyOf, historyParameters } from '../../../http/statistics-json.ts';
+import { asJson } from '../objects/object-reader.ts';
 
 export const nodeRoutes: readonly Route[] = [
   {

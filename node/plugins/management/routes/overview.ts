@@ -6,9 +6,9 @@ import { contextObjects, exchangeTypeObjects, listenerObjects } from '../../../a
 import { rabbitmqVersion, warrenVersion } from '../../../base/version.ts';
 import { objectAnswer } from '../../../http/list-query.ts';
 import { type Answer, type ApiRequest, json, type Route } from '../../../http/route.ts';
+import { counterFields, historyOf, historyParameters } from '../../../http/statistics-json.ts';
 import { shownStatistics } from '../objects/object-reader.ts';
 import { listedVhosts } from '../objects/requests.ts';
-import { counterFields, historyOf, historyParameters } from '../../../http/statistics-json.ts';
 
 export const overviewRoutes: readonly Route[] = [
   {

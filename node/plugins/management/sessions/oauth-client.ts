@@ -13,7 +13,7 @@ import { HttpClient } from '../../../access/backends/http-client.ts';
 import type { NodeConfig } from '../../../config/config.ts';
 import { parseJson } from '../../../http/json-input.ts';
 import { ApiError, badRequest } from '../../../http/route.ts';
-import type { Log } from '../../../logging/log.ts';
+import type { Log } from '../../../plugin-api/log.ts';
 import { type OauthResource, oauthResources } from './oauth-resources.ts';
 import type { SessionSecrets } from './session-key.ts';
 

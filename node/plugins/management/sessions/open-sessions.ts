@@ -1,7 +1,7 @@
 /** Creates the parts of the web UI's login. Loaded with the first request to the management port. */
 import { CLUSTER_KEY } from '../../../../cluster/metadata/keys.ts';
 import { AuditLog } from '../../../admin/audit.ts';
-import type { HttpServiceParts } from '../../../http/http-services.ts';
+import type { NodeParts } from '../../../admin/node-parts.ts';
 import type { Login } from '../../../http/login.ts';
 import type { Route } from '../../../http/route.ts';
 import { OauthClient } from './oauth-client.ts';
@@ -15,11 +15,11 @@ export interface OpenSessions {
   readonly routes: readonly Route[];
 }
 
-export function openSessions({ options, metadata, onRevoked }: HttpServiceParts, login: Login): OpenSessions {
-  const { clock, log } = options;
-  const config = options.config.values;
+export function openSessions(node: NodeParts, login: Login): OpenSessions {
+  const { clock, log, metadata } = node;
+  const config = node.config.values;
   const store = new SessionStore(metadata, clock);
-  onRevoked((user) => store.endLocal(user));
+  node.access.onRevoked((user) => store.endLocal(user));
   const cookie = new SessionCookie(
     metadata.view.get('cluster', CLUSTER_KEY)?.clusterId ?? '',
     config.managementPathPrefix,

@@ -1,6 +1,9 @@
 /** The interface between MQTT connections and retained messages (MQTT 5, section 3.3.1.3). Callers check permissions. */
 import type { Message } from '../../../../proto/entry/message.ts';
 
+/** Name of the internal queue in each vhost. */
+export const RETAINED_QUEUE = 'mqtt-retained';
+
 export interface RetainedMessages {
   /**
    * Replaces the retained message of `message.address.routingKey`. An empty body deletes it. Calls take effect in

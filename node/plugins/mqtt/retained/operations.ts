@@ -15,15 +15,11 @@ export interface RetainedTotals {
   readonly refusedCount: number;
 }
 
-export interface RetainedOperations {
-  /** Lists the messages in the order of their topics. @param filter null for all. @throws AdminRefusal */
-  list(vhost: string, filter: string | null): Promise<AsyncIterable<RecordSummary>>;
-  /** Deletes the matching messages and returns their number. Subscribers are not notified. @throws AdminRefusal */
-  clear(vhost: string, filter: string): Promise<number>;
-  totals(): RetainedTotals;
-}
-
-/** Reads the first page before it resolves, so that most errors are known before a response begins. */
+/**
+ * Lists the messages in the order of their topics. Reads the first page before it resolves, so that most errors are
+ * known before a response begins.
+ * @param filter null for all
+ */
 export async function listRetained(
   store: RetainedStore,
   vhost: string,
@@ -37,6 +33,7 @@ export async function listRetained(
   })();
 }
 
+/** Deletes the matching messages and returns their number. Subscribers are not notified. */
 export async function clearRetained(store: RetainedStore, vhost: string, filter: string): Promise<number> {
   let count = 0;
   for await (const page of summaryPages(store, vhost, filter)) {

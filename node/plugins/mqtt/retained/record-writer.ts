@@ -10,7 +10,7 @@ import type { InternalQueues, InternalWriter } from '../../../broker/internal-qu
 import { Refusal } from '../../../broker/refusal.ts';
 import { type PublisherSink, PublishResult } from '../../../broker/session.ts';
 import type { RetainSink } from '../interfaces/retained.ts';
-import { RETAINED_QUEUE } from './on-demand.ts';
+import { RETAINED_QUEUE } from '../interfaces/retained.ts';
 
 /** A page with the largest record must fit into one frame between nodes, in base64. */
 export const RECORD_BYTES_MAX = 8 * 1024 * 1024;

@@ -7,14 +7,15 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { ANSWER_MS, RETRY_MS, unavailable } from '../../../admin/messages/waiting.ts';
+import type { NodeParts } from '../../../admin/node-parts.ts';
 import type { Report } from '../../../admin/peers/peer-questions.ts';
 import { within } from '../../../base/within.ts';
 import type { LocalQueue } from '../../../broker/queue/local-queue.ts';
 import type { RetainedMessages, RetainedReader, RetainSink } from '../interfaces/retained.ts';
+import { RETAINED_QUEUE } from '../interfaces/retained.ts';
 import { publicationOf } from '../mapping/from-message.ts';
 import { TopicMapping } from '../mapping/topic-mapping.ts';
 import { LeaderTable, type Page, type TableOwner } from './leader-table.ts';
-import { RETAINED_QUEUE, type RetainedParts } from './on-demand.ts';
 import type { RetainedTotals } from './operations.ts';
 import type { RetainedLimits } from './quota.ts';
 import { encodeDeletion, encodeRecord, messageOfRecord } from './record.ts';
@@ -23,6 +24,8 @@ import { RemotePages } from './remote-pages.ts';
 
 /** The warning about refused messages ends this long after the last refusal. */
 const WARNING_MS = 60_000;
+
+type RetainedParts = Pick<NodeParts, 'config' | 'broker' | 'metadata' | 'warnings' | 'questions'>;
 
 export class RetainedStore implements RetainedMessages, TableOwner {
   private readonly mapping: TopicMapping;
@@ -39,7 +42,7 @@ export class RetainedStore implements RetainedMessages, TableOwner {
   private isStopped = false;
 
   constructor(parts: RetainedParts) {
-    const { values } = parts.options.config;
+    const { values } = parts.config;
     this.parts = parts;
     this.isEnabled = values['mqtt.isRetainedStored'];
     this.limits = { countMax: values['mqtt.retainedCountMax'], bytesMax: values['mqtt.retainedBytesMax'] };

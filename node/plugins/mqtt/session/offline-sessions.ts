@@ -8,10 +8,10 @@
  * node that has missed a change of the record. A crash before the last write publishes the will twice.
  */
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { BrokerClock } from '../../../base/broker-clock.ts';
 import { DeadlineHeap } from '../../../broker/deadlines.ts';
 import type { DeadlineItem } from '../../../broker/queue/context.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import { BrokerClock } from '../../../base/broker-clock.ts';
 import type { SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
 import { dueAtMs, endRecord, endsAtMs, isAlone, putRecord } from './records.ts';

@@ -1,7 +1,6 @@
 /** The metric families, by the names that `/metrics/detailed?family=` takes. */
 
-import { retainedMetrics } from '../../mqtt/metrics.ts';
-import type { Metric } from '../../../base/metric.ts';
+import type { Metric } from '../../../plugin-api/metric.ts';
 import { type ListedMetric, listed } from '../object-metric.ts';
 import { channelRows, connectionRows, exchangeRows, queueRows, vhostRows } from '../rows.ts';
 import { channelMetrics, connectionCoarseMetrics, connectionMetrics, publishOutcomeMetrics } from './clients.ts';
@@ -25,7 +24,6 @@ export const nodeFamilies: ReadonlyMap<string, (node: NodeReading) => readonly M
   ['node_persister_metrics', storeMetrics],
   ['auth_attempt_metrics', loginMetrics],
   ['ra_metrics', raftMetrics],
-  ['mqtt_retained_metrics', retainedMetrics],
 ]);
 
 /** Families with one series for each object of this node. */

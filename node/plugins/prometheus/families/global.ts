@@ -1,7 +1,9 @@
 /** The counts of objects and messages of a whole node. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
+
+import { bucketSamples, counter, gauge, histogram } from '../../../base/metric.ts';
 import { type BrokerMeters, DEFAULT_PROTOCOL } from '../../../broker/meters/broker-meters.ts';
 import type { DeathReason } from '../../../broker/queue/context.ts';
-import { bucketSamples, counter, gauge, histogram, type Metric, type Sample } from '../../../base/metric.ts';
+import type { Metric, Sample } from '../../../plugin-api/metric.ts';
 import type { MetricSources } from '../sources.ts';
 import type { ProtocolTotals, Totals } from '../totals.ts';
 
@@ -13,7 +15,7 @@ function byProtocol({ protocols }: Totals, read: (own: ProtocolTotals, protocol:
   return [...protocols].map(([protocol, own]) => ({ labels: { protocol }, value: read(own, protocol) }));
 }
 
-export function globalMetrics({ broker, options }: MetricSources, totals: Totals): Metric[] {
+export function globalMetrics({ broker, config }: MetricSources, totals: Totals): Metric[] {
   const consumers = byProtocol(totals, ({ consumerCount }) => consumerCount);
   const publishers = byProtocol(totals, ({ publisherCount }) => publisherCount);
   const throttled = Object.entries(totals.throttled).map(([reason, value]) => ({ labels: { reason }, value }));
@@ -27,7 +29,7 @@ export function globalMetrics({ broker, options }: MetricSources, totals: Totals
     gauge('warren_throttled_publishers', 'Connections paused by flow control or by an alarm', throttled),
     gauge('warren_unavailable_queues', 'Queues without a reachable leader', totals.unavailableQueueCount),
     ...publishMetrics(broker.meters, totals),
-    ...deliveryMetrics(broker.meters, totals, options.config.values['mqtt.durableQueueType']),
+    ...deliveryMetrics(broker.meters, totals, config.values['mqtt.durableQueueType']),
     ...DEATH_REASONS.map((reason) => deathMetric(broker.meters, reason)),
   ];
 }

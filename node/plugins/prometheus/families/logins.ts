@@ -1,6 +1,7 @@
 /** The counters of login attempts. Source of the names: RabbitMQ 3.13.7. */
 import type { AttemptCounts } from '../../../access/login-attempts.ts';
-import { counter, type Labels, type Metric } from '../../../base/metric.ts';
+import { counter } from '../../../base/metric.ts';
+import type { Labels, Metric } from '../../../plugin-api/metric.ts';
 import type { MetricSources } from '../sources.ts';
 
 /**

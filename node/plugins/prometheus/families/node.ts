@@ -1,6 +1,7 @@
 /** The metrics of the process, its disk and its metadata log. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
 import type { NodeStatus } from '../../../admin/operations.ts';
-import { bucketSamples, counter, gauge, histogram, type Metric, untyped } from '../../../base/metric.ts';
+import { bucketSamples, counter, gauge, histogram, untyped } from '../../../base/metric.ts';
+import type { Metric } from '../../../plugin-api/metric.ts';
 import type { MetricSources } from '../sources.ts';
 
 export interface NodeReading extends MetricSources {
@@ -102,14 +103,6 @@ export function storeMetrics({ stores, scrubber, peers }: NodeReading): Metric[]
     ),
     gauge('warren_scrub_findings', 'Damaged files and records that the scrub has found', damageCount),
     counter('warren_replica_repairs_total', 'Replicas whose damaged records were replaced', repairCount),
-  ];
-}
-
-export function spanMetrics({ spans }: NodeReading): Metric[] {
-  if (spans === null) return [];
-  return [
-    counter('warren_spans_exported_total', 'Spans that the OpenTelemetry collector accepted', spans.exported),
-    counter('warren_spans_dropped_total', 'Spans that found the buffer full or were refused', spans.dropped),
   ];
 }
 

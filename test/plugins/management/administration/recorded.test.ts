@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from 'amqplib';
-import { apiRoutes } from '../../../../node/plugins/management/routes/all.ts';
 import { startApiNode } from '../support/api.ts';
+import { apiRoutes } from '../support/api-routes.ts';
 import { assertShape } from '../support/shapes.ts';
 import { RECORDED } from './recorded.ts';
 import { SAMPLE_DEFINITIONS, samplePath } from './sample-definitions.ts';

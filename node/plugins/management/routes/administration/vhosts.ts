@@ -6,8 +6,8 @@ import { vhostJson } from '../../../../admin/records.ts';
 import type { VhostChanges } from '../../../../admin/vhost-operations.ts';
 import { type ListSource, listAnswer, objectAnswer } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, type Route } from '../../../../http/route.ts';
-import { shownStatistics } from '../../objects/object-reader.ts';
 import { counterFields, historyOf, historyParameters } from '../../../../http/statistics-json.ts';
+import { shownStatistics } from '../../objects/object-reader.ts';
 import { existing, putAnswer, sortedByName } from './answers.ts';
 import { optionalFlag, optionalTags, optionalText } from './fields.ts';
 

@@ -1,17 +1,8 @@
 /** The routes that publish, read and transfer messages. */
 import type { Route } from '../../../../http/route.ts';
-import { consumeRoutes } from '../../../http-consume/routes.ts';
-import { retainedRoutes } from '../../../mqtt/routes.ts';
 import { getRoute } from './get.ts';
 import { peekRoutes } from './peek.ts';
 import { publishRoutes } from './publish.ts';
 import { transferRoutes } from './transfers.ts';
 
-export const messageRoutes: readonly Route[] = [
-  ...publishRoutes,
-  getRoute,
-  ...consumeRoutes,
-  ...peekRoutes,
-  ...retainedRoutes,
-  ...transferRoutes,
-];
+export const messageRoutes: readonly Route[] = [...publishRoutes, getRoute, ...peekRoutes, ...transferRoutes];

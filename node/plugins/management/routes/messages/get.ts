@@ -14,8 +14,8 @@ import {
 import type { TakenMessage, TakenMessages } from '../../../../admin/messages/message-operations.ts';
 import { Slices } from '../../../../base/slices.ts';
 import { Refusal } from '../../../../broker/refusal.ts';
-import { ApiError, badRequest, notAuthorised, type Route } from '../../../../http/route.ts';
 import { asUser, encodingOf, optionalCount, requireKeys } from '../../../../http/message-requests.ts';
+import { ApiError, badRequest, notAuthorised, type Route } from '../../../../http/route.ts';
 
 type Outcome = Parameters<TakenMessages['finish']>[0];
 

@@ -1,8 +1,8 @@
 /** Routes that read the ready messages of a queue without changing it. RabbitMQ does not have them. */
 import { peekedJson } from '../../../../admin/messages/content.ts';
 import { headerCondition } from '../../../../admin/messages/message-operations.ts';
-import { json, type Route } from '../../../../http/route.ts';
 import { asUser, encodingOf, optionalCount } from '../../../../http/message-requests.ts';
+import { json, type Route } from '../../../../http/route.ts';
 
 const DEFAULT_COUNT = 10;
 const DEFAULT_BODY_BYTES = 50_000;

@@ -5,9 +5,9 @@ import { fieldTable } from '../../../../../proto/amqp091/plain-table.ts';
 import { NO_PROPERTIES, type Properties } from '../../../../../proto/amqp091/properties.ts';
 import type { JsonObject, JsonValue } from '../../../../../proto/base/json.ts';
 import { jsonName } from '../../../../admin/messages/content.ts';
+import { BadValue, integerOf, objectField } from '../../../../http/message-requests.ts';
 import { badRequest } from '../../../../http/route.ts';
 import { textField } from '../../objects/requests.ts';
-import { BadValue, integerOf, objectField } from '../../../../http/message-requests.ts';
 
 /** With the other properties, headers of this size fit into one frame of the default `frame_max`. */
 export const HEADERS_BYTES_MAX = 120 * 1024;

@@ -2,10 +2,10 @@
 
 import type { JsonObject } from '../../../../../proto/base/json.ts';
 import type { Refusal } from '../../../../broker/refusal.ts';
+import { asUser, BadValue, objectField, requireKeys } from '../../../../http/message-requests.ts';
 import { ApiError, badRequest, json, type Route } from '../../../../http/route.ts';
 import { exchangeName, textField } from '../../objects/requests.ts';
 import { propertiesFrom } from './properties.ts';
-import { asUser, BadValue, objectField, requireKeys } from '../../../../http/message-requests.ts';
 
 const PUBLISH_FIELDS = {
   routing_key: { type: 'string', isRequired: true, text: 'The routing key.' },

@@ -8,10 +8,10 @@ import {
   type TransferAction,
   type TransferStatus,
 } from '../../../../admin/messages/message-operations.ts';
+import { asUser, objectField, optionalCount } from '../../../../http/message-requests.ts';
 import { badRequest, json, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';
 import { exchangeName } from '../../objects/requests.ts';
 import { optionalFlag, optionalText, requiredText, requiredTexts } from '../administration/fields.ts';
-import { asUser, objectField, optionalCount } from '../../../../http/message-requests.ts';
 
 const FIELDS = {
   ids: { type: 'array', text: 'Only the messages with these ids from a peek.' },

@@ -26,6 +26,7 @@ import {
   type Route,
   type UserTag,
 } from '../../../../http/route.ts';
+import { historyParameters } from '../../../../http/statistics-json.ts';
 import {
   type Client,
   type ClientKind,
@@ -38,7 +39,6 @@ import {
 } from '../../objects/client-objects.ts';
 import { closePreview } from '../../objects/close-preview.ts';
 import { ObjectReader } from '../../objects/object-reader.ts';
-import { historyParameters } from '../../../../http/statistics-json.ts';
 
 const DEFAULT_REASON = 'Closed via management plugin';
 const CLOSED_AT_ONCE = 20;

@@ -7,6 +7,7 @@ import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { Slices } from '../../../../base/slices.ts';
 import { flagOf, listAnswer, objectAnswer, type Wanted, wantedOf } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, CREATED, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';
+import { historyParameters } from '../../../../http/statistics-json.ts';
 import { ObjectReader } from '../../objects/object-reader.ts';
 import {
   argumentsField,
@@ -17,7 +18,6 @@ import {
   listedVhosts,
   textField,
 } from '../../objects/requests.ts';
-import { historyParameters } from '../../../../http/statistics-json.ts';
 
 const EXCHANGE = '/api/exchanges/:vhost/:exchange';
 const READ_PARAMETERS = { disable_stats: 'true omits counts and rates.', ...historyParameters('msg_rates') };

@@ -13,6 +13,7 @@ import {
   withoutPaging,
 } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, CREATED, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';
+import { historyParameters } from '../../../../http/statistics-json.ts';
 import { consumerObjects, ownerFields } from '../../objects/client-objects.ts';
 import { ObjectReader } from '../../objects/object-reader.ts';
 import { type QueueForm, queueObjects } from '../../objects/queue-objects.ts';
@@ -24,7 +25,6 @@ import {
   listedVhosts,
   textField,
 } from '../../objects/requests.ts';
-import { historyParameters } from '../../../../http/statistics-json.ts';
 
 const QUEUE = '/api/queues/:vhost/:queue';
 const READ_PARAMETERS = {

@@ -9,7 +9,7 @@
  */
 
 import { StartError } from '../base/start-error.ts';
-import type { NodeConfig } from '../config/config.ts';
+import type { NodeConfig } from './config.ts';
 
 const POD = /^([^@]+@)(.+?)-(\d+)((?:\..+)?)$/;
 

@@ -1,6 +1,7 @@
 /** Generates docs/reference/commands.md from the commands. The build writes the file. */
-import { cliCommands } from './run.ts';
-import { unavailableCommands } from './unavailable.ts';
+
+import { unavailableCommands } from '../cli/unavailable.ts';
+import { cliCommands } from './commands.ts';
 
 const INTRODUCTION = `# Commands
 

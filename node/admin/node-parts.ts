@@ -1,0 +1,44 @@
+/** The core of a running node. Admin operations and built-in plugins pick from it what they need. */
+import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import type { MessageTime } from '../../proto/base/clock.ts';
+import type { OpenAccess } from '../access/open-access.ts';
+import type { NodeAlarms } from '../alarms/node-alarms.ts';
+import type { Scrubber } from '../alarms/scrubber.ts';
+import type { Warnings } from '../alarms/warnings.ts';
+import type { Broker } from '../broker/broker.ts';
+import type { NewQueuePlacement } from '../broker/session-context.ts';
+import type { Basics } from '../config/basics.ts';
+import type { NodeLog } from '../logging/node-log.ts';
+import type { FrontEnds } from '../network/front-ends.ts';
+import type { NodeTls } from '../network/tls/node-tls.ts';
+import type { NodeStores } from '../stores/stores.ts';
+import type { MetadataProgress } from './maintenance/diagnostics.ts';
+import type { PluginOperations } from './operations.ts';
+import type { ClusterPeers } from './peers/cluster-operations.ts';
+import type { PeerQuestions } from './peers/peer-questions.ts';
+import type { PolicyNames } from './table-operations.ts';
+
+export interface NodeParts extends Basics {
+  readonly log: NodeLog;
+  /** Configuration files that were read. */
+  readonly configFiles: readonly string[];
+  readonly plugins: PluginOperations;
+  readonly name: string;
+  readonly nodeId: string;
+  readonly incarnation: number;
+  readonly time: MessageTime;
+  readonly warnings: Warnings;
+  readonly tls: NodeTls;
+  readonly stores: NodeStores;
+  readonly metadata: MetadataClient & MetadataProgress;
+  readonly policies: PolicyNames;
+  /** `placement`, `peers` and `questions` are null on a single node. */
+  readonly placement: NewQueuePlacement | null;
+  readonly peers: ClusterPeers | null;
+  readonly questions: PeerQuestions | null;
+  readonly broker: Broker;
+  readonly alarms: NodeAlarms;
+  readonly scrubber: Scrubber;
+  readonly access: OpenAccess;
+  readonly frontEnds: FrontEnds;
+}

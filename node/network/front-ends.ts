@@ -1,0 +1,63 @@
+/** The open ports of a node, and what the connections of all protocols share. Ends the connections at a stop. */
+import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import type { Warnings } from '../alarms/warnings.ts';
+import { systemRepeater } from '../base/repeaters.ts';
+import { SHUTDOWN_TEXT } from '../broker/front-end.ts';
+import type { FrontEndContext } from './front-end-context.ts';
+import type { ListenerStatus } from './listener-status.ts';
+import { type DescriptorStatus, RoomWatch, systemDescriptors } from './room-watch.ts';
+
+/** How long clients have to answer connection.close. After that, their sockets close when the process ends. */
+const CLOSE_MS_MAX = 3000;
+
+export interface OpenPort {
+  status(): ListenerStatus;
+  /** Only ports for clients have this method. @throws ListenFault */
+  setListening?(isOn: boolean): Promise<void>;
+}
+
+export class FrontEnds {
+  readonly context: FrontEndContext;
+  /** Whoever opens a port adds it, and deletes it again. */
+  readonly ports = new Set<OpenPort>();
+  /** False while the ports for clients are closed by an operator. */
+  isListening = true;
+  /** Set when the admin service listens. */
+  adminListeners: () => readonly ListenerStatus[] = () => [];
+  private readonly watch: RoomWatch;
+  private readonly stopWatch: () => void;
+
+  constructor(warnings: Warnings, contextOf: (watch: RoomWatch) => FrontEndContext) {
+    this.watch = new RoomWatch(ownDescriptorLimits(), systemDescriptors, warnings);
+    this.context = contextOf(this.watch);
+    this.stopWatch = this.watch.start(this.context.room, systemRepeater);
+  }
+
+  status(): readonly ListenerStatus[] {
+    return [...this.adminListeners(), ...[...this.ports].map((port) => port.status())];
+  }
+
+  /** Closes or reopens all ports for clients. Connections stay open. @throws ListenFault */
+  async setListening(isOn: boolean): Promise<void> {
+    this.isListening = isOn;
+    for (const port of this.ports) await port.setListening?.(isOn);
+  }
+
+  descriptors(): DescriptorStatus {
+    return this.watch.status(this.context.room);
+  }
+
+  /** Closes all connections gracefully. Resolves when they have closed, or after a time-out. */
+  async closeConnections(): Promise<void> {
+    const { connections, clock } = this.context.broker;
+    for (const connection of [...connections.all()]) connection.close(SHUTDOWN_TEXT);
+    const until = clock.monotonicMs() + CLOSE_MS_MAX;
+    while (connections.count + this.context.endings.count > 0 && clock.monotonicMs() < until) {
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+  }
+
+  stop(): void {
+    this.stopWatch();
+  }
+}

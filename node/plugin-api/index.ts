@@ -1,0 +1,27 @@
+/** The interface between Warren and a plugin, exported as `warren-mq/plugin`. This folder imports nothing else. */
+import type { Log } from './log.ts';
+import type { Metric } from './metric.ts';
+
+export type * from './log.ts';
+export type * from './metric.ts';
+
+export interface Plugin {
+  /** The name in `enabled_plugins`. */
+  readonly name: string;
+  /** The version of this interface. */
+  readonly api: 1;
+  /** One line for `rabbitmq-plugins list --verbose`. */
+  readonly description?: string;
+  /** Plugins that are enabled implicitly with this one. */
+  readonly requires?: readonly string[];
+  /** Registers what the plugin adds. The host removes all of it when the plugin stops. */
+  start(host: Host): Promise<void> | void;
+}
+
+export interface Host {
+  readonly log: Log;
+  /** Registers a function that is called when the plugin is disabled or the node stops. */
+  onStop(stop: () => Promise<void> | void): void;
+  /** Adds metrics to the Prometheus endpoints. `read` is called for each scrape. */
+  metrics(family: string, read: () => readonly Metric[]): void;
+}

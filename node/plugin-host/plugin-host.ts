@@ -1,0 +1,81 @@
+/** Runs the plugins of a node in three steps: `start` before the broker loads, `serve` after it, and then `ports`. */
+import type { NodeParts } from '../admin/node-parts.ts';
+import type { BrokerOperations, PluginOperations } from '../admin/operations.ts';
+import { OnDemand } from '../base/on-demand.ts';
+import type { Stops } from '../base/stops.ts';
+import { HttpServices } from '../http/http-services.ts';
+import { openPorts, type PortParts } from '../network/ports/protocol-ports.ts';
+import type { PortService } from '../network/ports/service.ts';
+import type { Host, Log } from '../plugin-api/index.ts';
+import type { Additions, BuiltIn, BuiltInHost, ClientProtocol } from './built-in.ts';
+import { Switches } from './switches.ts';
+
+export class PluginHost {
+  /** The parts that run while clients can connect. */
+  readonly ports: Switches;
+  readonly added: Additions = { routes: [], metrics: new Map() };
+  private readonly builtIns: readonly BuiltIn[];
+  private readonly log: Log;
+
+  constructor(builtIns: readonly BuiltIn[], plugins: PluginOperations, log: Log) {
+    this.builtIns = builtIns;
+    this.log = log;
+    this.ports = new Switches(plugins);
+  }
+
+  async start(stops: Stops): Promise<void> {
+    for (const plugin of this.builtIns) await plugin.start?.(this.hostOf(stops));
+  }
+
+  async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
+    const http = new HttpServices(parts, operations);
+    const node = { ...parts, operations, added: this.added };
+    const host: BuiltInHost = {
+      ...this.hostOf(stops),
+      login: http.login,
+      routes: (load) => void this.added.routes.push(load),
+      methods: (methods) => {
+        for (const [name, method] of Object.entries(methods)) operations.pluginMethods.set(name, method);
+      },
+      whileEnabled: (plugin, start) => this.ports.add(plugin, start),
+      http: (plugin, service) => this.ports.add(plugin, (own) => http.open(service, own)),
+      protocol: (protocol) => stops.own(this.addProtocol(parts, protocol)),
+    };
+    for (const plugin of this.builtIns) await plugin.serve?.(node, host);
+  }
+
+  private hostOf(stops: Stops): Host {
+    return {
+      log: this.log,
+      onStop: (stop) => stops.add(stop),
+      metrics: (family, read) => {
+        this.added.metrics.set(family, read);
+        stops.add(() => void this.added.metrics.delete(family));
+      },
+    };
+  }
+
+  private addProtocol(parts: NodeParts & PortParts, protocol: ClientProtocol): OnDemand<PortService> {
+    const { frontEnds, access, broker, plugins } = parts;
+    const context = { ...frontEnds.context, access: access.forProtocol(protocol.name) };
+    const service = new OnDemand(() => protocol.start(context));
+    for (const { plugin, connectionProtocol, plans } of protocol.ports) {
+      this.ports.add(plugin, (stops, isCommand) => {
+        stops.add(() => {
+          if (plugin === null || plugins.isEnabled(plugin)) return; // the node stops, and closes all connections
+          for (const connection of [...broker.connections.all()]) {
+            if (connection.status().protocol.startsWith(connectionProtocol))
+              connection.close(`plugin ${plugin} was disabled`);
+          }
+        });
+        return openPorts(
+          parts,
+          { name: plugin ?? protocol.name, plans, context, service: service.get },
+          stops,
+          isCommand,
+        );
+      });
+    }
+    return service;
+  }
+}

@@ -1,0 +1,7 @@
+/** The login backend `http`: authentication by an HTTP server. */
+import type { BuiltIn } from '../../plugin-host/built-in.ts';
+
+export const httpAuth: BuiltIn = {
+  name: 'rabbitmq_auth_backend_http',
+  description: 'Authentication by an HTTP server',
+};

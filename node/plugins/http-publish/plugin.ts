@@ -1,0 +1,44 @@
+/** Publishing over HTTP, on ports of its own. They are open if the settings name them. */
+import type { PortPlan } from '../../network/ports/port-plans.ts';
+import type { BuiltIn } from '../../plugin-host/built-in.ts';
+import { HTTP_PUBLISH, type HttpPublishSettings, httpPublishSettingsOf } from './settings.ts';
+
+export const httpPublish: BuiltIn = {
+  name: 'http_publish',
+  serve(node, host) {
+    host.protocol({
+      name: 'http_publish',
+      ports: [
+        { plugin: null, connectionProtocol: 'HTTP publish', plans: plansOf(httpPublishSettingsOf(node.config.values)) },
+      ],
+      start: async (context) => new (await import('./front-end.ts')).HttpPublishFrontEnd(node, context),
+    });
+  },
+};
+
+function plansOf(settings: HttpPublishSettings): readonly PortPlan[] {
+  const { host, plainPort, tlsPort, hasProxyProtocol, backlog } = settings;
+  const common = { tcp: { backlog }, hasProxyProtocol, webSocket: null };
+  const plans: PortPlan[] = [];
+  if (plainPort !== null) {
+    plans.push({
+      ...common,
+      protocol: 'http/publish',
+      purpose: 'HTTP publishing',
+      key: `${HTTP_PUBLISH}.port`,
+      address: { host, port: plainPort, isExplicit: true },
+      tls: null,
+    });
+  }
+  if (tlsPort !== null) {
+    plans.push({
+      ...common,
+      protocol: 'https/publish',
+      purpose: 'HTTP publishing over TLS (HTTPS)',
+      key: `${HTTP_PUBLISH}.ssl.port`,
+      address: { host, port: tlsPort, isExplicit: true },
+      tls: { prefix: `${HTTP_PUBLISH}.ssl`, settings: settings.tls },
+    });
+  }
+  return plans;
+}

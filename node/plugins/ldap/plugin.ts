@@ -1,0 +1,7 @@
+/** The login backend `ldap`: authentication by LDAP. */
+import type { BuiltIn } from '../../plugin-host/built-in.ts';
+
+export const ldap: BuiltIn = {
+  name: 'rabbitmq_auth_backend_ldap',
+  description: 'Authentication by LDAP',
+};

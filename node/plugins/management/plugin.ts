@@ -1,0 +1,47 @@
+/** The HTTP API and the web UI. */
+import { OnDemand } from '../../base/on-demand.ts';
+import type { NodeConfig } from '../../config/config.ts';
+import { addressOf } from '../../config/values.ts';
+import type { HttpPort } from '../../http/http-services.ts';
+import type { BuiltIn } from '../../plugin-host/built-in.ts';
+
+export const management: BuiltIn = {
+  name: 'management',
+  switches: {
+    rabbitmq_management: {
+      description: 'HTTP API on port 15672',
+      requires: ['rabbitmq_management_agent', 'rabbitmq_web_dispatch'],
+      isDefault: true,
+    },
+  },
+  serve(node, host) {
+    // The site outlives its ports, so that logins remain valid if the plugin is enabled again.
+    const site = new OnDemand(async () => (await import('./site.ts')).openSite(node, host.login));
+    host.http('rabbitmq_management', { ports: managementPorts(node.config.values), load: site.get });
+  },
+};
+
+export function managementPorts(values: NodeConfig): readonly HttpPort[] {
+  const plain: HttpPort = {
+    prefix: 'management.tcp',
+    protocol: 'http',
+    purpose: 'HTTP API',
+    address: addressOf(values.managementInterface, values.managementPort, 15672),
+    options: values.managementHttp,
+    tls: null,
+  };
+  const secure: HttpPort = {
+    prefix: 'management.ssl',
+    protocol: 'https',
+    purpose: 'HTTP API over TLS (HTTPS)',
+    address: addressOf(values.managementTlsInterface, values.managementTlsPort, 15671),
+    options: values.managementHttps,
+    tls: values.managementTls,
+  };
+  if (values.isManagementListenerTls === true) {
+    return [plain.address.isExplicit ? { ...secure, address: plain.address } : secure];
+  }
+  const hasCertificate = values.managementTls.certFile !== null && values.isManagementListenerTls !== false;
+  if (!secure.address.isExplicit && !hasCertificate) return [plain];
+  return plain.address.isExplicit || plain.address.host !== null ? [plain, secure] : [secure];
+}

@@ -1,0 +1,75 @@
+/**
+ * MQTT over TCP and WebSocket. Sessions and retained messages belong to the cluster, so a node also loads their code
+ * without a listener: to expire sessions, or because it leads a queue of retained messages.
+ */
+import { OnDemand } from '../../base/on-demand.ts';
+import type { NodeConfig } from '../../config/config.ts';
+import { tcpPlans, webSocketPlans } from '../../network/ports/port-plans.ts';
+import type { BuiltIn, BuiltInHost, ClientProtocol, ServedNode } from '../../plugin-host/built-in.ts';
+import { alwaysOn } from '../../plugin-host/catalogue.ts';
+import { RETAINED_QUEUE } from './interfaces/retained.ts';
+import { retainedMethods } from './methods.ts';
+import { retainedMetrics } from './metrics.ts';
+import type { RetainedStore } from './retained/retained-store.ts';
+import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from './settings.ts';
+
+export const mqtt: BuiltIn = {
+  name: 'mqtt',
+  switches: {
+    rabbitmq_mqtt: { description: 'MQTT on port 1883', settingGroup: 'mqtt' },
+    rabbitmq_web_mqtt: {
+      description: 'MQTT over WebSocket on port 15675',
+      requires: ['rabbitmq_mqtt'],
+      settingGroup: 'web_mqtt',
+    },
+    rabbitmq_web_mqtt_examples: alwaysOn('Page /examples/ on port 15675', 'rabbitmq_web_mqtt'),
+  },
+  commands: async () => (await import('./commands.ts')).retainedCommands,
+  serve: (node, host) => serveClients(node, host, serveRetained(node, host)),
+};
+
+function serveRetained(node: ServedNode, host: BuiltInHost): OnDemand<RetainedStore> {
+  const store = new OnDemand(async () => new (await import('./retained/retained-store.ts')).RetainedStore(node));
+  node.questions?.serveAbout('retained', async (question) => (await store.get()).answer(question));
+  node.broker.internalQueues.watchLeading(RETAINED_QUEUE, (queue) => void store.get().then((own) => own.lead(queue)));
+  host.methods(retainedMethods(store.get));
+  host.routes(async () => (await import('./routes.ts')).retainedRoutes(store.get));
+  host.metrics('mqtt_retained_metrics', () => retainedMetrics(store.loaded?.totals()));
+  host.onStop(() => store.stop());
+  return store;
+}
+
+function serveClients(node: ServedNode, host: BuiltInHost, retained: OnDemand<RetainedStore>): void {
+  const service = host.protocol({
+    name: 'mqtt',
+    ports: portsOf(node.config.values),
+    start: async (context) => (await import('./start.ts')).startMqtt(node, context, await retained.get()),
+  });
+  host.whileEnabled(null, (stops) => {
+    let isStopped = false;
+    const startForSessions = (): void => {
+      if (isStopped || service.loaded !== null || node.metadata.view.size('mqttSessions') === 0) return;
+      service.get().catch((error: unknown) => node.log.warn('protocol mqtt could not be started', { error }));
+    };
+    node.metadata.subscribe({ onChanges: startForSessions });
+    startForSessions();
+    stops.add(() => {
+      isStopped = true;
+    });
+  });
+}
+
+export function portsOf(values: NodeConfig): ClientProtocol['ports'] {
+  const webPlans = webSocketPlans('mqtt', webMqttPorts.read(values), {
+    defaultPorts: WEB_MQTT_PORTS,
+    subProtocols: ['mqtt', 'mqttv3.1'],
+    isSubProtocolRequired: true,
+    acceptsText: false,
+    loginBytesMax: values['mqtt.packetBytesMaxBeforeLogin'],
+    bodyBytesMax: Math.min(values.maxMessageBytes, values['mqtt.packetBytesMax']),
+  });
+  return [
+    { plugin: 'rabbitmq_mqtt', connectionProtocol: 'MQTT', plans: tcpPlans('mqtt', mqttPorts.read(values)) },
+    { plugin: 'rabbitmq_web_mqtt', connectionProtocol: 'Web MQTT', plans: webPlans },
+  ];
+}

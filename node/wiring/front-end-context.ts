@@ -1,0 +1,70 @@
+/** Creates what the connections of all protocols share. */
+import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
+import type { NodeParts } from '../admin/node-parts.ts';
+import { SystemTimers } from '../base/timers.ts';
+import { warrenVersion } from '../base/version.ts';
+import { inCategory } from '../logging/category.ts';
+import { BufferPool } from '../network/buffer-pool.ts';
+import { ConnectionRoom } from '../network/connection-room.ts';
+import { Endings } from '../network/endings.ts';
+import type { FrontEndContext } from '../network/front-end-context.ts';
+import { HANDSHAKES_MAX, Handshakes } from '../network/handshakes.ts';
+import { InputTurn } from '../network/input/input-turn.ts';
+import type { RoomWatch } from '../network/room-watch.ts';
+import type { UnfinishedContents } from '../network/unfinished-contents.ts';
+
+interface ContextParts extends Pick<NodeParts, 'config' | 'log' | 'metadata' | 'broker' | 'access'> {
+  readonly unfinished: UnfinishedContents;
+}
+
+export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContext {
+  const { broker, log, unfinished } = parts;
+  const { values } = parts.config;
+  const { view } = parts.metadata;
+  const timers = new SystemTimers();
+  const handshakes = new Handshakes(HANDSHAKES_MAX, (max) => {
+    log.warn(`${max} connections have not logged in yet: the oldest of them are closed for new ones`);
+  });
+  const roomLimits = { descriptors: ownDescriptorLimits().clients, connections: values.connectionMax ?? Infinity };
+  const room: ConnectionRoom = new ConnectionRoom(roomLimits, handshakes, (shortage) =>
+    watch.onShortage(shortage, room),
+  );
+  return {
+    broker,
+    access: parts.access.forProtocol('amqp091'),
+    timers,
+    buffers: new BufferPool(timers),
+    settings: {
+      frameMax: values.frameMax,
+      initialFrameMax: values.initialFrameMax,
+      channelMax: values.channelMax,
+      heartbeatSeconds: values.heartbeatSeconds,
+      handshakeTimeoutMs: values.handshakeTimeoutMs,
+      mechanisms: values.authMechanisms,
+      certificateLogin: {
+        from: values.certificateLoginFrom,
+        sanType: values.certificateLoginSanType,
+        sanIndex: values.certificateLoginSanIndex,
+      },
+      maxMessageBytes: values.maxMessageBytes,
+      channelConsumersMax: values.channelConsumersMax,
+      defaultPrefetch: values.defaultPrefetch,
+      consumerTimeoutMs: values.consumerTimeoutMs,
+    },
+    product: {
+      name: 'Warren',
+      version: warrenVersion,
+      platform: `Node.js ${process.versions.node}`,
+      clusterName: () => view.get('cluster', 'cluster')?.name ?? '',
+    },
+    log: {
+      info: (text) => log.info(text, inCategory('connection')),
+      warning: (text, category = 'connection') => log.warn(text, inCategory(category)),
+    },
+    room,
+    handshakes,
+    endings: new Endings(broker.turn),
+    inputTurn: new InputTurn(broker.turn, broker.clock),
+    unfinished,
+  };
+}

@@ -1,0 +1,131 @@
+/** The steps of a start that create the core of a node. `node.ts` has their order. */
+import { randomBytes } from 'node:crypto';
+import { RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
+import { pooledRandom } from '../../proto/base/random-pool.ts';
+import { TurnQueue } from '../../proto/base/turn-queue.ts';
+import { InternalPermissions } from '../access/internal-permissions.ts';
+import { openAccess } from '../access/open-access.ts';
+import type { AdminEndpoint } from '../admin/admin-endpoint.ts';
+import type { NodeParts } from '../admin/node-parts.ts';
+import { MetadataWarnings } from '../alarms/metadata-warnings.ts';
+import { NodeAlarms } from '../alarms/node-alarms.ts';
+import { SCRUB_TICK_MS, Scrubber } from '../alarms/scrubber.ts';
+import { UserWarnings } from '../alarms/user-warnings.ts';
+import { Warnings } from '../alarms/warnings.ts';
+import { BrokerClock } from '../base/broker-clock.ts';
+import { referencedTimers } from '../base/repeaters.ts';
+import type { Stops } from '../base/stops.ts';
+import { SystemTimers } from '../base/timers.ts';
+import { Broker } from '../broker/broker.ts';
+import { createQueue, type QueueFactory } from '../broker/queue/registry.ts';
+import type { Basics } from '../config/basics.ts';
+import { inCategory } from '../logging/category.ts';
+import { NodeTls } from '../network/tls/node-tls.ts';
+import { UnfinishedContents, unfinishedLimits } from '../network/unfinished-contents.ts';
+import { nameOf, openStores, type StoreOptions } from '../stores/stores.ts';
+import type { joinAgreement } from './agreement.ts';
+import type { BootDefinitions } from './boot-definitions.ts';
+import { stampOf } from './stamp-settings.ts';
+
+type Stored = Basics & Awaited<ReturnType<typeof openData>>;
+type Agreed = Stored & Awaited<ReturnType<typeof joinAgreement>>;
+type Loaded = Agreed & Awaited<ReturnType<typeof loadBroker>>;
+
+interface DataOptions extends Basics, StoreOptions {
+  readonly hostName: string;
+  readonly adminEndpoint: AdminEndpoint | null;
+}
+
+/** Opens the data directory, which also determines the name of the node and its message time. */
+export async function openData(options: DataOptions, stops: Stops) {
+  const { config, clock, log, hostName, adminEndpoint } = options;
+  const turn = new TurnQueue(setImmediate);
+  const warnings = new Warnings(log);
+  const tls = stops.own(new NodeTls({ warnings, log, timers: new SystemTimers(), wallMs: () => clock.wallMs() }));
+  adminEndpoint?.prepare(tls);
+  const stores = await openStores(options, turn);
+  stops.add(() => stores.close());
+  const { name, warning } = nameOf(config.values, hostName, stores);
+  if (warning !== null) log.warn(warning);
+  if (adminEndpoint !== null) adminEndpoint.nodeName = name;
+  const time = stops.own(new RunningTime(clock, stores.timeNotes));
+  stops.add(referencedTimers.every(TIME_TICK_MS, () => time.tick()));
+  return { turn, warnings, tls, stores, name, nodeId: stores.nodeId, incarnation: stores.incarnation, time };
+}
+
+/** Creates the exchanges and queues of the metadata, and starts their replication and their timers. */
+export async function loadBroker(node: Agreed, stops: Stops, queueFactory: QueueFactory = createQueue) {
+  const { config, clock, log, turn, name, nodeId, incarnation, metadata, policies, placement, remote } = node;
+  const { values } = config;
+  const permissions = new InternalPermissions(metadata.view, (text) => log.info(text));
+  metadata.subscribe(permissions);
+  const brokerClock = new BrokerClock(clock);
+  const broker = new Broker({
+    clock,
+    messageTime: node.time,
+    turn,
+    store: node.stores.messages,
+    metadata,
+    policies,
+    placement,
+    createQueue: queueFactory,
+    nodeId,
+    nodeName: name,
+    incarnation,
+    remote,
+    stamp: stampOf(values, name, () => clock.wallMs()),
+    limits: { windowBytesMax: values.queueWindowBytes, unwrittenBytesMax: values.queueUnwrittenBytes },
+    defaultQueueType: values.defaultQueueType,
+    channelsMax: values.nodeChannelsMax,
+    random: pooledRandom(randomBytes),
+    wake: brokerClock.wake,
+    onNote: (text) => log.info(text, inCategory('queue')),
+  });
+  for (const _ of broker.load()) await new Promise<void>((resolve) => setImmediate(resolve));
+  const metadataWarnings = new MetadataWarnings(metadata.view, node.warnings);
+  metadata.subscribe(metadataWarnings);
+  for (const _ of metadataWarnings.load()) await new Promise<void>((resolve) => setImmediate(resolve));
+  if (broker.leaderships !== null) node.replicate(broker.leaderships);
+  stops.own(brokerClock).start(broker);
+  return { broker, permissions };
+}
+
+/** Starts what protects the broker: alarms, the scrub and access control. */
+export async function startGuards(node: Loaded, stops: Stops) {
+  const { config, clock, log, warnings, stores, metadata, peers, broker } = node;
+  const { unfinishedContentBytes, maxMessageBytes, scrubIntervalHours, scrubBytesPerSecond } = config.values;
+  const unfinished = new UnfinishedContents((bytes) =>
+    unfinishedLimits(unfinishedContentBytes, bytes, maxMessageBytes),
+  );
+  const alarms = stops.own(await NodeAlarms.start(node, stores, broker.alarms, unfinished));
+  const scrubber = await Scrubber.open({
+    dataDir: stores.dataDir,
+    databases: stores.databases,
+    intervalMs: scrubIntervalHours * 3_600_000,
+    bytesPerSecond: scrubBytesPerSecond,
+    warnings,
+    log,
+    wallMs: () => clock.wallMs(),
+    nameOf: (queueId) => {
+      const queue = [...metadata.view.rows('queues')].find(({ id }) => id === queueId);
+      return queue === undefined ? null : `queue '${queue.name}' in vhost '${queue.vhost}'`;
+    },
+    repair: (queueId, text) => peers?.replicas.repair(queueId, text),
+  });
+  stops.own(scrubber);
+  stops.add(referencedTimers.every(SCRUB_TICK_MS, () => void scrubber.tick()));
+  const access = stops.own(await openAccess(node, metadata, node.permissions, broker));
+  return { unfinished, alarms, scrubber, access };
+}
+
+/** Warns of the users that the default settings and the imported definitions have created. */
+export function checkUsers({ config, log, warnings, metadata }: NodeParts, definitions: BootDefinitions): void {
+  const { defaultUser: user, defaultPass: password, isGuestRemote } = config.values;
+  const userWarnings = new UserWarnings(metadata.view, warnings, { user, password }, definitions.users);
+  metadata.subscribe(userWarnings);
+  userWarnings.check();
+  // The Docker image lets guest in from other hosts by default.
+  if (isGuestRemote && !config.isSet.has('loopbackUsers') && metadata.view.get('users', 'guest') !== null) {
+    log.warn('the user guest can log in from other hosts; in production, delete it or set loopback_users.guest = true');
+  }
+}
