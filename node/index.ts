@@ -18,7 +18,7 @@ import { NodeHost } from './host/node-host.ts';
 import { createLog } from './logging/log.ts';
 import type { LogOutput } from './logging/node-log.ts';
 import { openLog } from './logging/open-log.ts';
-import type { Log } from './plugin-api/log.ts';
+import type { Log, Plugin } from './plugin-api/index.ts';
 import { Catalogue } from './plugin-host/catalogue.ts';
 import { Plugins } from './plugin-host/plugins.ts';
 import { builtInPlugins } from './wiring/built-in-plugins.ts';
@@ -48,8 +48,8 @@ export interface StartNodeOptions {
   readonly log?: LogLevel | Log;
   /** Settings as in rabbitmq.conf: `{ 'max_message_size': '1MB' }`. */
   readonly config?: Readonly<Record<string, string | number | boolean>>;
-  /** Names of RabbitMQ's plugins whose functions are needed: `['rabbitmq_event_exchange']`. Default: none. */
-  readonly plugins?: readonly string[];
+  /** The plugins to enable, as names or objects: `['rabbitmq_event_exchange', myPlugin]`. Default: none. */
+  readonly plugins?: readonly (string | Plugin)[];
   /** For our own tests. */
   readonly testing?: NodeTesting;
   /**
@@ -75,7 +75,10 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
   const isAdminOn = options.admin ?? false;
   const config = resolveConfig(entriesOf(options));
   const clock = new SystemClock();
-  const catalogue = new Catalogue(builtInPlugins);
+  const catalogue = new Catalogue(
+    builtInPlugins,
+    options.plugins?.filter((plugin) => typeof plugin !== 'string'),
+  );
   let started: RunningNode | null = null;
   const host: NodeHost = new NodeHost({
     config,
@@ -85,7 +88,7 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     isAdminOn,
     configFiles: [],
     plugins: new Plugins(catalogue, [
-      ...(options.plugins ?? []),
+      ...(options.plugins ?? []).map((plugin) => (typeof plugin === 'string' ? plugin : plugin.name)),
       ...(options.mqtt === true ? ['rabbitmq_mqtt', 'rabbitmq_web_mqtt'] : []),
       ...(options.stomp === true ? ['rabbitmq_stomp', 'rabbitmq_web_stomp'] : []),
       ...catalogue.ofSettings(Object.keys(options.config ?? {})),

@@ -3,6 +3,7 @@
  *
  * Source: `rabbitmq-plugins list` of RabbitMQ 3.13.7, and common community plugins.
  */
+import type { Plugin } from '../plugin-api/index.ts';
 import type { BuiltIn, PluginEntry } from './built-in.ts';
 
 /** Describes a plugin whose feature works whether the plugin is enabled or not. */
@@ -52,7 +53,13 @@ export class Catalogue {
   /** The plugins whose features Warren has. */
   readonly available = new Map(Object.entries(CORE_PLUGINS));
 
-  constructor(builtIns: readonly BuiltIn[]) {
+  /** The plugins that the embedding program has passed. */
+  readonly objects: readonly Plugin[];
+
+  constructor(builtIns: readonly BuiltIn[], objects: readonly Plugin[] = []) {
+    this.objects = objects;
+    for (const { name, description = '', requires = [] } of objects)
+      this.available.set(name, { description, requires });
     for (const { name, description, requires = [], switches = {} } of builtIns) {
       if (description !== undefined) this.available.set(name, alwaysOn(description, ...requires));
       for (const [switched, entry] of Object.entries(switches)) this.available.set(switched, entry);

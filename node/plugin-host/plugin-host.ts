@@ -1,37 +1,59 @@
 /** Runs the plugins of a node in three steps: `start` before the broker loads, `serve` after it, and then `ports`. */
+import { invariant } from '../../proto/base/invariant.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
-import type { BrokerOperations, PluginOperations } from '../admin/operations.ts';
+import type { BrokerOperations } from '../admin/operations.ts';
+import type { Warnings } from '../alarms/warnings.ts';
 import { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
+import { SystemTimers } from '../base/timers.ts';
 import { HttpServices } from '../http/http-services.ts';
 import { openPorts, type PortParts } from '../network/ports/protocol-ports.ts';
 import type { PortService } from '../network/ports/service.ts';
 import type { Host, Log } from '../plugin-api/index.ts';
 import type { Additions, BuiltIn, BuiltInHost, ClientProtocol } from './built-in.ts';
+import { PluginRun, type RunContext } from './plugin-run.ts';
+import type { Plugins } from './plugins.ts';
 import { Switches } from './switches.ts';
+import { ThirdParties } from './third-parties.ts';
 
 export class PluginHost {
   /** The parts that run while clients can connect. */
   readonly ports: Switches;
   readonly added: Additions = { routes: [], metrics: new Map() };
   private readonly builtIns: readonly BuiltIn[];
+  private readonly plugins: Plugins;
   private readonly log: Log;
 
-  constructor(builtIns: readonly BuiltIn[], plugins: PluginOperations, log: Log) {
+  constructor(builtIns: readonly BuiltIn[], plugins: Plugins, log: Log) {
     this.builtIns = builtIns;
+    this.plugins = plugins;
     this.log = log;
     this.ports = new Switches(plugins);
   }
 
-  async start(stops: Stops): Promise<void> {
-    for (const plugin of this.builtIns) await plugin.start?.(this.hostOf(stops));
+  async start(warnings: Warnings, stops: Stops): Promise<void> {
+    const context: RunContext = {
+      log: this.log,
+      timers: new SystemTimers(),
+      onFailure: (name, reason) => warnings.raise(`plugin ${name}`, `plugin ${name} has failed: ${reason}`),
+    };
+    for (const plugin of this.builtIns)
+      await plugin.start?.(this.hostOf(stops.own(new PluginRun(plugin.name, context))));
+    const thirdParties = stops.own(new ThirdParties(this.plugins, context, (run) => this.hostOf(run)));
+    stops.add(this.plugins.subscribe(() => thirdParties.follow()));
+    await thirdParties.follow();
   }
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
     const http = new HttpServices(parts, operations);
     const node = { ...parts, operations, added: this.added };
     const host: BuiltInHost = {
-      ...this.hostOf(stops),
+      ...this.hostOf({
+        name: 'built-in',
+        stops,
+        onStop: (stop) => stops.add(stop),
+        fail: (reason) => invariant(false, reason),
+      }),
       login: http.login,
       routes: (load) => void this.added.routes.push(load),
       methods: (methods) => {
@@ -44,10 +66,11 @@ export class PluginHost {
     for (const plugin of this.builtIns) await plugin.serve?.(node, host);
   }
 
-  private hostOf(stops: Stops): Host {
+  private hostOf(plugin: Pick<PluginRun, 'name' | 'stops' | 'onStop' | 'fail'>): Host {
+    const { stops } = plugin;
     return {
       log: this.log,
-      onStop: (stop) => stops.add(stop),
+      onStop: (stop) => plugin.onStop(stop),
       metrics: (family, read) => {
         this.added.metrics.set(family, read);
         stops.add(() => void this.added.metrics.delete(family));
