@@ -52,10 +52,6 @@ export class Table<Row> {
   *values(): IterableIterator<Row> {
     for (const row of this.slots.values()) if (row !== null) yield row;
   }
-
-  *keys(): IterableIterator<string> {
-    for (const [key, row] of this.slots) if (row !== null) yield key;
-  }
 }
 
 /** The rows of a table by group. `IndexedTable` keeps it up to date. */
@@ -130,10 +126,6 @@ export class IndexedTable<Row> {
 
   rows(): IterableIterator<Row> {
     return this.table.values();
-  }
-
-  keys(): IterableIterator<string> {
-    return this.table.keys();
   }
 
   /**

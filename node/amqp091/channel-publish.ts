@@ -24,7 +24,7 @@ import type { Commit } from './commit.ts';
 import { Confirms, type ConfirmsOwner, UNCONFIRMED_SPAN_MAX } from './confirms.ts';
 import { type Content, ContentAssembler } from './content-assembler.ts';
 import { writeMessage } from './content-writer.ts';
-import { connectionError, PUBLISH_ID, preconditionFailed } from './method-errors.ts';
+import { connectionError, preconditionFailed } from './method-errors.ts';
 import { refusalError } from './reply-codes.ts';
 import { Transaction, type TransactionPublish } from './transaction.ts';
 import { NextTurn } from './waiting.ts';
@@ -132,7 +132,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     } catch (error) {
       // A backend has to decide whether the client may publish. No state has changed yet.
       if (!(error instanceof Undecided)) throw error;
-      this.channel.waitFor(error.decided, PUBLISH_ID, () => this.publishTaken(taken, args, bodyBytes));
+      this.channel.waitFor(error.decided, MethodId.basicPublish, () => this.publishTaken(taken, args, bodyBytes));
     }
   }
 
@@ -150,7 +150,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
       bodyBytes,
       false,
     );
-    if (message instanceof Refusal) throw refusalError(message, 60, 40);
+    if (message instanceof Refusal) throw refusalError(message, MethodId.basicPublish);
     message.lentParts = lent;
     this.publish(cached, message);
   }
@@ -181,7 +181,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
       bodyBytes,
       true,
     );
-    if (message instanceof Refusal) throw refusalError(message, 60, 40);
+    if (message instanceof Refusal) throw refusalError(message, MethodId.basicPublish);
     this.publish(cached, message);
   }
 
@@ -197,9 +197,9 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   private resolveRoute(cached: CachedRoute | null, bytes: Buffer, argsStart: number, argsEnd: number): CachedRoute {
     const method = decodeMethod(60, 40, bytes, argsStart, argsEnd);
     if (method === null || method.name !== 'basic.publish') throw new Error('basic.publish is decoded as such');
-    if (method.immediate) throw connectionError(ReplyCode.notImplemented, 'immediate=true', PUBLISH_ID);
+    if (method.immediate) throw connectionError(ReplyCode.notImplemented, 'immediate=true', MethodId.basicPublish);
     const route = this.publisher.route(method.exchange, method.routingKey);
-    if (route instanceof Refusal) throw refusalError(route, 60, 40);
+    if (route instanceof Refusal) throw refusalError(route, MethodId.basicPublish);
     if (cached !== null) {
       cached.route = route;
       return cached;
@@ -288,7 +288,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   }
 
   onUnfinishedOverflow(text: string): void {
-    this.channel.fail(preconditionFailed(text, PUBLISH_ID));
+    this.channel.fail(preconditionFailed(text, MethodId.basicPublish));
   }
 
   /**
@@ -375,6 +375,6 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   private tooLarge(bodyBytes: number) {
     const { maxMessageBytes } = this.channel.host;
     const text = `message size ${bodyBytes} is larger than configured max size ${maxMessageBytes}`;
-    return preconditionFailed(text, PUBLISH_ID);
+    return preconditionFailed(text, MethodId.basicPublish);
   }
 }

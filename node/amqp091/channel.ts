@@ -9,7 +9,6 @@
  * channel-methods/, publishing in channel-publish.ts, and deliveries and settles in channel-consume.ts.
  */
 import { AmqpError } from '../../proto/amqp091/errors.ts';
-import { decodeMethod } from '../../proto/amqp091/method-codec.ts';
 import { type Method, MethodId } from '../../proto/amqp091/methods.generated.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { Undecided } from '../access/access.ts';
@@ -24,7 +23,7 @@ import { handleMethod } from './channel-methods/dispatch.ts';
 import { ChannelPublish } from './channel-publish.ts';
 import { LeaderAsker, type LeaderQuestion, type QuestionOwner } from './leader-question.ts';
 import type { LeftQueues } from './left-queues.ts';
-import { DropConnection } from './method-errors.ts';
+import { DropConnection, methodOf } from './method-errors.ts';
 import { refusalError } from './reply-codes.ts';
 import {
   KEPT_BYTES_MAX,
@@ -143,7 +142,7 @@ export class Channel implements QuestionOwner {
   onAnswer(question: LeaderQuestion, reply: QueueReply, queue: Queue): void {
     this.isWaiting = false;
     try {
-      if (reply.type === 'refused') throw refusalOf(reply.refusal, question.methodId);
+      if (reply.type === 'refused') throw refusalError(reply.refusal, question.methodId);
       question.onReply(reply, queue);
     } catch (error) {
       this.onError(error);
@@ -298,7 +297,7 @@ export class Channel implements QuestionOwner {
       if (error.scope === 'channel') this.fail(error);
       else this.host.fail(error);
     } else if (error instanceof Refusal) {
-      this.onError(refusalError(error, 0, 0));
+      this.onError(refusalError(error, 0));
     } else if (error instanceof DropConnection) {
       this.host.drop(error.message);
     } else {
@@ -324,9 +323,7 @@ export class Channel implements QuestionOwner {
       this.consuming.onAck(bytes, start);
       return;
     }
-    const method = decodeMethod(methodId >>> 16, methodId & 0xffff, bytes, start, end);
-    if (method === null) throw new DropConnection(`unknown method ${methodId >>> 16},${methodId & 0xffff}`);
-    handleMethod(this, method, methodId, bytes, start, end);
+    handleMethod(this, methodOf(methodId, bytes, start, end), methodId, bytes, start, end);
   }
 
   private keep(frame: KeptFrame): void {
@@ -414,11 +411,7 @@ export class Channel implements QuestionOwner {
   }
 }
 
-function refusalOf(refusal: Refusal, methodId: number): AmqpError {
-  return refusalError(refusal, methodId >>> 16, methodId & 0xffff);
-}
-
 /** A refused declaration is expected; anything else is a bug. */
 function throwRefusal(error: unknown, methodId: number): never {
-  throw error instanceof Refusal ? refusalOf(error, methodId) : error;
+  throw error instanceof Refusal ? refusalError(error, methodId) : error;
 }

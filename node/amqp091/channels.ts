@@ -5,14 +5,13 @@
  * Source: behaviours 23 to 31.
  */
 import { ReplyCode } from '../../proto/amqp091/errors.ts';
-import { decodeMethod } from '../../proto/amqp091/method-codec.ts';
 import { MethodId } from '../../proto/amqp091/methods.generated.ts';
 import type { Ending } from '../network/endings.ts';
 import { Channel } from './channel.ts';
 import type { ChannelHost } from './channel-host.ts';
 import type { ChannelPace } from './channel-pace.ts';
 import { LeftQueues } from './left-queues.ts';
-import { connectionError, DropConnection, expectedChannelOpen, unexpectedFrame } from './method-errors.ts';
+import { connectionError, expectedChannelOpen, methodOf, unexpectedFrame } from './method-errors.ts';
 
 /** The cost of opening a channel, expressed as bytes of published input. A new channel also takes 1.7 KB of memory. */
 export const CHANNEL_INPUT_BYTES = 4096;
@@ -173,9 +172,7 @@ export class Channels implements Ending {
   }
 
   private onUnopened(number: number, methodId: number, bytes: Buffer, start: number, end: number): void {
-    const method = decodeMethod(methodId >>> 16, methodId & 0xffff, bytes, start, end);
-    if (method === null) throw new DropConnection(`unknown method ${methodId >>> 16},${methodId & 0xffff}`);
-    if (method.name !== 'channel.open') throw expectedChannelOpen(methodId);
+    if (methodOf(methodId, bytes, start, end).name !== 'channel.open') throw expectedChannelOpen(methodId);
     this.open(number);
   }
 

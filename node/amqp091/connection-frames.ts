@@ -4,10 +4,9 @@
  */
 import { isClosingStep } from '../../proto/amqp091/close-search.ts';
 import type { FrameSink } from '../../proto/amqp091/frame-parser.ts';
-import { decodeMethod } from '../../proto/amqp091/method-codec.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
 import type { Connection } from './connection.ts';
-import { DropConnection, unexpectedFrame, unexpectedInStateRunning } from './method-errors.ts';
+import { methodOf, unexpectedFrame, unexpectedInStateRunning } from './method-errors.ts';
 import { renewSecret } from './renew-secret.ts';
 
 export class ConnectionFrames implements FrameSink {
@@ -28,8 +27,7 @@ export class ConnectionFrames implements FrameSink {
       return;
     }
     if (channel !== 0 && connection.state !== 'handshake') return; // the connection is closing: dropped
-    const method = decodeMethod(classId, methodId, bytes, start, end);
-    if (method === null) throw new DropConnection(`unknown method ${classId},${methodId}`);
+    const method = methodOf(id, bytes, start, end);
     if (connection.state === 'handshake') connection.handshake.onMethod(method, id);
     else this.onConnectionMethod(method, id);
   }

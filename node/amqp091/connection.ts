@@ -8,7 +8,7 @@
 import { AmqpError, ReplyCode } from '../../proto/amqp091/errors.ts';
 import { FrameParser } from '../../proto/amqp091/frame-parser.ts';
 import { HEARTBEAT_FRAME_BYTES, methodFrame, writeHeartbeatFrame } from '../../proto/amqp091/frame-writer.ts';
-import type { Method } from '../../proto/amqp091/methods.generated.ts';
+import { type Method, MethodId } from '../../proto/amqp091/methods.generated.ts';
 import { plainTable } from '../../proto/amqp091/plain-table.ts';
 import type { TimerHandle, Timers } from '../base/timers.ts';
 import { type ClientConnection, ConnectionCounters, type ConnectionStatus } from '../broker/front-end.ts';
@@ -29,9 +29,9 @@ import { ConnectionFrames } from './connection-frames.ts';
 import { ConnectionLifecycle, type ConnectionState } from './connection-lifecycle.ts';
 import { Handshake } from './handshake.ts';
 import { startHeartbeats } from './heartbeat.ts';
-import { DropConnection } from './method-errors.ts';
+import { connectionError, DropConnection } from './method-errors.ts';
 import type { AmqpContext, ProtocolVersion } from './protocol.ts';
-import { openRefusedError, refusalError } from './reply-codes.ts';
+import { refusalError } from './reply-codes.ts';
 
 /** Limit for frames that are held in one buffer, even if frame_max is higher or 0. */
 const BUFFERED_FRAME_BYTES_MAX = 16 * 1024 * 1024;
@@ -210,8 +210,8 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
     try {
       this.openSession = broker.openSession(identityOf(this.context, this.socket, login, { vhost }));
     } catch (error) {
-      // Expected: no such vhost, no permission, a limit.
-      if (error instanceof Refusal) throw openRefusedError(error);
+      // Expected: no such vhost, no permission, a limit. All get 530 (behaviours 13, 14, 146, 147).
+      if (error instanceof Refusal) throw connectionError(ReplyCode.notAllowed, error.message, MethodId.connectionOpen);
       throw error;
     }
     this.lifecycle.onOpen();
@@ -314,7 +314,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   /** Handles an error from parsing. Errors that the client did not cause are bugs, and end the process. */
   onInputError(error: unknown): void {
     if (error instanceof AmqpError) this.fail(error);
-    else if (error instanceof Refusal) this.fail(refusalError(error, 0, 0));
+    else if (error instanceof Refusal) this.fail(refusalError(error, 0));
     else if (error instanceof DropConnection) this.drop(error.message);
     else throw error;
   }

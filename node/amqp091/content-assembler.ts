@@ -13,8 +13,9 @@
  * Source: AMQP 0-9-1 §4.2.6 (content framing), behaviours 36 to 40.
  */
 import { AmqpError, ReplyCode } from '../../proto/amqp091/errors.ts';
+import { MethodId } from '../../proto/amqp091/methods.generated.ts';
 import { type BufferPool, PART_BUFFER_BYTES } from '../network/buffer-pool.ts';
-import { PUBLISH_ID, unexpectedFrame } from './method-errors.ts';
+import { unexpectedFrame } from './method-errors.ts';
 
 /**
  * Maximum size of one part of a body. This also limits the size of a stored value, a peer frame and a copy. See
@@ -95,7 +96,7 @@ export class ContentAssembler {
     if (bytes.readUInt16BE(start + 2) !== 0) throw this.notContent();
     const classId = bytes.readUInt16BE(start);
     if (classId !== BASIC_CLASS) {
-      throw unexpectedFrame(`content header for class 60, got one for class ${classId} instead`, PUBLISH_ID);
+      throw unexpectedFrame(`content header for class 60, got one for class ${classId} instead`, MethodId.basicPublish);
     }
     this.bodyBytes = bytes.readUInt32BE(start + 4) * TWO_TO_32 + bytes.readUInt32BE(start + 8);
     this.receivedBytes = 0;
@@ -198,7 +199,7 @@ export class ContentAssembler {
 
   private notContent(): AmqpError {
     if (this.state === 'body') {
-      return unexpectedFrame('content body, got non content body frame instead', PUBLISH_ID);
+      return unexpectedFrame('content body, got non content body frame instead', MethodId.basicPublish);
     }
     const text = 'expected content header for class 60, got non content header frame instead';
     return new AmqpError('connection', ReplyCode.unexpectedFrame, text, 60, 40);

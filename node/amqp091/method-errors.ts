@@ -5,8 +5,8 @@
  * Source: behaviours 23 to 41 and 64 to 124.
  */
 import { AmqpError, ReplyCode } from '../../proto/amqp091/errors.ts';
-
-export const PUBLISH_ID = 60 * 65_536 + 40;
+import { decodeMethod } from '../../proto/amqp091/method-codec.ts';
+import type { Method } from '../../proto/amqp091/methods.generated.ts';
 
 /** Ends the channel. */
 export function channelError(replyCode: ReplyCode, reason: string, methodId: number): AmqpError {
@@ -50,4 +50,11 @@ export class DropConnection extends Error {
     super(reason);
     this.name = 'DropConnection';
   }
+}
+
+/** Decodes a method. @throws DropConnection if it is unknown */
+export function methodOf(methodId: number, bytes: Buffer, start: number, end: number): Method {
+  const method = decodeMethod(methodId >>> 16, methodId & 0xffff, bytes, start, end);
+  if (method === null) throw new DropConnection(`unknown method ${methodId >>> 16},${methodId & 0xffff}`);
+  return method;
 }

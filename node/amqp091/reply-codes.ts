@@ -24,13 +24,8 @@ const replyCodes: Record<RefusalKind, ReplyCodeRow> = {
   'internal-error': { scope: 'connection', replyCode: ReplyCode.internalError },
 };
 
-/** @param classId with `methodId`, the refused method; both are 0 if no method caused the refusal */
-export function refusalError(refusal: Refusal, classId: number, methodId: number): AmqpError {
+/** @param methodId the refused method (`MethodId`); 0 if no method caused the refusal */
+export function refusalError(refusal: Refusal, methodId: number): AmqpError {
   const { scope, replyCode } = replyCodes[refusal.kind];
-  return new AmqpError(scope, replyCode, refusal.message, classId, methodId);
-}
-
-/** A refused connection.open always gets 530 (behaviours 13, 14, 146, 147). */
-export function openRefusedError(refusal: Refusal): AmqpError {
-  return new AmqpError('connection', ReplyCode.notAllowed, refusal.message, 10, 40);
+  return new AmqpError(scope, replyCode, refusal.message, methodId >>> 16, methodId & 0xffff);
 }

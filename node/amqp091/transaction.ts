@@ -4,6 +4,8 @@
  *
  * Source: AMQP 0-9-1 §1.9 (tx), behaviours 110 to 112.
  */
+
+import { MethodId } from '../../proto/amqp091/methods.generated.ts';
 import type { Message } from '../../proto/entry/message.ts';
 import type { SettleOutcome } from '../broker/queue/queue.ts';
 import type { Route } from '../broker/session.ts';
@@ -14,14 +16,13 @@ import {
   type UnfinishedShare,
 } from '../network/unfinished-contents.ts';
 import type { Holding } from './holding.ts';
-import { PUBLISH_ID, preconditionFailed } from './method-errors.ts';
+import { preconditionFailed } from './method-errors.ts';
 
 /** Size of the shared buffers into which messages are copied. One buffer per message would cause long GC pauses. */
 const SLAB_BYTES_MIN = 4 * 1024;
 const SLAB_BYTES_MAX = 64 * 1024;
 
 const NO_BYTES = Buffer.alloc(0);
-const ACK_ID = 60 * 65_536 + 80;
 
 export interface TransactionPublish {
   readonly route: Route;
@@ -61,7 +62,7 @@ export class Transaction {
 
   /** @throws AmqpError 406 at the limit. */
   addPublish(route: Route, message: Message, isMandatory: boolean): void {
-    this.checkLimits(PUBLISH_ID, message.memoryBytes);
+    this.checkLimits(MethodId.basicPublish, message.memoryBytes);
     this.copy(message);
     this.publishes.push({ route, message, isMandatory });
     this.share.add(message.memoryBytes); // may close the channel, so it comes last
@@ -69,7 +70,7 @@ export class Transaction {
 
   /** @param entry is copied, so the caller may reuse it. @throws AmqpError 406 at the limit. */
   addSettle(entry: UnsettledEntry<Holding>, outcome: SettleOutcome): void {
-    this.checkLimits(ACK_ID, 0);
+    this.checkLimits(MethodId.basicAck, 0);
     const copy = new UnsettledEntry<Holding>();
     copy.deliveryTag = entry.deliveryTag;
     copy.holding = entry.holding;

@@ -8,7 +8,7 @@ import { encodeProperties, type Properties } from '../../proto/amqp091/propertie
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { type Flushable, TurnStage } from '../../proto/base/turn-queue.ts';
 import { Address } from '../../proto/entry/address.ts';
-import { Message, NO_KEYS } from '../../proto/entry/message.ts';
+import { type Message, NO_KEYS, plainMessage } from '../../proto/entry/message.ts';
 import type { Exchange } from './exchange/exchange.ts';
 import type { Router } from './exchange/router.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
@@ -122,7 +122,5 @@ export class Announcer implements PublisherSink, Flushable {
 function messageOf(address: Address, properties: Partial<Properties>, body: Buffer): Message {
   const head = encodeProperties(properties);
   const bytes = Buffer.concat([head, body]);
-  const [start, end] = [head.length, bytes.length];
-  const isPersistent = properties.deliveryMode === 2;
-  return new Message(address, NO_KEYS, isPersistent, -1, -1, bytes, 0, start, start, end, [], body.length, false);
+  return plainMessage(address, properties.deliveryMode === 2, -1, bytes, 0, head.length, bytes.length);
 }

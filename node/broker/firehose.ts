@@ -11,7 +11,7 @@
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties, encodeProperties, type Properties } from '../../proto/amqp091/properties.ts';
 import { Address } from '../../proto/entry/address.ts';
-import { Message, NO_KEYS } from '../../proto/entry/message.ts';
+import { type Message, NO_KEYS, plainMessage } from '../../proto/entry/message.ts';
 import type { Matches } from './exchange/matches.ts';
 import type { Router } from './exchange/router.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
@@ -138,23 +138,8 @@ export class Firehose implements PublisherSink {
       ...extra,
     ];
     const properties = propertiesOf(headers);
-    const body = message.body();
-    const bytes = Buffer.concat([properties, body]);
-    return new Message(
-      new Address(TRACE_EXCHANGE, routingKey),
-      NO_KEYS,
-      false,
-      -1,
-      -1,
-      bytes,
-      0,
-      properties.length,
-      properties.length,
-      bytes.length,
-      [],
-      body.length,
-      false,
-    );
+    const bytes = Buffer.concat([properties, message.body()]);
+    return plainMessage(new Address(TRACE_EXCHANGE, routingKey), false, -1, bytes, 0, properties.length, bytes.length);
   }
 }
 

@@ -85,14 +85,6 @@ export class QueueWriter implements PublishSink, Flushable, DeadlineItem {
     this.isPatient = isPatient;
   }
 
-  get pendingCount(): number {
-    return this.tracker.count;
-  }
-
-  get targetCount(): number {
-    return this.targets.size;
-  }
-
   /** Returns the target for a queue, and creates it on first use. */
   target(destination: QueueDestination): PublishTarget {
     const id = destination.queue.id;

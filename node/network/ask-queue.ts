@@ -9,6 +9,11 @@ import type { Session } from '../broker/session.ts';
 export const MOVED_RETRIES_MAX = 100;
 export const MOVED_RETRY_MS = 50;
 
+/** Asks once, and resolves with the reply. */
+export function replyTo(ask: (sink: QueueReplySink) => void): Promise<QueueReply> {
+  return new Promise((resolve) => ask({ onQueueReply: (_queue, _token, reply) => resolve(reply) }));
+}
+
 /** Returns the queue's reply, which is never `moved`. */
 export async function askQueue(
   session: Session,
@@ -19,9 +24,7 @@ export async function askQueue(
   for (let attempt = 0; attempt < MOVED_RETRIES_MAX; attempt++) {
     const current = session.findAgain(queue);
     if (current?.id !== queue.id) return { type: 'gone' };
-    const reply = await new Promise<QueueReply>((resolve) => {
-      ask(current, { onQueueReply: (_queue, _token, answer) => resolve(answer) });
-    });
+    const reply = await replyTo((sink) => ask(current, sink));
     if (reply.type !== 'moved') return reply;
     await delay(timers, MOVED_RETRY_MS);
   }

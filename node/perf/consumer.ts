@@ -28,7 +28,6 @@ export interface ConsumerContext {
 }
 
 export class PerfConsumer implements ConnectionUser {
-  readonly index: number;
   readonly connection: ClientConnection;
   private readonly context: ConsumerContext;
   private readonly options: PerfOptions;
@@ -42,7 +41,6 @@ export class PerfConsumer implements ConnectionUser {
 
   constructor(index: number, context: ConsumerContext, connection: ConnectionOptions) {
     const { options } = context;
-    this.index = index;
     this.context = context;
     this.options = options;
     this.meter = context.meter;

@@ -206,25 +206,9 @@ export function writeContent(into: Buffer, at: number, channel: number, message:
   if (message.isFramed && message.bodyBytes <= frameMax - FRAME_OVERHEAD_BYTES) {
     return writeFramedContent(into, at, channel, message);
   }
-  const bodyAt = writeMessageHeader(into, at, channel, message);
-  if (message.bodyBytes === 0) return bodyAt;
-  const body = new BodyCutter(channel, message, frameMax);
-  let end = bodyAt;
-  while (!body.isDone) end = body.writeFrame(into, end);
-  return end;
-}
-
-/** Writes only the header frame, for messages whose body is sent in parts by `BodyCutter`. */
-export function writeMessageHeader(into: Buffer, at: number, channel: number, message: Message): number {
-  return writeHeaderFrame(
-    into,
-    at,
-    channel,
-    message.bodyBytes,
-    message.bytes,
-    message.propertiesStart,
-    message.propertiesEnd,
-  );
+  const { bodyBytes, bytes, propertiesStart, propertiesEnd } = message;
+  const bodyAt = writeHeaderFrame(into, at, channel, bodyBytes, bytes, propertiesStart, propertiesEnd);
+  return writeBodyFrames(into, bodyAt, channel, message, frameMax - FRAME_OVERHEAD_BYTES);
 }
 
 function writeFramedContent(into: Buffer, at: number, channel: number, message: Message): number {
@@ -240,59 +224,24 @@ function writeFramedContent(into: Buffer, at: number, channel: number, message: 
   return end;
 }
 
-/**
- * Splits the body of one message into frames for one peer, and writes as many at a time as the output has
- * room for. A frame may contain several parts of the message.
- */
-export class BodyCutter {
-  private readonly channel: number;
-  private readonly message: Message;
-  private readonly payloadBytesMax: number;
-  private remainingBytes: number;
-  /** Part that contains the next byte: -1 is `message.bytes`, the others are in `bodyTail`. */
-  private part = -1;
-  private partAt: number;
-
-  constructor(channel: number, message: Message, frameMax: number) {
-    this.channel = channel;
-    this.message = message;
-    this.payloadBytesMax = frameMax - FRAME_OVERHEAD_BYTES;
-    this.remainingBytes = message.bodyBytes;
-    this.partAt = message.bodyStart;
-  }
-
-  get isDone(): boolean {
-    return this.remainingBytes === 0;
-  }
-
-  /** Size of the next frame, or 0 when all frames were written. */
-  get nextFrameBytes(): number {
-    if (this.remainingBytes === 0) return 0;
-    return Math.min(this.remainingBytes, this.payloadBytesMax) + FRAME_OVERHEAD_BYTES;
-  }
-
-  /** Writes the next frame: `nextFrameBytes` bytes, which must not be 0. */
-  writeFrame(into: Buffer, at: number): number {
-    const payloadBytes = Math.min(this.remainingBytes, this.payloadBytesMax);
-    let to = writeFrameHeader(into, at, FrameType.body, this.channel, payloadBytes);
-    const end = to + payloadBytes;
-    while (to < end) to = this.copyFromPart(into, to, end - to);
-    this.remainingBytes -= payloadBytes;
-    into[end] = FRAME_END_OCTET;
-    return end + 1;
-  }
-
-  private copyFromPart(into: Buffer, to: number, wantedBytes: number): number {
-    const isHead = this.part < 0;
-    const bytes = isHead ? this.message.bytes : this.message.bodyTail[this.part]!;
-    const partEnd = isHead ? this.message.bodyEnd : bytes.length;
-    const count = Math.min(wantedBytes, partEnd - this.partAt);
-    copyBytes(into, to, bytes, this.partAt, this.partAt + count);
-    this.partAt += count;
-    if (this.partAt === partEnd) {
-      this.part += 1;
-      this.partAt = 0;
+/** Cuts the body into frames. A frame may contain several parts of the message. */
+function writeBodyFrames(into: Buffer, at: number, channel: number, message: Message, payloadBytesMax: number): number {
+  let { bytes: part, bodyStart: partAt, bodyEnd: partEnd } = message;
+  let tailIndex = 0;
+  for (let left = message.bodyBytes; left > 0; left -= payloadBytesMax) {
+    const payloadBytes = Math.min(left, payloadBytesMax);
+    at = writeFrameHeader(into, at, FrameType.body, channel, payloadBytes);
+    for (const end = at + payloadBytes; at < end; ) {
+      if (partAt === partEnd) {
+        part = message.bodyTail[tailIndex++]!;
+        partAt = 0;
+        partEnd = part.length;
+      }
+      const pieceEnd = Math.min(partAt + end - at, partEnd);
+      at = copyBytes(into, at, part, partAt, pieceEnd);
+      partAt = pieceEnd;
     }
-    return to + count;
+    into[at++] = FRAME_END_OCTET;
   }
+  return at;
 }

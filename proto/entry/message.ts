@@ -207,3 +207,33 @@ export class Message {
     return this.bytes.subarray(this.propertiesStart, this.propertiesEnd);
   }
 }
+
+/** Returns a message without priority and further routing keys. In `bytes`, its body follows its properties directly. */
+export function plainMessage(
+  address: Address,
+  isPersistent: boolean,
+  expirationMs: number,
+  bytes: Buffer,
+  propertiesStart: number,
+  bodyStart: number,
+  bodyEnd: number,
+  bodyTail = NO_PARTS,
+): Message {
+  let bodyBytes = bodyEnd - bodyStart;
+  for (let i = 0; i < bodyTail.length; i++) bodyBytes += bodyTail[i]!.length;
+  return new Message(
+    address,
+    NO_KEYS,
+    isPersistent,
+    -1,
+    expirationMs,
+    bytes,
+    propertiesStart,
+    bodyStart,
+    bodyStart,
+    bodyEnd,
+    bodyTail,
+    bodyBytes,
+    false,
+  );
+}

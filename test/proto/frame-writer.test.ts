@@ -8,17 +8,14 @@ import fc from 'fast-check';
 import { FrameParser } from '../../proto/amqp091/frame-parser.ts';
 import {
   ACK_FRAME_BYTES,
-  BodyCutter,
   contentFramesBytes,
   DeliverTemplate,
   HEARTBEAT_FRAME_BYTES,
-  headerFrameBytes,
   methodFrame,
   writeAckFrame,
   writeContent,
   writeDeliverFrame,
   writeHeartbeatFrame,
-  writeMessageHeader,
   writeNackFrame,
 } from '../../proto/amqp091/frame-writer.ts';
 import { Address } from '../../proto/entry/address.ts';
@@ -147,16 +144,6 @@ test('the body arrives complete, whatever the parts of the message and the frame
         assert.ok(
           content.bodies.every((sent, place) => sent.length === payload || place === content.bodies.length - 1),
         );
-
-        const inSteps = Buffer.alloc(whole.length);
-        let at = writeMessageHeader(inSteps, 0, 1, message);
-        assert.equal(at, headerFrameBytes(message));
-        for (const cutter = new BodyCutter(1, message, frameMax); !cutter.isDone; ) {
-          const end = at + cutter.nextFrameBytes;
-          at = cutter.writeFrame(inSteps, at);
-          assert.equal(at, end);
-        }
-        assert.equal(inSteps.toString('hex'), whole.toString('hex'));
       },
     ),
   );

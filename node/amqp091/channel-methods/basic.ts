@@ -31,10 +31,6 @@ import { queueNameOf } from './queue.ts';
 
 const random = pooledRandom(randomBytes);
 
-export function publishInFrames(channel: Channel, bytes: Buffer, start: number, end: number): void {
-  channel.publishing.onPublishMethod(bytes, start, end);
-}
-
 export function settleAck(channel: Channel, method: BasicAck): void {
   channel.consuming.settle(method.deliveryTag, method.multiple, SettleOutcome.accept, MethodId.basicAck);
 }

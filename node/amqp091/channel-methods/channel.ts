@@ -12,8 +12,3 @@ export function channelFlow(channel: Channel, method: ChannelFlow): void {
   if (!method.active) throw connectionError(ReplyCode.notImplemented, 'active=false', MethodId.channelFlow);
   channel.send({ name: 'channel.flow-ok', active: true });
 }
-
-/** Requeues unsettled deliveries before close-ok is sent. */
-export function channelClose(channel: Channel): void {
-  channel.closeForClient();
-}

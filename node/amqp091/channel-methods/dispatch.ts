@@ -2,8 +2,8 @@
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
 import type { Channel } from '../channel.ts';
 import { unimplementedMethod } from '../method-errors.ts';
-import { cancel, consume, get, publishInFrames, qos, recover, settleAck, settleNack, settleReject } from './basic.ts';
-import { channelClose, channelFlow, channelOpenAgain } from './channel.ts';
+import { cancel, consume, get, qos, recover, settleAck, settleNack, settleReject } from './basic.ts';
+import { channelFlow, channelOpenAgain } from './channel.ts';
 import { bindExchange, declareExchange, deleteExchange, unbindExchange } from './exchange.ts';
 import { bindQueue, declareQueue, deleteQueue, purgeQueue, unbindQueue } from './queue.ts';
 import { txCommit, txRollback, txSelect } from './tx.ts';
@@ -22,7 +22,7 @@ export function handleMethod(
 ): void {
   switch (method.name) {
     case 'basic.publish':
-      publishInFrames(channel, bytes, start, end);
+      channel.publishing.onPublishMethod(bytes, start, end);
       break;
     case 'basic.ack':
       settleAck(channel, method);
@@ -96,7 +96,7 @@ export function handleMethod(
       channelFlow(channel, method);
       break;
     case 'channel.close':
-      channelClose(channel);
+      channel.closeForClient();
       break;
     case 'access.request':
       channel.send({ name: 'access.request-ok', ticket: 1 });

@@ -87,11 +87,6 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     return this.isWriterOpen && this.patient.isOpen;
   }
 
-  /** The number of dead letters for which a target has not answered yet. */
-  get pendingCount(): number {
-    return this.writer.pendingCount + this.patient.pendingCount;
-  }
-
   publish(
     queue: Queue,
     message: Message,

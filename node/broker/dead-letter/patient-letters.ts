@@ -52,10 +52,6 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
     return this.isFlowOpen && this.refusedBytes <= REFUSED_BYTES_MAX;
   }
 
-  get pendingCount(): number {
-    return this.underWay.size + this.refused.length;
-  }
-
   isOwn(sink: PublishSink): boolean {
     return sink === this.writer;
   }

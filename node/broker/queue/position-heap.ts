@@ -7,10 +7,6 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 export class PositionHeap {
   private items: QueuedMessage[] = [];
 
-  get length(): number {
-    return this.items.length;
-  }
-
   peek(): QueuedMessage | null {
     return this.items.length === 0 ? null : this.items[0]!;
   }

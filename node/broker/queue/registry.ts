@@ -7,20 +7,16 @@ import { classicReturns, quorumReturns } from './returns.ts';
 
 export interface QueueType {
   readonly name: QueueDefinition['type'];
-  /** True if deliveries carry the header x-delivery-count (behaviour 137). */
-  readonly showsDeliveryCount: boolean;
   create(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): LocalQueue;
 }
 
 export const queueTypes: Readonly<Record<QueueDefinition['type'], QueueType>> = {
   classic: {
     name: 'classic',
-    showsDeliveryCount: false,
     create: (definition, policy, context) => new LocalQueue(definition, policy, context, classicReturns),
   },
   quorum: {
     name: 'quorum',
-    showsDeliveryCount: true,
     create: (definition, policy, context) => new LocalQueue(definition, policy, context, quorumReturns),
   },
 };

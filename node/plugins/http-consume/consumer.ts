@@ -11,6 +11,7 @@ import { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
 import { type HolderId, type Queue, type QueueReply, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
+import { replyTo } from '../../network/ask-queue.ts';
 import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
 import { QueueSubscription } from '../../network/queue-subscription.ts';
 import type { ConsumeContext } from './context.ts';
@@ -151,7 +152,7 @@ export class HttpConsumer extends QueueSubscription {
   barrier(): Promise<QueueReply> {
     const queue = this.session.findAgain(this.queue);
     if (queue?.id !== this.queue.id) return Promise.resolve({ type: 'gone' });
-    return new Promise((resolve) => queue.barrier({ onQueueReply: (_queue, _token, reply) => resolve(reply) }, 0));
+    return replyTo((sink) => queue.barrier(sink, 0));
   }
 
   /** Ends the consumer and requeues its messages. */

@@ -11,7 +11,7 @@ import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end.t
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
-import { PART_BUFFER_BYTES } from '../../network/buffer-pool.ts';
+import { PART_BUFFER_BYTES, partsOf } from '../../network/buffer-pool.ts';
 import { CHANNEL_NUMBER, type OwnStatus, SingleChannelClient } from '../../network/connection-status.ts';
 import { identityOf, reportLogin } from '../../network/login.ts';
 import type { HttpConnection } from './connection.ts';
@@ -176,14 +176,7 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
   }
 }
 
-/**
- * Returns the further parts of a large body. They are copied, because the body may be a small range of the request's
- * buffer.
- */
+/** Returns the further parts of a large body. They are copies, because the body may be a small range of its buffer. */
 function tailOf(body: Buffer): Buffer[] {
-  const parts: Buffer[] = [];
-  for (let at = PART_BUFFER_BYTES; at < body.length; at += PART_BUFFER_BYTES) {
-    parts.push(Buffer.from(body.subarray(at, at + PART_BUFFER_BYTES)));
-  }
-  return parts;
+  return partsOf(body.subarray(PART_BUFFER_BYTES)).map((part) => Buffer.from(part));
 }

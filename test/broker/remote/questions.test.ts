@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { refusalError } from '../../../node/amqp091/reply-codes.ts';
 import { decodeReply } from '../../../node/broker/remote/questions.ts';
+import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 
 test('a refusal of an unknown kind closes only the channel, and keeps its reason', () => {
   const cases = [
@@ -14,7 +15,7 @@ test('a refusal of an unknown kind closes only the channel, and keeps its reason
   for (const [kind, replyCode] of cases) {
     const reply = decodeReply(JSON.stringify({ type: 'refused', kind, reason: 'the reason' }), null);
     assert.ok(reply.type === 'refused');
-    const error = refusalError(reply.refusal, 50, 40);
+    const error = refusalError(reply.refusal, MethodId.queueDelete);
     assert.deepEqual([error.scope, error.replyCode], ['channel', replyCode], String(kind));
     assert.match(error.message, /the reason$/);
   }

@@ -17,8 +17,8 @@ import {
   SettleOutcome,
 } from '../../../broker/queue/queue.ts';
 import { type Identity, type PublisherSink, PublishResult } from '../../../broker/session.ts';
+import { replyTo } from '../../../network/ask-queue.ts';
 import type { Journal, JournalRow } from './journal.ts';
-import { replyTo } from './journal-queue.ts';
 import { type JournalRecord, JournalTable, RecordKind, readRecord, recordMessage } from './journal-records.ts';
 
 export interface JournalBroker {

@@ -4,16 +4,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import type { InternalQueues } from '../../../broker/internal-queues.ts';
-import type { QueueReply, QueueReplySink } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
+import { replyTo } from '../../../network/ask-queue.ts';
 
 const RETRY_MS = 100;
 /** About 30 s, which is enough to replace a leader or to end the consumer of a dead node. */
 const ATTEMPTS_MAX = 300;
-
-export function replyTo(request: (sink: QueueReplySink) => void): Promise<QueueReply> {
-  return new Promise((resolve) => request({ onQueueReply: (_queue, _token, reply) => resolve(reply) }));
-}
 
 /** Repeats `attempt` until it returns true. @throws Refusal unavailable */
 export async function keepTrying(clientId: string, attempt: () => Promise<boolean>): Promise<void> {

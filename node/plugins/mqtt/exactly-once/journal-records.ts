@@ -10,7 +10,7 @@
  * endian. `serial` counts the records of a connection. A probe has a random number as its generation.
  */
 import { Address } from '../../../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../../../proto/entry/message.ts';
+import { type Message, plainMessage } from '../../../../proto/entry/message.ts';
 import type { JournalRow } from './journal.ts';
 
 export const RecordKind = { probe: 1, owner: 2, put: 3, delete: 4 } as const;
@@ -36,7 +36,7 @@ export function recordMessage(numbers: readonly number[]): Message {
   const bytes = Buffer.allocUnsafe(start + NUMBER_BYTES * numbers.length);
   let end = bytes.writeUInt16BE(0);
   for (const number of numbers) end = bytes.writeIntBE(number, end, NUMBER_BYTES);
-  return new Message(ADDRESS, NO_KEYS, true, -1, -1, bytes, 0, start, start, end, NO_PARTS, end - start, false);
+  return plainMessage(ADDRESS, true, -1, bytes, 0, start, end);
 }
 
 export function readRecord(epoch: number, position: number, message: Message): JournalRecord {

@@ -11,7 +11,7 @@ import { encodeProperties } from '../../../../proto/amqp091/properties.ts';
 import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../../../proto/entry/message.ts';
+import { type Message, NO_PARTS, plainMessage } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { PublishView, Will } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties, NO_MQTT_PROPERTIES } from '../../../../proto/mqtt/properties.ts';
@@ -57,21 +57,7 @@ export function messageOfPublish(
     return assemble(address, isPersistent, expirationMs, properties, bytes, start, end);
   }
   copyBytes(bytes, at, properties, 0, properties.length);
-  return new Message(
-    address,
-    NO_KEYS,
-    isPersistent,
-    -1,
-    expirationMs,
-    bytes,
-    at,
-    start,
-    start,
-    end,
-    NO_PARTS,
-    end - start,
-    false,
-  );
+  return plainMessage(address, isPersistent, expirationMs, bytes, at, start, end);
 }
 
 /** Like `messageOfPublish`, for a will. */
@@ -102,21 +88,7 @@ function assemble(
   const at = copyBytes(bytes, 0, properties, 0, properties.length);
   copyBytes(bytes, at, body, start, headEnd);
   const tail = headEnd === end ? NO_PARTS : partsOf(body.subarray(headEnd, end));
-  return new Message(
-    address,
-    NO_KEYS,
-    isPersistent,
-    -1,
-    expirationMs,
-    bytes,
-    0,
-    at,
-    at,
-    bytes.length,
-    tail,
-    end - start,
-    false,
-  );
+  return plainMessage(address, isPersistent, expirationMs, bytes, 0, at, bytes.length, tail);
 }
 
 function expirationOf({ messageExpirySeconds }: MqttProperties): number {

@@ -7,8 +7,8 @@
  * record is the body of a message without properties, so the queue never expires it by itself.
  */
 import { Address } from '../../../../proto/entry/address.ts';
-import { Message, NO_KEYS, NO_PARTS } from '../../../../proto/entry/message.ts';
-import { PART_BUFFER_BYTES } from '../../../network/buffer-pool.ts';
+import { type Message, NO_PARTS, plainMessage } from '../../../../proto/entry/message.ts';
+import { PART_BUFFER_BYTES, partsOf } from '../../../network/buffer-pool.ts';
 
 const PERSISTENT_AT = 8;
 const FIELDS_AT = 9;
@@ -91,22 +91,6 @@ function messageIn(
   bodyStart: number,
 ): Message {
   const bodyEnd = Math.min(bytes.length, bodyStart + PART_BUFFER_BYTES);
-  const tail: Buffer[] = [];
-  for (let at = bodyEnd; at < bytes.length; at += PART_BUFFER_BYTES)
-    tail.push(bytes.subarray(at, at + PART_BUFFER_BYTES));
-  return new Message(
-    address,
-    NO_KEYS,
-    isPersistent,
-    -1,
-    expirationMs,
-    bytes,
-    propertiesStart,
-    bodyStart,
-    bodyStart,
-    bodyEnd,
-    tail.length === 0 ? NO_PARTS : tail,
-    bytes.length - bodyStart,
-    false,
-  );
+  const tail = bodyEnd === bytes.length ? NO_PARTS : partsOf(bytes.subarray(bodyEnd));
+  return plainMessage(address, isPersistent, expirationMs, bytes, propertiesStart, bodyStart, bodyEnd, tail);
 }
