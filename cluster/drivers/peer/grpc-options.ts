@@ -1,7 +1,7 @@
 /**
  * The options of grpc-js for both ends of a link, with their reasons.
  *
- * Source: measured figures in docs/internals/cluster-links.md.
+ * Source: measured figures in bench/README.md, "Links".
  */
 import { STREAM_MESSAGE_BYTES_MAX } from './outbox.ts';
 
