@@ -40,7 +40,8 @@ test('the HTTP API of a cluster', async (context) => {
           'queues/%2F/on-c?columns=consumer_details.channel_details.node,consumer_details.channel_details.user_provided_name',
         ),
     );
-    assert.deepEqual(await get('channels?columns=connection_details.user_provided_name'), [
+    const found = await get('channels?page=1&name=of%20guest&columns=connection_details.user_provided_name');
+    assert.deepEqual(found.items, [
       { connection_details: { user_provided_name: 'client of guest' } },
     ]);
     await eventually([{ node: b.nodeName, message_stats: { publish: 3 } }], () =>

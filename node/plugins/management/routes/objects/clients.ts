@@ -148,13 +148,13 @@ function clientList(kind: ClientKind, path: string, summary: string): Route {
     const seesAll = user.has('monitoring');
     const isListed = (client: Client): boolean =>
       (seesAll || client.user === user.name) && (vhost === undefined || client.vhost === vhost);
-    const aliases = kind === 'connections' && query.has('name') ? await providedNames(reader.survey, null) : null;
+    const aliases = query.has('name') ? await providedNames(reader.survey, null) : null;
     return listAnswer<Client>(
       {
         rows: (await findClients(reader, kind, connection)).filter(isListed),
         silentNodes: reader.silentNodes,
         nameOf: ({ name }) => name,
-        aliasOf: ({ name }) => aliases?.get(name) ?? null,
+        aliasOf: ({ name }) => aliases?.get(kind === 'channels' ? connectionOf(name) : name) ?? null,
         valueOf: valueAt,
         complete: (clients, wanted) => KINDS[kind].objectsOf(reader, clients, wanted),
       },
