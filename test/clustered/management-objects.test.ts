@@ -41,9 +41,7 @@ test('the HTTP API of a cluster', async (context) => {
         ),
     );
     const found = await get('channels?page=1&name=of%20guest&columns=connection_details.user_provided_name');
-    assert.deepEqual(found.items, [
-      { connection_details: { user_provided_name: 'client of guest' } },
-    ]);
+    assert.deepEqual(found.items, [{ connection_details: { user_provided_name: 'client of guest' } }]);
     await eventually([{ node: b.nodeName, message_stats: { publish: 3 } }], () =>
       get('channels?columns=node,message_stats.publish'),
     );

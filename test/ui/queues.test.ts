@@ -85,7 +85,8 @@ test('the page shows the flow of messages and the sources of the settings', asyn
   await api.ok('PUT', '/api/policies/%2F/short', { pattern: '^orders$', definition: { 'max-length': 100 } });
   await open('#/queues/%2F/orders');
   const flow = region('Message flow');
-  for (const text of ['amq.topic', 'order.*', 'client of guest', '2 of 2 unacked', 'does not exist']) await see(flow, text);
+  for (const text of ['amq.topic', 'order.*', 'client of guest', '2 of 2 unacked', 'does not exist'])
+    await see(flow, text);
   await row(/max-length100policy short.*overrides 900, declared/).waitFor();
   await see(region('Consumers'), 'worker');
   await see(region('Bindings'), 'order.*');
