@@ -1,5 +1,5 @@
-// The test files of `npm test -- --long`. They are listed here so that `npm test` takes six to eight minutes on two
-// cores. `.ci/run` runs both commands. Each feature of the broker must keep a test in `npm test`.
+// The test files of `npm test -- --long`. They are listed here so that `npm test` takes less than five minutes on
+// two cores. `.ci/run` runs both commands. Each feature of the broker must keep a test in `npm test`.
 //
 // An entry is a path below test/ without `.test.ts`. deploy/test.mjs fails if an entry has no file.
 
@@ -12,6 +12,9 @@ export const sampledTests = [
   'storage/database/damage',
   'storage/level-files/keys-out-of-order',
 ];
+
+/** Files of `npm test` that need a process of their own, because they measure its heap or count its timers. */
+export const isolatedTests = ['cli/grpc-link', 'plugins/stomp/failures/memory', 'storage/messages/backlog'];
 
 /** Files that `npm test` leaves out. */
 export const longTests = [

@@ -8,24 +8,34 @@
 // `--only` selects the files whose path contains one of the values. It accepts the paths that this program prints,
 // and those of the sources. Without `--folder`, the folders in `onRequestFolders` are left out.
 //
+// The short files of a folder run one after the other in one process. See `groupOf`.
+//
 // Prints one line for each file, the output of failed files, the slowest files, and the totals in the last line. A
 // file that crashes, does not end or contains no test is a failure.
 import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
-import { join, relative } from 'node:path';
+import { cpus } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { longTests, sampledTests } from './test-tiers.mjs';
+import { isolatedTests, longTests, sampledTests } from './test-tiers.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const concurrency = 2;
+// Two test processes always run. A third one is started while they leave half a core idle.
+const [processesMin, processesMax] = [2, 3];
+const idleCheckMs = 1000;
 const slowFilesMax = 8;
 const failureLinesMax = 200;
 // Folders that run only on request. Their tests need client libraries from apt, a machine without other load, Chromium,
 // or an older release that is built first.
 const onRequestFolders = ['clients-apt', 'quiet', 'ui', 'upgrade'];
-const [longFiles, sampledFiles] = [longTests, sampledTests].map((tests) => tests.map((test) => `${test}.test.js`));
+// Folders whose tests install packages with npm.
+const installingFolders = ['deploy', 'pack', 'upgrade'];
+const fileNamesOf = (tests) => tests.map((test) => `${test}.test.js`);
+const [longFiles, sampledFiles, isolatedFiles] = [longTests, sampledTests, isolatedTests].map(fileNamesOf);
 const isWindows = process.platform === 'win32';
 
 const { only, folder, isLong, isListing } = readArguments();
@@ -33,14 +43,10 @@ const { only, folder, isLong, isListing } = readArguments();
 const fileTimeoutMs = folder === 'upgrade' ? 600_000 : 300_000;
 const testsFolder = join(root, 'dist/test');
 const names = existsSync(testsFolder) ? findTests() : [];
-// The sampled files take longest. They are started first, so that none of them runs alone at the end.
-const files = names
-  .filter(isSelected)
-  .sort((a, b) => Number(sampledFiles.includes(b)) - Number(sampledFiles.includes(a)) || (a < b ? -1 : 1))
-  .map((name) => join(testsFolder, name));
+const files = names.filter(isSelected).sort();
 
 if (names.length === 0) refuse('no built tests: run npm run build');
-for (const name of [...longFiles, ...sampledFiles]) {
+for (const name of [...longFiles, ...sampledFiles, ...isolatedFiles]) {
   if (!names.includes(name)) refuse(`deploy/test-tiers.mjs lists test/${name}, which does not exist`);
 }
 if (files.length === 0) {
@@ -54,11 +60,11 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopAll(sig
 
 const startedAt = Date.now();
 const results = [];
-const waiting = [...files];
+const waiting = groupsOf(files);
 if (isListing) {
-  for (const file of files) console.log(nameOf(file));
+  for (const file of files) console.log(`test/${file}`);
 } else {
-  await Promise.all(Array.from({ length: concurrency }, work));
+  await runAll();
   report();
 }
 
@@ -68,65 +74,106 @@ function refuse(reason) {
   process.exit(1);
 }
 
-function nameOf(file) {
-  return relative(join(root, 'dist'), file);
+// Returns the files of each process. Groups that probably take long come first, so that none runs alone at the end.
+function groupsOf(files) {
+  const groups = new Map();
+  for (const file of files) groups.set(groupOf(file), [...(groups.get(groupOf(file)) ?? []), file]);
+  const weightOf = (group) => (sampledFiles.includes(group[0]) ? 10 : group.length);
+  return [...groups.values()].sort((a, b) => weightOf(b) - weightOf(a));
 }
 
-async function work() {
-  for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) results.push(await runFile(file));
+// The groups do not depend on timing, so `--only FOLDER/` repeats a failure that depends on an earlier file.
+function groupOf(file) {
+  const [top, below] = file.split('/');
+  const isListed = [longFiles, sampledFiles, isolatedFiles].some((listed) => listed.includes(file));
+  if (isListed || onRequestFolders.includes(top)) return file;
+  return top === 'plugins' || top === 'conformance' ? `${top}/${below}` : top;
 }
 
-async function runFile(file) {
-  const fileStartedAt = Date.now();
-  const { ending, output } = await run(file);
-  const count = (name) => Number(new RegExp(`^# ${name} (\\d+)$`, 'm').exec(output)?.[1] ?? 0);
-  const result = {
-    name: nameOf(file),
-    passed: count('pass'),
-    failed: count('fail') + count('cancelled'),
-    skipped: count('skipped') + count('todo'),
-    seconds: (Date.now() - fileStartedAt) / 1000,
+async function runAll() {
+  const running = new Set();
+  const startNext = () => {
+    const run = runGroup(waiting.shift()).then(() => running.delete(run));
+    running.add(run);
   };
-  let reason = '';
-  if (ending !== 'exit 0' && result.failed === 0) reason = `ended with ${ending}, expected exit 0`;
-  else if (result.passed + result.failed + result.skipped === 0) reason = 'no test came to its end';
-  if (reason !== '') result.failed = 1;
-  const { name, passed, failed, skipped, seconds } = result;
-  const sum = `${passed} passed, ${failed} failed${skipped === 0 ? '' : `, ${skipped} skipped`}`;
-  console.log(`${failed === 0 ? 'ok  ' : 'FAIL'} ${name}: ${sum} (${seconds.toFixed(1)} s) ${reason}`.trimEnd());
-  if (failed > 0) console.log(failuresOf(output));
-  return result;
+  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
+  while (waiting.length > 0 || running.size > 0) {
+    while (waiting.length > 0 && running.size < processesMin) startNext();
+    const idleBeforeMs = idleMs();
+    await Promise.race([...running, delay(idleCheckMs, null, { ref: false })]);
+    const isIdle = idleMs() - idleBeforeMs > idleCheckMs / 2 && folder !== 'quiet';
+    if (isIdle && waiting.length > 0 && running.size < processesMax) startNext();
+  }
 }
 
-// Runs a file in a process group of its own. Processes that it leaves running (brokers, clients) end with the group.
-function run(file) {
+// Runs files in one process. A failure ends it, and the remaining files get a new one.
+function runGroup(group) {
+  const child = startProcess(group);
+  const left = [...group];
+  let [fileStartedAt, output, counts, isLate] = [Date.now(), '', null, false];
+  const timer = setTimeout(() => {
+    isLate = true;
+    endGroup(child);
+  }, fileTimeoutMs);
+
+  child.on('error', (error) => (output += `\n${error.message}\n`));
+  child.stderr.on('data', (part) => (output += part));
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    const [, json] = /^file ended: (.*)/.exec(line) ?? [];
+    if (json === undefined || counts !== null) {
+      output += `${line}\n`;
+      return;
+    }
+    counts = JSON.parse(json);
+    if (counts.failed > 0) child.kill('SIGTERM');
+    // The result of the last file depends on the way in which the process ends.
+    if (counts.failed > 0 || left.length === 1) return;
+    record(left.shift(), counts, fileStartedAt, output, '');
+    [fileStartedAt, output, counts] = [Date.now(), '', null];
+    timer.refresh();
+  });
+
   return new Promise((resolve) => {
-    const environment = { ...process.env, NODE_ENV: 'test', WARREN_TEST_LONG: isLong ? '1' : '0' };
-    delete environment.NODE_TEST_CONTEXT;
-    const child = spawn(process.execPath, ['--test-reporter=tap', file], {
-      cwd: root,
-      env: environment,
-      stdio: ['ignore', 'pipe', 'pipe'],
-      detached: !isWindows,
-    });
-    children.add(child);
-    let output = '';
-    let isLate = false;
-    child.stdout.on('data', (part) => (output += part));
-    child.stderr.on('data', (part) => (output += part));
-    const timer = setTimeout(() => {
-      isLate = true;
-      endGroup(child);
-    }, fileTimeoutMs);
-    child.on('error', (error) => (output += `\n${error.message}\n`));
-    child.on('exit', () => endGroup(child));
     child.on('close', (code, signal) => {
       clearTimeout(timer);
-      children.delete(child);
       const late = isLate ? ` after ${fileTimeoutMs / 1000} s without an end` : '';
-      resolve({ ending: `${signal === null ? `exit ${code}` : signal}${late}`, output });
+      const shared = left.length < group.length ? ` (the process began with test/${group[0]})` : '';
+      const reason = code === 0 ? '' : `ended with ${signal ?? `exit ${code}`}${late}, expected exit 0${shared}`;
+      record(left.shift(), counts ?? { passed: 0, failed: 0, skipped: 0 }, fileStartedAt, output, reason);
+      if (left.length > 0) waiting.unshift(left);
+      resolve();
     });
   });
+}
+
+function record(file, { passed, failed, skipped }, fileStartedAt, output, ending) {
+  const name = `test/${file}`;
+  const seconds = (Date.now() - fileStartedAt) / 1000;
+  const reason = failed > 0 ? '' : ending || (passed + skipped === 0 ? 'no test came to its end' : '');
+  if (reason !== '') failed = 1;
+  const sum = `${passed} passed, ${failed} failed${skipped === 0 ? '' : `, ${skipped} skipped`}`;
+  console.log(`${failed === 0 ? 'ok  ' : 'FAIL'} ${name}: ${sum} (${seconds.toFixed(1)} s) ${reason}`.trimEnd());
+  if (failed > 0) console.log(withSourcePositions(output.split('\n').slice(0, failureLinesMax).join('\n')));
+  results.push({ name, passed, failed, skipped, seconds });
+}
+
+// Starts a process group. Processes that the tests leave running (brokers, clients) end with the group.
+function startProcess(group) {
+  const environment = { ...process.env, NODE_ENV: 'test', WARREN_TEST_LONG: isLong ? '1' : '0' };
+  delete environment.NODE_TEST_CONTEXT;
+  // Node.js needs up to 100 ms at every start to read these certificates.
+  if (!installingFolders.includes(group[0].split('/')[0])) delete environment.NODE_EXTRA_CA_CERTS;
+  const program = ['--test-reporter=./dist/test/support/runner/reporter.js', 'dist/test/support/runner/run-files.js'];
+  const child = spawn(process.execPath, [...program, ...group.map((file) => join(testsFolder, file))], {
+    cwd: root,
+    env: environment,
+    stdio: ['ignore', 'pipe', 'pipe'],
+    detached: !isWindows,
+  });
+  children.add(child);
+  child.on('exit', () => endGroup(child));
+  child.on('close', () => children.delete(child));
+  return child;
 }
 
 function endGroup(child) {
@@ -155,14 +202,6 @@ function report() {
   if (total('skipped') > 0) console.log(`${total('skipped')} skipped`);
   console.log(`${total('passed')} passed, ${total('failed')} failed`);
   process.exitCode = bad.length === 0 ? 0 : 1;
-}
-
-// Returns the report without the tests that passed.
-function failuresOf(output) {
-  const lines = output
-    .split('\n')
-    .filter((line) => !/^\s*(ok \d|# Subtest|---|\.\.\.|duration_ms|type:|1\.\.)/.test(line));
-  return withSourcePositions(lines.slice(0, failureLinesMax).join('\n'));
 }
 
 // Replaces positions in built files by those in the sources. `node --enable-source-maps` does the same, but it reads the

@@ -1,22 +1,17 @@
-/** Which test files `deploy/test.mjs` runs for its arguments. The selected files are small ones. */
+/** Which test files `deploy/test.mjs` runs for its arguments, and how it reports their results. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const runner = join(repositoryRoot, 'deploy/test.mjs');
 
 function listTests(...values: readonly string[]): string[] {
   const output = execFileSync(process.execPath, [runner, '--list', ...values], { encoding: 'utf8' });
   return output.trim().replaceAll('\\', '/').split('\n').sort();
-}
-
-function runTests(...values: readonly string[]): { files: readonly string[]; errors: string; status: number | null } {
-  const { stdout, stderr, status } = spawnSync(process.execPath, [runner, ...values], { encoding: 'utf8' });
-  const files = [...stdout.matchAll(/^ok {3}(\S+): /gm)].map(([, path]) => path!).sort();
-  return { files, errors: stderr, status };
 }
 
 const varint = 'test/storage/database/varint.test.js';
@@ -32,7 +27,7 @@ for (const { what, values } of [
   },
 ]) {
   test(`--only accepts ${what}`, () => {
-    assert.deepEqual(runTests(...values), { files: [varint, snappy], errors: '', status: 0 });
+    assert.deepEqual(listTests(...values), [varint, snappy]);
   });
 }
 
@@ -57,6 +52,48 @@ test('--only and --folder find the files of both tiers', () => {
 });
 
 test('a selection without a test file names the values', () => {
-  const { errors, status } = runTests('--folder', 'storage', '--only', 'no-such-file');
-  assert.deepEqual([errors, status], ['test: no test file in test/storage with no-such-file in its path\n', 1]);
+  const words = [runner, '--folder', 'storage', '--only', 'no-such-file'];
+  const { stderr, status } = spawnSync(process.execPath, words, { encoding: 'utf8' });
+  assert.deepEqual([stderr, status], ['test: no test file in test/storage with no-such-file in its path\n', 1]);
+});
+
+/** Runs a copy of the runner on test files with the given code, all in one folder. */
+function runCopy(sources: readonly string[]): { stdout: string; status: number | null } {
+  const root = temporaryFolder('runner');
+  for (const path of ['package.json', 'deploy/test.mjs', 'dist/test/support/runner']) {
+    cpSync(join(repositoryRoot, path), join(root, path), { recursive: true });
+  }
+  const tiers = 'export const isolatedTests = [], longTests = [], sampledTests = [];';
+  writeFileSync(join(root, 'deploy/test-tiers.mjs'), tiers);
+  for (const [index, source] of sources.entries()) {
+    const imports = "import { after, describe, test } from 'node:test';";
+    writeFileSync(join(root, `dist/test/support/${index}.test.js`), `${imports}\n${source}`);
+  }
+  return spawnSync(process.execPath, [join(root, 'deploy/test.mjs')], { encoding: 'utf8' });
+}
+
+test('the files of a folder share a process, and the hooks of one file have run before the next is loaded', () => {
+  const { stdout, status } = runCopy([
+    "await null; after(() => { globalThis.isClean = true }); test('a', () => {});",
+    "if (!globalThis.isClean) throw new Error(); describe('b', () => { test('c', () => {}); test('d', () => {}) });",
+  ]);
+  assert.deepEqual([stdout.split('\n').at(-2), status], ['3 passed, 0 failed', 0], stdout);
+});
+
+test('each kind of failure is reported for its file, and the following files still run', () => {
+  const files = [
+    ["test('a', () => {}); test.skip('b');", 'ok 1 passed, 0 failed, 1 skipped'],
+    ["describe('a', () => test('b', () => { throw new Error('in a test') }));", 'FAIL 0 passed, 1 failed'],
+    ["test('a', () => {}); after(() => { throw new Error('in a hook') });", 'FAIL 1 passed, 1 failed'],
+    ["setInterval(() => {}, 1000); throw new Error('in a module');", 'FAIL 0 passed, 1 failed'],
+    ["test('a', () => process.exit(0));", 'FAIL 0 passed, 1 failed'],
+    ['// contains no test', 'FAIL 0 passed, 1 failed'],
+    ["test('a', () => {});", 'ok 1 passed, 0 failed'],
+    ["test('a', () => void setTimeout(() => { throw new Error('too late') }, 50));", 'FAIL 1 passed, 1 failed'],
+  ] as const;
+  const { stdout, status } = runCopy(files.map(([source]) => source));
+  const results = [...stdout.matchAll(/^(ok|FAIL) +\S+: (.*?) \(/gm)].map(([, verdict, sum]) => `${verdict} ${sum}`);
+  assert.deepEqual([results, status], [files.map(([, result]) => result), 1], stdout);
+  for (const message of ['in a test', 'in a hook', 'in a module', 'too late'])
+    assert.ok(stdout.includes(message), message);
 });

@@ -2,17 +2,16 @@
  * Repeats the conformance suite and the random client on remote queues, which must behave like local ones. The queues
  * are simulated (test/support/queues) or in a real cluster (test/clustered).
  *
- * Each file runs in its own process, whose environment selects the broker and the queues. WARREN_QUEUE_SEED repeats a
+ * Each folder runs in its own process, whose environment selects the broker and the queues. WARREN_QUEUE_SEED repeats a
  * run with simulated queues.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readdirSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
-const FILES_AT_A_TIME = 2;
 const SEED = 7;
 /**
  * The test file that needs local queues. It checks the exact order of frames, which changes if a queue answers late.
@@ -26,14 +25,13 @@ export function runSuiteOn(standIn: 'late' | 'moved'): void {
   }));
 }
 
-/** Defines one test per file. `environmentOf` is called when a test runs, and selects the broker. */
+/** Defines one test per folder. `environmentOf` is called when a test runs, and selects the broker. */
 export function runSuite(name: string, environmentOf: () => NodeJS.ProcessEnv): void {
   const isForeign = ['WARREN_ORACLE', 'WARREN_TEST_TARGET'].some((name) => (process.env[name] ?? '') !== '');
-  const files = ['amqp091', 'random'].flatMap(testFiles);
-  describe(name, { concurrency: FILES_AT_A_TIME, skip: isForeign }, () => {
-    for (const file of files) {
-      test(`${basename(dirname(file))}/${basename(file)}`, async () => {
-        const { code, output } = await runFile(file, environmentOf());
+  describe(name, { concurrency: true, skip: isForeign }, () => {
+    for (const folder of ['amqp091', 'random']) {
+      test(folder, async () => {
+        const { code, output } = await runFiles(testFiles(folder), environmentOf());
         assert.equal(code, 0, failuresOf(output));
         assert.match(output, /^# pass [1-9]/m, 'some test ran');
       });
@@ -57,10 +55,17 @@ function testFiles(folder: string): string[] {
   return files.map((name) => join(path, name));
 }
 
-function runFile(file: string, chosen: NodeJS.ProcessEnv): Promise<{ code: number | null; output: string }> {
+function runFiles(
+  files: readonly string[],
+  chosen: NodeJS.ProcessEnv,
+): Promise<{ code: number | null; output: string }> {
   const environment = { ...process.env, ...chosen };
   delete environment['NODE_TEST_CONTEXT']; // else the child reports to our runner and not to us
-  const args = ['--test-reporter=tap', file];
+  const args = [
+    '--test-reporter=tap',
+    fileURLToPath(new URL('../../support/runner/run-files.js', import.meta.url)),
+    ...files,
+  ];
   const child = spawn(process.execPath, args, { env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   child.stdout.on('data', (part: Buffer) => {

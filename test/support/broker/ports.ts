@@ -2,14 +2,15 @@
  * Finds free ports for processes that can't choose one themselves, and waits until a process answers as an
  * AMQP broker.
  */
+import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { start } from '../raw-client/connect.ts';
 import { type BrokerAddress, RawConnection } from '../raw-client/connection.ts';
 
 const RETRY_MS = 50;
-/** Test files that run at the same time start at different ports. deploy/cluster.mjs uses a lower range. */
-let nextPort = 26_000 + (process.pid % 300) * 20;
+/** Test processes that run at the same time start at different ports. deploy/cluster.mjs uses a lower range. */
+let nextPort = 26_000 + (process.pid % 250) * 20;
 
 /**
  * Returns a different free port on each call. The port is below 32768, a range that the system uses neither for
@@ -18,8 +19,17 @@ let nextPort = 26_000 + (process.pid % 300) * 20;
 export async function freePort(): Promise<number> {
   for (;;) {
     const port = nextPort++;
-    if (await isFree(port)) return port;
+    if ((await reserve(port)) && (await isFree(port))) return port;
   }
+}
+
+/** Keeps other test processes from choosing a TCP port, by holding the UDP port of that number until this one ends. */
+function reserve(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createSocket('udp4').unref();
+    socket.once('error', () => socket.close(() => resolve(false)));
+    socket.bind(port, '127.0.0.1', () => resolve(true));
+  });
 }
 
 export function isFree(port: number): Promise<boolean> {

@@ -1,0 +1,13 @@
+/**
+ * Runs built test files one after the other in this process, for deploy/test.mjs: run-files.js FILE...
+ *
+ * Loading and compiling a node takes longer than the tests of most files, so the files share that work. Each file
+ * becomes a suite. Its `before` and `after` hooks therefore run before the next file is loaded.
+ */
+import { describe } from 'node:test';
+import { pathToFileURL } from 'node:url';
+
+// The runner ends this process after a failure. Unlike the signal, `exit` removes the temporary folders.
+process.once('SIGTERM', () => process.exit(1));
+
+for (const file of process.argv.slice(2)) await describe(file, () => import(pathToFileURL(file).href));
