@@ -1,13 +1,11 @@
 /** Definitions files as people write and save them, imported by warrenctl, over HTTP and at the start. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { promisify } from 'node:util';
 import { startApiNode } from '../plugins/management/support/api.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
-import { repositoryRoot } from '../support/repository-root.ts';
+import { warrenctl } from '../support/broker/warrenctl.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const edited = (queue: string): string => `{\r
@@ -61,17 +59,9 @@ test('warrenctl lists skipped items even with --quiet, skips unchanged files, an
   const [dataDir, file] = [join(folder, 'data'), join(folder, 'definitions.json')];
   const node = await WarrenProcess.start({ dataDir });
   t.after(() => node.stop());
-  const importFile = async (definitions: object, ...options: readonly string[]): Promise<string> => {
+  const importFile = (definitions: object, ...options: readonly string[]): Promise<string> => {
     writeFileSync(file, utf16(`\uFEFF${JSON.stringify(definitions, null, 2)}`));
-    const words = [
-      join(repositoryRoot, 'bin/warrenctl'),
-      '--data-dir',
-      dataDir,
-      'import_definitions',
-      file,
-      ...options,
-    ];
-    return (await promisify(execFile)(process.execPath, words)).stdout;
+    return warrenctl(['--data-dir', dataDir, 'import_definitions', file, ...options]);
   };
   await assert.rejects(importFile(WITH_PLUGINS), /'spread'.*'x-consistent-hash'.*\n.*--skip-unsupported/);
   const options = ['--skip-unsupported', '--skip-if-unchanged'];

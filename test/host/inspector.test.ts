@@ -2,16 +2,17 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
+import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
-const warren = new URL('../../node/main.js', import.meta.url).href;
+const warren = join(repositoryRoot, 'bin/warren');
 
 test('SIGUSR1 does not open the inspector', async () => {
-  const script = `const { main } = await import(${JSON.stringify(warren)}); await main(process.argv.slice(1));`;
   const ports = ['distribution', 'management.tcp', 'prometheus.tcp'].flatMap((name) => ['--set', `${name}.port=0`]);
-  const args = ['--inspect-port=0', '--input-type=module', '-e', script, '--', '--port', '0', ...ports];
+  const args = ['--inspect-port=0', warren, '--port', '0', ...ports];
   const child = spawn(process.execPath, args, { cwd: temporaryFolder('inspector'), env: {} });
   const closed = once(child, 'close');
   child.stdout.once('data', () => child.kill('SIGUSR1'));

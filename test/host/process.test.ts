@@ -9,10 +9,11 @@ import { type TestContext, test } from 'node:test';
 import { tlsFiles } from '../network/tls/support/tls-node.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { connect } from '../support/raw-client/connect.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
-const warren = new URL('../../node/main.js', import.meta.url).href;
-const warrenctl = new URL('../../node/host/warrenctl.js', import.meta.url).href;
+const warren = join(repositoryRoot, 'bin/warren');
+const warrenctl = join(repositoryRoot, 'bin/warrenctl');
 
 interface Ended {
   readonly code: number | null;
@@ -27,10 +28,9 @@ interface Running {
   readonly firstLine: Promise<string>;
 }
 
-function start(module: string, args: readonly string[], folder: string): Running {
-  const script = `const { main } = await import(${JSON.stringify(module)}); await main(process.argv.slice(1));`;
+function start(program: string, args: readonly string[], folder: string): Running {
   const environment: NodeJS.ProcessEnv = { PATH: process.env['PATH'] };
-  const child = spawn(process.execPath, ['--input-type=module', '-e', script, '--', ...args], {
+  const child = spawn(process.execPath, [program, ...args], {
     cwd: folder,
     env: environment,
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -151,7 +151,6 @@ test('a node keeps serving when its log pipe is closed or the disk of its log is
     const node = await WarrenProcess.start({
       dataDir: join(folder, String(number)),
       settings,
-      isOwnBuild: true,
       ...options,
     });
     context.after(() => node.kill());
@@ -165,14 +164,13 @@ test('a node keeps serving when its log pipe is closed or the disk of its log is
 });
 
 test('warrenctl exits with 0 if its output pipe is closed, and with 74 if the disk of its output is full', async (context) => {
-  const script = `const { main } = await import(${JSON.stringify(warrenctl)}); await main(['help']);`;
   const full = openSync('/dev/full', 'w');
   context.after(() => closeSync(full));
   for (const [output, expected] of [
     ['pipe', 0],
     [full, 74],
   ] as const) {
-    const child = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['ignore', output, 'pipe'] });
+    const child = spawn(process.execPath, [warrenctl, 'help'], { stdio: ['ignore', output, 'pipe'] });
     child.stdout?.destroy();
     let err = '';
     child.stderr?.on('data', (part) => void (err += part));

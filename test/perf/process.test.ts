@@ -4,10 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
+import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { startNode } from '../../node/index.ts';
+import { repositoryRoot } from '../support/repository-root.ts';
 
-const warren = new URL('../../node/main.js', import.meta.url).href;
+const warren = join(repositoryRoot, 'bin/warren');
 
 interface Ended {
   readonly code: number | null;
@@ -15,8 +17,7 @@ interface Ended {
 }
 
 function startPerf(context: TestContext, args: readonly string[]): { child: ChildProcess; ended: Promise<Ended> } {
-  const script = `const { main } = await import(${JSON.stringify(warren)}); await main(process.argv.slice(1));`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', script, '--', 'perf', ...args], {
+  const child = spawn(process.execPath, [warren, 'perf', ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   context.after(() => child.kill('SIGKILL'));

@@ -3,14 +3,14 @@
  * helpers wait for a condition, with a time limit that suits a busy machine.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { promisify } from 'node:util';
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib';
+import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { eventually } from '../../support/wait-for.ts';
 
@@ -139,10 +139,9 @@ export function control(node: LocalNode, ...words: readonly string[]): Promise<s
 }
 
 /** Like `control`, but the output includes informational messages. */
-export async function controlVerbosely(node: LocalNode, ...words: readonly string[]): Promise<string> {
+export function controlVerbosely(node: LocalNode, ...words: readonly string[]): Promise<string> {
   const address = ['--cookie-file', node.cookieFile, '--address', `127.0.0.1:${node.ports.admin}`];
-  const script = join(repositoryRoot, 'bin/warrenctl');
-  return (await promisify(execFile)(process.execPath, [script, ...address, ...words])).stdout;
+  return warrenctl([...address, ...words]);
 }
 
 export const bodies = (count: number): string[] => Array.from({ length: count }, (_, i) => `message ${i}`);

@@ -1,18 +1,15 @@
 /** The ports of MQTT: plugins, TLS and the PROXY protocol. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
-import { promisify } from 'node:util';
 import type { StartNodeOptions } from '../../../node/index.ts';
+import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { version1 } from '../../support/proxy-headers.ts';
-import { repositoryRoot } from '../../support/repository-root.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { RawMqttClient } from './support/client.ts';
 import { type MqttNode, startMqttNode } from './support/node.ts';
@@ -30,8 +27,7 @@ async function startWithPlugins(context: TestContext, { config }: StartNodeOptio
     config: { ...config, 'warren.cookie': cookie, 'distribution.port': 0 },
   });
   const target = ['--erlang-cookie', cookie, '--address', `${host}:${started.node.ports.admin}`];
-  const plugins = (...words: readonly string[]) =>
-    promisify(execFile)(process.execPath, [join(repositoryRoot, 'bin/warrenctl'), 'plugins', ...words, ...target]);
+  const plugins = (...words: readonly string[]) => warrenctl(['plugins', ...words, ...target]);
   return { ...started, plugins };
 }
 

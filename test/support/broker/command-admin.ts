@@ -2,11 +2,8 @@
  * Administers a broker on the command line: rabbitmqctl for RabbitMQ, warrenctl for a Warren in another
  * process. Both have the same commands.
  */
-import { execFile } from 'node:child_process';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { repositoryRoot } from '../repository-root.ts';
 import { ALL_PERMISSIONS, type BrokerAdmin, type PermissionPatterns } from './admin.ts';
+import { warrenctl } from './warrenctl.ts';
 
 export abstract class CommandAdmin implements BrokerAdmin {
   /** Runs a command and returns its output. @throws if the exit code is not 0 */
@@ -69,8 +66,7 @@ export class WarrenControl extends CommandAdmin {
     this.place = ['--cookie-file', cookieFile, '--address', address, '-q'];
   }
 
-  async call(...args: readonly string[]): Promise<string> {
-    const words = [join(repositoryRoot, 'bin/warrenctl'), ...this.place, ...args];
-    return (await promisify(execFile)(process.execPath, words)).stdout;
+  call(...args: readonly string[]): Promise<string> {
+    return warrenctl([...this.place, ...args]);
   }
 }

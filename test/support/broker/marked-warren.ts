@@ -4,9 +4,13 @@
  * Usage: marked-warren.js MARKERFILE WARREN-ARGUMENTS...
  */
 import { openSync, writeSync } from 'node:fs';
-import { main } from '../../../node/main.ts';
 import type { KeyValueDatabase, WriteBatch, WriteDone } from '../../../storage/database/key-value.ts';
 import { WrappedDatabase } from '../wrapped-database.ts';
+
+// The bundle starts faster than the single files.
+const { main }: typeof import('../../../node/main.ts') = await import(
+  new URL('../../../lib/main.js', import.meta.url).href
+);
 
 class MarkedDatabase extends WrappedDatabase {
   private readonly file: number;

@@ -175,7 +175,8 @@ export interface Ready {
 }
 
 /** Returns the program to run: `bin/warren`, or a program in the test build that calls the same `main`. */
-function programOf({ commitMarkerFile = '', isOwnBuild = false, program }: WarrenProcessOptions): readonly string[] {
+export function programOf(options: Partial<WarrenProcessOptions>): readonly string[] {
+  const { commitMarkerFile = '', isOwnBuild = false, program } = options;
   if (program !== undefined) return [program];
   if (commitMarkerFile !== '') return [builtFile('./marked-warren.js'), commitMarkerFile];
   return [isOwnBuild ? builtFile('./own-warren.js') : join(packageRoot(), 'bin', 'warren')];

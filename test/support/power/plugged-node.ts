@@ -11,8 +11,7 @@ import { type FSWatcher, mkdirSync, mkdtempSync, rmSync, watch } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
-import { WarrenProcess } from '../broker/warren-process.ts';
+import { programOf, WarrenProcess } from '../broker/warren-process.ts';
 import type { BrokerAddress } from '../raw-client/connection.ts';
 import { readJournal } from './journal.ts';
 import { type Cut, cutPower, fileBytes, type Tear } from './power-cut.ts';
@@ -63,7 +62,7 @@ export class PluggedNode {
     this.beginJournal();
     this.running = await WarrenProcess.start({
       dataDir: this.dataDir,
-      isOwnBuild: true,
+      isOwnBuild: this.isPatched,
       settings: this.options.settings ?? {},
       nodeFlags: this.nodeFlags,
       environment: this.environment,
@@ -73,9 +72,8 @@ export class PluggedNode {
   /** Cuts the power during a start, if the start takes longer than `afterMs`. */
   async pullAtStart(afterMs: number, tear: Tear): Promise<Pulled> {
     this.beginJournal();
-    const program = fileURLToPath(new URL('../broker/own-warren.js', import.meta.url));
     const words = ['--data-dir', this.dataDir, '--set', 'listeners.tcp.default=0'];
-    const child = spawn(process.execPath, [...this.nodeFlags, program, ...words], {
+    const child = spawn(process.execPath, [...this.nodeFlags, ...programOf({ isOwnBuild: this.isPatched }), ...words], {
       stdio: 'ignore',
       env: { ...process.env, ...this.environment },
     });
@@ -89,6 +87,11 @@ export class PluggedNode {
   private beginJournal(): void {
     rmSync(this.journalDir, { recursive: true, force: true });
     mkdirSync(this.journalDir);
+  }
+
+  /** True if a module patches the database of the broker. That is not possible in the bundle, which starts faster. */
+  private get isPatched(): boolean {
+    return this.nodeFlags.length > 0;
   }
 
   private get nodeFlags(): readonly string[] {
