@@ -8,7 +8,7 @@ import { HEADER_BYTES_MAX } from '../access/authorization.ts';
 import type { TimerHandle } from '../base/timers.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted } from '../network/accept/acceptor.ts';
-import type { PendingHandshake } from '../network/handshakes.ts';
+import type { PendingHandshake } from '../network/accept/handshakes.ts';
 import { TlsSession } from '../network/tls/tls-session.ts';
 import type { HttpRoom } from './room.ts';
 import type { RequestTransport } from './route.ts';

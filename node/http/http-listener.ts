@@ -8,7 +8,7 @@ import type { DescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts
 import { HEADER_BYTES_MAX } from '../access/authorization.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted, AcceptSteps } from '../network/accept/acceptor.ts';
-import { Handshakes } from '../network/handshakes.ts';
+import { Handshakes } from '../network/accept/handshakes.ts';
 import { Listener, type ListenerAddress } from '../network/listener.ts';
 import { HttpConnection, type HttpContext } from './connection.ts';
 import { HttpRoom } from './room.ts';

@@ -10,7 +10,7 @@
 import type { Socket } from 'node:net';
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
 import type { TlsStatus } from '../broker/front-end.ts';
-import { type ReadTaker, withOwnReads } from './reading.ts';
+import { type ReadTaker, withOwnReads } from './input/reading.ts';
 import { type TlsSession, tlsSessionOf } from './tls/tls-session.ts';
 
 export interface SocketListener {

@@ -2,13 +2,13 @@
 import type { Access } from '../access/access.ts';
 import type { Timers } from '../base/timers.ts';
 import type { BrokerForFrontEnds } from '../broker/front-end.ts';
-import type { BufferPool } from './buffer-pool.ts';
-import type { ConnectionRoom } from './connection-room.ts';
-import type { Endings } from './endings.ts';
-import type { Handshakes } from './handshakes.ts';
+import type { ConnectionRoom } from './accept/connection-room.ts';
+import type { Handshakes } from './accept/handshakes.ts';
+import type { Endings } from './consuming/endings.ts';
 import type { InputTurn } from './input/input-turn.ts';
+import type { UnfinishedContents } from './input/unfinished-contents.ts';
+import type { BufferPool } from './output/buffer-pool.ts';
 import type { CertificateLogin } from './tls/certificate-user.ts';
-import type { UnfinishedContents } from './unfinished-contents.ts';
 
 export interface FrontEndSettings {
   /** The frame size in bytes that is proposed to clients. They may only lower it. */

@@ -3,9 +3,9 @@ import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { systemRepeater } from '../base/repeaters.ts';
 import { SHUTDOWN_TEXT } from '../broker/front-end.ts';
+import { type DescriptorStatus, RoomWatch, systemDescriptors } from './accept/room-watch.ts';
 import type { FrontEndContext } from './front-end-context.ts';
 import type { ListenerStatus } from './listener-status.ts';
-import { type DescriptorStatus, RoomWatch, systemDescriptors } from './room-watch.ts';
 
 /** How long clients have to answer connection.close. After that, their sockets close when the process ends. */
 const CLOSE_MS_MAX = 3000;

@@ -7,11 +7,11 @@
 
 import type { TimerHandle } from '../base/timers.ts';
 import { ConnectionCounters } from '../broker/front-end.ts';
+import type { PendingHandshake } from './accept/handshakes.ts';
 import type { ClientSocket } from './client-socket.ts';
 import type { FrontEndContext } from './front-end-context.ts';
-import type { PendingHandshake } from './handshakes.ts';
 import type { InputOwner, StreamInput, StreamParser } from './input/stream-input.ts';
-import { Outbox, type OutboxOwner } from './outbox.ts';
+import { Outbox, type OutboxOwner } from './output/outbox.ts';
 
 /** Time for the client to read the last output and close its side. */
 const CLOSE_TIMEOUT_MS = 5000;

@@ -10,7 +10,7 @@ import type { Stops } from '../base/stops.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { ListenAddress } from '../config/values.ts';
 import type { Acceptor, ListenerTls } from '../network/accept/acceptor.ts';
-import { protocolAcceptor } from '../network/first-bytes.ts';
+import { protocolAcceptor } from '../network/accept/first-bytes.ts';
 import type { FrontEndContext } from '../network/front-end-context.ts';
 import { Listener } from '../network/listener.ts';
 import type { ListenerStatus } from '../network/listener-status.ts';

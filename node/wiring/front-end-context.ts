@@ -4,14 +4,14 @@ import type { NodeParts } from '../admin/node-parts.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { warrenVersion } from '../base/version.ts';
 import { inCategory } from '../logging/category.ts';
-import { BufferPool } from '../network/buffer-pool.ts';
-import { ConnectionRoom } from '../network/connection-room.ts';
-import { Endings } from '../network/endings.ts';
+import { ConnectionRoom } from '../network/accept/connection-room.ts';
+import { HANDSHAKES_MAX, Handshakes } from '../network/accept/handshakes.ts';
+import type { RoomWatch } from '../network/accept/room-watch.ts';
+import { Endings } from '../network/consuming/endings.ts';
 import type { FrontEndContext } from '../network/front-end-context.ts';
-import { HANDSHAKES_MAX, Handshakes } from '../network/handshakes.ts';
 import { InputTurn } from '../network/input/input-turn.ts';
-import type { RoomWatch } from '../network/room-watch.ts';
-import type { UnfinishedContents } from '../network/unfinished-contents.ts';
+import type { UnfinishedContents } from '../network/input/unfinished-contents.ts';
+import { BufferPool } from '../network/output/buffer-pool.ts';
 
 interface ContextParts extends Pick<NodeParts, 'config' | 'log' | 'metadata' | 'broker' | 'access'> {
   readonly unfinished: UnfinishedContents;

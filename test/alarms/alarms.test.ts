@@ -10,7 +10,7 @@ import { SystemMemoryReaders } from '../../node/alarms/process-memory.ts';
 import { totalMemoryBytes } from '../../node/alarms/total-memory.ts';
 import type { Repeater } from '../../node/base/repeaters.ts';
 import { silentLog } from '../../node/logging/log.ts';
-import { UnfinishedContents, UnfinishedShare } from '../../node/network/unfinished-contents.ts';
+import { UnfinishedContents, UnfinishedShare } from '../../node/network/input/unfinished-contents.ts';
 
 class ManualRepeater implements Repeater {
   private run: (() => void) | null = null;

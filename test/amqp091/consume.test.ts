@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SettleOutcome } from '../../node/broker/queue/queue.ts';
-import { UNSETTLED_CRITICAL_MAX } from '../../node/network/delivery-tags.ts';
+import { UNSETTLED_CRITICAL_MAX } from '../../node/network/consuming/delivery-tags.ts';
 import type { FieldTable } from '../../proto/amqp091/field-table.ts';
 import type { BasicConsume, Method } from '../../proto/amqp091/methods.generated.ts';
 import { encodeProperties } from '../../proto/amqp091/properties.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { BODY_PART_BYTES_MAX, ContentAssembler } from '../../node/amqp091/content-assembler.ts';
-import { BufferPool } from '../../node/network/buffer-pool.ts';
+import { BODY_PART_BYTES_MAX, ContentAssembler } from '../../node/amqp091/publishing/content-assembler.ts';
+import { BufferPool } from '../../node/network/output/buffer-pool.ts';
 import { FakeTimers } from './support/fakes.ts';
 
 const KIB = 1024;

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withDeliveryCount } from '../../node/amqp091/delivery-count.ts';
+import { withDeliveryCount } from '../../node/amqp091/delivery/delivery-count.ts';
 import { decodeProperties, encodeProperties } from '../../proto/amqp091/properties.ts';
 
 test('x-delivery-count is appended to the headers, with or without other properties', () => {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SETTLES_PER_TURN_MAX as SETTLES_PER_TURN } from '../../node/network/delivery-tags.ts';
+import { SETTLES_PER_TURN_MAX as SETTLES_PER_TURN } from '../../node/network/consuming/delivery-tags.ts';
 import { INPUT_MS_PER_TURN } from '../../node/network/input/reading-gate.ts';
 import { EMPTY_TABLE } from '../../proto/amqp091/field-table.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';

@@ -1,8 +1,8 @@
 /** A transaction copies its messages out of the socket's chunks, into shared buffers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Transaction } from '../../node/amqp091/transaction.ts';
-import { UnfinishedContents, UnfinishedShare, unfinishedLimits } from '../../node/network/unfinished-contents.ts';
+import { Transaction } from '../../node/amqp091/publishing/transaction.ts';
+import { UnfinishedContents, UnfinishedShare, unfinishedLimits } from '../../node/network/input/unfinished-contents.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { Message, NO_KEYS, NO_PARTS } from '../../proto/entry/message.ts';
 

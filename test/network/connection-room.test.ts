@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { descriptorLimits, parseDescriptorsMax } from '../../cluster/drivers/peer/descriptors.ts';
-import { ConnectionRoom, type Shortage } from '../../node/network/connection-room.ts';
-import { type DescriptorReaders, RoomWatch } from '../../node/network/room-watch.ts';
+import { ConnectionRoom, type Shortage } from '../../node/network/accept/connection-room.ts';
+import { type DescriptorReaders, RoomWatch } from '../../node/network/accept/room-watch.ts';
 
 /** A fake table of file descriptors, with silent connections of which the oldest can be closed. */
 class Sockets {

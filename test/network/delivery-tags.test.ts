@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { Holding } from '../../node/amqp091/holding.ts';
-import { DeliveryTags, PAGE_SLOTS, UnsettledEntry } from '../../node/network/delivery-tags.ts';
+import type { Holding } from '../../node/amqp091/delivery/holding.ts';
+import { DeliveryTags, PAGE_SLOTS, UnsettledEntry } from '../../node/network/consuming/delivery-tags.ts';
 import { FakeQueue } from '../amqp091/support/fakes.ts';
 
 const holding: Holding = {

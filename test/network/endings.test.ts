@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ENDED_PER_TURN_MAX, type Ending, Endings } from '../../node/network/endings.ts';
+import { ENDED_PER_TURN_MAX, type Ending, Endings } from '../../node/network/consuming/endings.ts';
 import { EMPTY_TABLE } from '../../proto/amqp091/field-table.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';

@@ -1,7 +1,7 @@
 /** The limit on pending handshakes: slow clients are evicted to make room for new ones. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Handshakes } from '../../node/network/handshakes.ts';
+import { Handshakes } from '../../node/network/accept/handshakes.ts';
 
 class Dawdler {
   isGone = false;

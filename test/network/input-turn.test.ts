@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CHANNEL_EVERY_MS, CHANNELS_AT_ONCE } from '../../node/amqp091/channel-pace.ts';
+import { CHANNEL_EVERY_MS, CHANNELS_AT_ONCE } from '../../node/amqp091/channel/channel-pace.ts';
 import { INPUT_MS_OF_ALL_PER_TURN, InputTurn } from '../../node/network/input/input-turn.ts';
 import { INPUT_MS_PER_TURN, ReadingGate } from '../../node/network/input/reading-gate.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { ListenFault } from '../../node/base/listen-fault.ts';
-import { protocolAcceptor } from '../../node/network/first-bytes.ts';
+import { protocolAcceptor } from '../../node/network/accept/first-bytes.ts';
 import { Listener } from '../../node/network/listener.ts';
 import { protocolsOf } from '../../node/wiring/protocols.ts';
 import { TestClient } from '../amqp091/support/client.ts';

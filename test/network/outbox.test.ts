@@ -10,8 +10,13 @@ import {
   PART_BUFFER_BYTES,
   PARTS_KEPT_MS,
   SMALL_BUFFER_BYTES,
-} from '../../node/network/buffer-pool.ts';
-import { BORROWED_PIECE_BYTES_MIN, CONTROL_BYTES_MAX, HIGH_WATER_BYTES, Outbox } from '../../node/network/outbox.ts';
+} from '../../node/network/output/buffer-pool.ts';
+import {
+  BORROWED_PIECE_BYTES_MIN,
+  CONTROL_BYTES_MAX,
+  HIGH_WATER_BYTES,
+  Outbox,
+} from '../../node/network/output/outbox.ts';
 import { FakeSocket, FakeTimers, FakeTurns } from '../amqp091/support/fakes.ts';
 
 function outboxWith() {

@@ -1,7 +1,7 @@
 /** The route cache stays effective when more keys are used than fit, within the limits of channel and connection. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DeliverTemplates } from '../../node/amqp091/deliver-templates.ts';
+import { DeliverTemplates } from '../../node/amqp091/delivery/deliver-templates.ts';
 import type { Route } from '../../node/broker/session.ts';
 import {
   CachedRoute,

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UnfinishedContents, UnfinishedShare, unfinishedLimits } from '../../node/network/unfinished-contents.ts';
+import { UnfinishedContents, UnfinishedShare, unfinishedLimits } from '../../node/network/input/unfinished-contents.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import {
   bodyFrame,

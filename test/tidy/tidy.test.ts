@@ -92,7 +92,7 @@ test('each package is imported only by the files that may use it', () => {
     [/^uplot(\/|$)/, /^node\/plugins\/management\/ui\/charts\//],
     [/^pino$/, /^node\/logging\/log-pino\.ts$/],
     [/^fastify$/, /^node\/http\/http-server\.ts$/],
-    [/^@fastify\/busboy$/, /^node\/network\/multipart\.ts$/],
+    [/^@fastify\/busboy$/, /^node\/network\/input\/multipart\.ts$/],
   ];
   check(production, (file) => {
     for (const name of file.imports) {

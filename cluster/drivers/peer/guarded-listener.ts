@@ -8,7 +8,7 @@
  * they may be silent. If there are too many strangers, the host with the most of them loses its oldest connection. A
  * legitimate connection authenticates quickly, and a flood from another host can't displace it.
  *
- * Source: shared limits of the listeners for clients (node/network/handshakes.ts).
+ * Source: shared limits of the listeners for clients (node/network/accept/handshakes.ts).
  */
 import type { ServerHttp2Stream } from 'node:http2';
 import { createServer, type Server as NetServer, type Socket } from 'node:net';

@@ -22,10 +22,10 @@ import { type ConsumerArguments, readConsumerArguments } from '../../broker/queu
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { REPLY_NAME } from '../../broker/reply-to.ts';
-import type { Channel } from '../channel.ts';
-import { Consumer, ReplySubscription } from '../consumer.ts';
-import { writeCountedMessage, writeMessage } from '../content-writer.ts';
-import type { LeaderQuestion } from '../leader-question.ts';
+import type { Channel } from '../channel/channel.ts';
+import type { LeaderQuestion } from '../channel/leader-question.ts';
+import { Consumer, ReplySubscription } from '../delivery/consumer.ts';
+import { writeCountedMessage, writeMessage } from '../delivery/content-writer.ts';
 import { connectionError, noQueue, preconditionFailed } from '../method-errors.ts';
 import { queueNameOf } from './queue.ts';
 

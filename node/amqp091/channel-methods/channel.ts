@@ -1,7 +1,7 @@
 /** Methods of class channel on an open channel. Source: behaviours 24, 27, 157. */
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { type ChannelFlow, MethodId } from '../../../proto/amqp091/methods.generated.ts';
-import type { Channel } from '../channel.ts';
+import type { Channel } from '../channel/channel.ts';
 import { connectionError } from '../method-errors.ts';
 
 export function channelOpenAgain(): never {

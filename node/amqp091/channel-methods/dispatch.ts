@@ -1,6 +1,6 @@
 /** Dispatches the methods of an open channel to one handler per class. Refuses methods that only servers send. */
 import type { Method } from '../../../proto/amqp091/methods.generated.ts';
-import type { Channel } from '../channel.ts';
+import type { Channel } from '../channel/channel.ts';
 import { unimplementedMethod } from '../method-errors.ts';
 import { cancel, consume, get, qos, recover, settleAck, settleNack, settleReject } from './basic.ts';
 import { channelFlow, channelOpenAgain } from './channel.ts';

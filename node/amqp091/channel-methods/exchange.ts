@@ -6,7 +6,7 @@ import {
   type ExchangeUnbind,
   MethodId,
 } from '../../../proto/amqp091/methods.generated.ts';
-import type { Channel } from '../channel.ts';
+import type { Channel } from '../channel/channel.ts';
 
 export function declareExchange(channel: Channel, method: ExchangeDeclare): void {
   const declared = channel.host.session.declareExchange({

@@ -15,7 +15,7 @@ import {
 } from '../../../proto/amqp091/methods.generated.ts';
 import type { Queue, QueueReply } from '../../broker/queue/queue.ts';
 import { REPLY_NAME } from '../../broker/reply-to.ts';
-import type { Channel } from '../channel.ts';
+import type { Channel } from '../channel/channel.ts';
 import { channelError, noQueue } from '../method-errors.ts';
 
 /**

@@ -1,9 +1,9 @@
 /** Methods of class tx. Source: behaviours 110 to 112. */
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
-import type { Channel } from '../channel.ts';
-import { Commit } from '../commit.ts';
+import type { Channel } from '../channel/channel.ts';
 import { preconditionFailed } from '../method-errors.ts';
-import type { Transaction } from '../transaction.ts';
+import { Commit } from '../publishing/commit.ts';
+import type { Transaction } from '../publishing/transaction.ts';
 
 export function txSelect(channel: Channel): void {
   channel.publishing.selectTransaction();

@@ -4,8 +4,8 @@
  */
 
 import type { TimerHandle } from '../../base/timers.ts';
-import type { PendingHandshake } from '../handshakes.ts';
 import type { AcceptContext, Accepted } from './acceptor.ts';
+import type { PendingHandshake } from './handshakes.ts';
 
 export class PendingSocket implements PendingHandshake {
   readonly accepted: Accepted;

@@ -8,8 +8,8 @@
 import type { ConnectionCounters } from '../../broker/front-end.ts';
 import type { ClientSocket, SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
-import { type UnfinishedOwner, UnfinishedShare } from '../unfinished-contents.ts';
 import { ReadingGate, type ReadingGateOwner } from './reading-gate.ts';
+import { type UnfinishedOwner, UnfinishedShare } from './unfinished-contents.ts';
 
 /** A parser that keeps its input while it is stopped. `push` and `resume` throw if the input is invalid or refused. */
 export interface StreamParser {

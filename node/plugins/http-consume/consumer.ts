@@ -11,9 +11,9 @@ import { ChannelCounters, ConnectionCounters } from '../../broker/front-end.ts';
 import { type HolderId, type Queue, type QueueReply, SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import type { Session } from '../../broker/session.ts';
-import { replyTo } from '../../network/ask-queue.ts';
 import { CHANNEL_NUMBER } from '../../network/connection-status.ts';
-import { QueueSubscription } from '../../network/queue-subscription.ts';
+import { replyTo } from '../../network/consuming/ask-queue.ts';
+import { QueueSubscription } from '../../network/consuming/queue-subscription.ts';
 import type { ConsumeContext } from './context.ts';
 import { newConsumerId, type Token } from './tokens.ts';
 

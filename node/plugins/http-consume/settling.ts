@@ -13,7 +13,7 @@ import { delay } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import { SettleOutcome } from '../../broker/queue/queue.ts';
 import { Refusal } from '../../broker/refusal.ts';
-import { MOVED_RETRY_MS } from '../../network/ask-queue.ts';
+import { MOVED_RETRY_MS } from '../../network/consuming/ask-queue.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { type ConsumeContext, QUESTION_SUBJECT } from './context.ts';
 import type { Outcome, Settlement } from './operations.ts';

@@ -11,9 +11,9 @@ import { type ChannelStatus, ConnectionCounters } from '../../broker/front-end.t
 import { MessageValidator } from '../../broker/message-validator.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route, type Session } from '../../broker/session.ts';
-import { PART_BUFFER_BYTES, partsOf } from '../../network/buffer-pool.ts';
 import { CHANNEL_NUMBER, type OwnStatus, SingleChannelClient } from '../../network/connection-status.ts';
 import { identityOf, reportLogin } from '../../network/login.ts';
+import { PART_BUFFER_BYTES, partsOf } from '../../network/output/buffer-pool.ts';
 import type { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal, tooLarge } from './http-refusal.ts';

@@ -1,13 +1,13 @@
 /** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
-import { BufferPool } from '../../../node/network/buffer-pool.ts';
-import { ConnectionRoom } from '../../../node/network/connection-room.ts';
-import { Endings } from '../../../node/network/endings.ts';
-import { FirstBytes } from '../../../node/network/first-bytes.ts';
+import { ConnectionRoom } from '../../../node/network/accept/connection-room.ts';
+import { FirstBytes } from '../../../node/network/accept/first-bytes.ts';
+import { HANDSHAKES_MAX, Handshakes } from '../../../node/network/accept/handshakes.ts';
+import { Endings } from '../../../node/network/consuming/endings.ts';
 import type { FrontEndContext, FrontEndSettings } from '../../../node/network/front-end-context.ts';
-import { HANDSHAKES_MAX, Handshakes } from '../../../node/network/handshakes.ts';
 import { InputTurn } from '../../../node/network/input/input-turn.ts';
-import { UnfinishedContents, unfinishedLimits } from '../../../node/network/unfinished-contents.ts';
+import { UnfinishedContents, unfinishedLimits } from '../../../node/network/input/unfinished-contents.ts';
+import { BufferPool } from '../../../node/network/output/buffer-pool.ts';
 import { protocolsOf } from '../../../node/wiring/protocols.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { FrameParser } from '../../../proto/amqp091/frame-parser.ts';

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { fromJson, toJson } from '../../../cluster/metadata/json-text.ts';
 import { canonicalArguments } from '../../../cluster/metadata/keys.ts';
-import { amqPlainCredentials, plainCredentials } from '../../../node/amqp091/sasl.ts';
+import { amqPlainCredentials, plainCredentials } from '../../../node/amqp091/connection/sasl.ts';
 import { isEquivalent, valueText } from '../../../node/broker/field-values.ts';
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';

@@ -1,7 +1,7 @@
 /** Messages to STOMP clients: acknowledgements, flow, limits, and headers of other protocols. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { SETTLES_PER_TURN_MAX, UNSETTLED_CRITICAL_MAX } from '../../../node/network/delivery-tags.ts';
+import { SETTLES_PER_TURN_MAX, UNSETTLED_CRITICAL_MAX } from '../../../node/network/consuming/delivery-tags.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { frameBytes, RawStompClient } from './support/client.ts';
 import { startStompNode } from './support/node.ts';

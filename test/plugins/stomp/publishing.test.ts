@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
-import { TRANSACTION_OPERATIONS_MAX } from '../../../node/network/unfinished-contents.ts';
+import { TRANSACTION_OPERATIONS_MAX } from '../../../node/network/input/unfinished-contents.ts';
 import { TRANSACTIONS_MAX } from '../../../node/plugins/stomp/publishing/transactions.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';

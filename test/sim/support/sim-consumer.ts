@@ -4,7 +4,7 @@
  * reconnect when their node dies.
  */
 
-import { Consumer, type ConsumerOwner } from '../../../node/amqp091/consumer.ts';
+import { Consumer, type ConsumerOwner } from '../../../node/amqp091/delivery/consumer.ts';
 import { type Queue, type QueueReply, type QueueReplySink, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';

@@ -2,7 +2,7 @@
  * Collects the body of one request. A body that arrives in one chunk is not copied. Otherwise, the chunks are copied
  * into a buffer that doubles, so that neither tiny chunks nor an announced length can take much memory.
  */
-import type { UnfinishedShare } from '../../../network/unfinished-contents.ts';
+import type { UnfinishedShare } from '../../../network/input/unfinished-contents.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 

@@ -1,6 +1,6 @@
 /** Turns the query string and the body of a request into fields. `Content-Type` selects the format of the body. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { formParts } from '../../../network/multipart.ts';
+import { formParts } from '../../../network/input/multipart.ts';
 import { badRequest, HttpRefusal, tooLarge } from '../http-refusal.ts';
 import { flagOf, isFieldName } from './content.ts';
 import { FIELDS_MAX, type Fields, readForm, setField } from './form.ts';

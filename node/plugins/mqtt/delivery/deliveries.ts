@@ -14,7 +14,7 @@ import { protocolError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { PacketType } from '../../../../proto/mqtt/packets.ts';
 import { SettleOutcome } from '../../../broker/queue/queue.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
-import { endingOf } from '../../../network/endings.ts';
+import { endingOf } from '../../../network/consuming/endings.ts';
 import type { MqttClient } from '../connection/client.ts';
 import type { ExactlyOnceDeliveries, QueuedDelivery, Term } from '../interfaces/exactly-once.ts';
 import type { MessageSource, SubscriptionRequest } from '../interfaces/sessions.ts';

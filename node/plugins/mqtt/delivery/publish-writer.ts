@@ -7,7 +7,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import { publishFlags, publishHeadBytes, writePublishHead } from '../../../../proto/mqtt/packet-writer.ts';
 import { NO_BYTES } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties } from '../../../../proto/mqtt/properties.ts';
-import type { Outbox } from '../../../network/outbox.ts';
+import type { Outbox } from '../../../network/output/outbox.ts';
 import type { Terms } from '../connection/terms.ts';
 import { type Envelope, joinProperties } from './envelopes.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { CancelReason, HolderId } from '../../../broker/queue/queue.ts';
-import { QueueSubscription } from '../../../network/queue-subscription.ts';
+import { QueueSubscription } from '../../../network/consuming/queue-subscription.ts';
 import type { MqttClient } from '../connection/client.ts';
 import type { Term } from '../interfaces/exactly-once.ts';
 import type { MessageSource } from '../interfaces/sessions.ts';

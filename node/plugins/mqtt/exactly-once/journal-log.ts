@@ -17,7 +17,7 @@ import {
   SettleOutcome,
 } from '../../../broker/queue/queue.ts';
 import { type Identity, type PublisherSink, PublishResult } from '../../../broker/session.ts';
-import { replyTo } from '../../../network/ask-queue.ts';
+import { replyTo } from '../../../network/consuming/ask-queue.ts';
 import type { Journal, JournalRow } from './journal.ts';
 import { type JournalRecord, JournalTable, RecordKind, readRecord, recordMessage } from './journal-records.ts';
 

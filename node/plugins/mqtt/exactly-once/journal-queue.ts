@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import type { InternalQueues } from '../../../broker/internal-queues.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import { replyTo } from '../../../network/ask-queue.ts';
+import { replyTo } from '../../../network/consuming/ask-queue.ts';
 
 const RETRY_MS = 100;
 /** About 30 s, which is enough to replace a leader or to end the consumer of a dead node. */

@@ -8,7 +8,7 @@
  */
 import { Address } from '../../../../proto/entry/address.ts';
 import { type Message, NO_PARTS, plainMessage } from '../../../../proto/entry/message.ts';
-import { PART_BUFFER_BYTES, partsOf } from '../../../network/buffer-pool.ts';
+import { PART_BUFFER_BYTES, partsOf } from '../../../network/output/buffer-pool.ts';
 
 const PERSISTENT_AT = 8;
 const FIELDS_AT = 9;

@@ -5,7 +5,7 @@ import { whenDecided } from '../../../access/access.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { DeclareQueue } from '../../../broker/session.ts';
-import { askQueue } from '../../../network/ask-queue.ts';
+import { askQueue } from '../../../network/consuming/ask-queue.ts';
 import type { StompClient } from '../connection/client.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
 import { type Headers, integerHeader, shortHeader } from '../mapping/header-values.ts';

@@ -4,8 +4,8 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import { quoted, StompError } from '../../../../proto/stomp/errors.ts';
 import type { HolderId, Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';
-import { DeliveryTags } from '../../../network/delivery-tags.ts';
-import { QueueSubscription } from '../../../network/queue-subscription.ts';
+import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
+import { QueueSubscription } from '../../../network/consuming/queue-subscription.ts';
 import type { StompClient } from '../connection/client.ts';
 
 export type AckMode = 'auto' | 'client' | 'client-individual';

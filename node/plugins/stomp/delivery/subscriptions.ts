@@ -12,8 +12,12 @@ import type { AlarmListener } from '../../../broker/front-end.ts';
 import { type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
 import { preconditionFailed, Refusal } from '../../../broker/refusal.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
-import { SETTLES_PER_TURN_MAX, UNSETTLED_CRITICAL_MAX, UNSETTLED_MAX } from '../../../network/delivery-tags.ts';
-import { endingOf } from '../../../network/endings.ts';
+import {
+  SETTLES_PER_TURN_MAX,
+  UNSETTLED_CRITICAL_MAX,
+  UNSETTLED_MAX,
+} from '../../../network/consuming/delivery-tags.ts';
+import { endingOf } from '../../../network/consuming/endings.ts';
 import type { StompClient } from '../connection/client.ts';
 import { booleanHeader, type Headers } from '../mapping/header-values.ts';
 import { MessageWriter } from './message-writer.ts';

@@ -15,7 +15,7 @@ import {
   TRANSACTION_BYTES_MAX,
   TRANSACTION_OPERATIONS_MAX,
   UnfinishedShare,
-} from '../../../network/unfinished-contents.ts';
+} from '../../../network/input/unfinished-contents.ts';
 import type { StompClient } from '../connection/client.ts';
 import type { Settle } from '../delivery/subscriptions.ts';
 import { type Headers, shortHeader } from '../mapping/header-values.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import { FEATURE_LEVEL } from '../../../../cluster/metadata/features.ts';
-import { replyTo } from '../../../../node/network/ask-queue.ts';
+import { replyTo } from '../../../../node/network/consuming/ask-queue.ts';
 import type { JournalRow } from '../../../../node/plugins/mqtt/exactly-once/journal.ts';
 import { JournalLog } from '../../../../node/plugins/mqtt/exactly-once/journal-log.ts';
 import { discardJournal } from '../../../../node/plugins/mqtt/exactly-once/journal-queue.ts';

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { encodingOf, fileText } from '../../../../../proto/base/file-text.ts';
 import { type ApiRequest, badRequest } from '../../../../http/route.ts';
-import { formParts } from '../../../../network/multipart.ts';
+import { formParts } from '../../../../network/input/multipart.ts';
 
 /** Maximum number of parts in a form. Clients send the file and at most a few other fields. */
 export const PARTS_MAX = 16;

@@ -1,0 +1,60 @@
+/** The interface through which a channel uses its connection. */
+
+import type { AmqpError } from '../../../proto/amqp091/errors.ts';
+import type { Method } from '../../../proto/amqp091/methods.generated.ts';
+import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
+import type { Timers } from '../../base/timers.ts';
+import type { HolderId } from '../../broker/queue/queue.ts';
+import type { Session } from '../../broker/session.ts';
+import type { FrontEndContext, FrontEndSettings } from '../../network/front-end-context.ts';
+import type { RouteBudget } from '../../network/input/route-cache.ts';
+import type { UnfinishedShare } from '../../network/input/unfinished-contents.ts';
+import type { Outbox } from '../../network/output/outbox.ts';
+import type { AlarmBlocker } from '../connection/alarm-blocker.ts';
+import type { KeptBudget } from '../waiting.ts';
+import type { Channel } from './channel.ts';
+
+/** The capabilities that the client announced in connection.start-ok. */
+export interface ClientCapabilities {
+  readonly consumerCancelNotify: boolean;
+  readonly connectionBlocked: boolean;
+  readonly authenticationFailureClose: boolean;
+}
+
+export interface ChannelHost {
+  readonly session: Session;
+  readonly outbox: Outbox;
+  readonly turn: TurnQueue;
+  readonly timers: Timers;
+  readonly frameMax: number;
+  readonly capabilities: ClientCapabilities;
+  readonly routeBudget: RouteBudget;
+  readonly keptBudget: KeptBudget;
+  readonly unfinished: UnfinishedShare;
+  readonly context: Pick<FrontEndContext, 'unfinished'>;
+  readonly maxMessageBytes: number;
+  readonly settings: Pick<FrontEndSettings, 'consumerTimeoutMs' | 'channelConsumersMax' | 'defaultPrefetch'>;
+  /** Whether memory is critically low. */
+  readonly isMemoryCritical: boolean;
+  nextHolderId(): HolderId;
+  send(channelNumber: number, method: Method): void;
+  /** Notified of publishes, so that it can pause the connection during an alarm. */
+  readonly alarmBlocker: Pick<AlarmBlocker, 'onPublishing' | 'onBody'>;
+  /**
+   * Stops reading the client's socket until `resumeReading` has been called for every `reason` given. `what` is shown
+   * to operators.
+   */
+  pauseReading(reason: string, what: string): void;
+  resumeReading(reason: string): void;
+  /** Closes the connection with this error. */
+  fail(error: AmqpError): void;
+  /** Closes the socket without sending anything. */
+  drop(reason: string): void;
+  /** Called when the broker closes a channel with an error. `onChannelClosed` follows when its number is free again. */
+  onChannelClosing(channel: Channel, error: AmqpError): void;
+  /** Called when a channel has given up its consumers and deliveries. It is not listed from then on. */
+  onChannelReleased(channel: Channel): void;
+  onChannelClosed(channel: Channel): void;
+  /** Called when a channel has stopped waiting for an answer. */
+  onChannelIdle(): void;
+}

@@ -1,0 +1,417 @@
+/**
+ * One AMQP channel. It processes its frames in order, and pauses while a method waits for an answer.
+ *
+ *   open --- AmqpError (channel) ---> closing --- close-ok ---> closed
+ *     \---- channel.close ---------------------------------------^
+ *      \--- the connection has ended ---> ending --- released ---^
+ *
+ * A paused channel buffers its frames, and a closing channel drops them (behaviour 28). The methods are implemented in
+ * channel-methods/, publishing in channel-publish.ts, and deliveries and settles in channel-consume.ts.
+ */
+import { AmqpError } from '../../../proto/amqp091/errors.ts';
+import { type Method, MethodId } from '../../../proto/amqp091/methods.generated.ts';
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { Undecided } from '../../access/access.ts';
+import type { TimerHandle } from '../../base/timers.ts';
+import { ChannelCounters, type ChannelStatus } from '../../broker/front-end.ts';
+import type { Queue, QueueReply } from '../../broker/queue/queue.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { MOVED_RETRY_MS } from '../../network/consuming/ask-queue.ts';
+import { handleMethod } from '../channel-methods/dispatch.ts';
+import { ChannelConsume } from '../delivery/channel-consume.ts';
+import { DropConnection, methodOf } from '../method-errors.ts';
+import { ChannelPublish } from '../publishing/channel-publish.ts';
+import { refusalError } from '../reply-codes.ts';
+import {
+  KEPT_BYTES_MAX,
+  KEPT_BYTES_OF_CONNECTION_MAX,
+  type KeptFrame,
+  type KeptKind,
+  keptPublish,
+  keptRange,
+  NextTurn,
+} from '../waiting.ts';
+import type { ChannelHost } from './channel-host.ts';
+import { LeaderAsker, type LeaderQuestion, type QuestionOwner } from './leader-question.ts';
+import type { LeftQueues } from './left-queues.ts';
+
+/** Longest time that closing waits for the deletion of auto-delete queues. The metadata may be unavailable. */
+const LEFT_QUEUES_MS_MAX = 5000;
+
+export class Channel implements QuestionOwner {
+  readonly number: number;
+  readonly host: ChannelHost;
+  readonly leftQueues: LeftQueues;
+  readonly counters = new ChannelCounters();
+  readonly publishing: ChannelPublish;
+  readonly consuming: ChannelConsume;
+  state: 'open' | 'closing' | 'ending' | 'closed' = 'open';
+  /** The queue that an empty queue name refers to (behaviour 64). Empty before the first declaration. */
+  lastDeclaredQueue = '';
+
+  private readonly asker = new LeaderAsker(this);
+  private isWaiting = false;
+  private isWaitingForRoom = false;
+  private readonly kept = new RingQueue<KeptFrame>();
+  private keptBytes = 0;
+  private isReadingPaused = false;
+  private isDraining = false;
+
+  constructor(number: number, host: ChannelHost, leftQueues: LeftQueues) {
+    this.number = number;
+    this.host = host;
+    this.leftQueues = leftQueues;
+    this.publishing = new ChannelPublish(this);
+    this.consuming = new ChannelConsume(this);
+  }
+
+  get isOpen(): boolean {
+    return this.state === 'open';
+  }
+
+  /** True while the channel waits for an answer or has buffered frames. */
+  get isBusy(): boolean {
+    return this.isWaiting || this.kept.length > 0;
+  }
+
+  // Frames from the connection, in order.
+
+  onMethod(methodId: number, bytes: Buffer, start: number, end: number): void {
+    if (this.isBusy) this.keep(keptRange('method', methodId, bytes, start, end));
+    else this.take('method', methodId, bytes, start, end);
+  }
+
+  onContent(kind: 'header' | 'body', bytes: Buffer, start: number, end: number): void {
+    if (this.isBusy) this.keep(keptRange(kind, 0, bytes, start, end));
+    else this.take(kind, 0, bytes, start, end);
+  }
+
+  onPublish(
+    bytes: Buffer,
+    argsStart: number,
+    argsEnd: number,
+    headerStart: number,
+    headerEnd: number,
+    bodyStart: number,
+    bodyEnd: number,
+  ): void {
+    if (this.isBusy) {
+      this.keep(keptPublish(bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd));
+      return;
+    }
+    try {
+      this.publishing.publishUnit(bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);
+    } catch (error) {
+      if (error instanceof Undecided) {
+        const frame = keptPublish(bytes, argsStart, argsEnd, headerStart, headerEnd, bodyStart, bodyEnd);
+        this.takeWhenDecided(error, frame);
+      } else this.onError(error);
+    }
+  }
+
+  // Waiting.
+
+  /** Processes `frame` again after a backend has decided about the permission. */
+  private takeWhenDecided({ decided }: Undecided, frame: KeptFrame): void {
+    this.kept.unshift(frame);
+    this.countKept(frame.keptBytes);
+    this.waitFor(decided, 0, () => {});
+  }
+
+  /** Pauses the channel until `promise` settles. A Refusal is reported as an error of the method `methodId`. */
+  waitFor<T>(promise: Promise<T>, methodId: number, onDone: (value: T) => void): void {
+    this.isWaiting = true;
+    promise.then(
+      (value) => this.endPromise(() => onDone(value)),
+      (error: unknown) => this.endPromise(() => throwRefusal(error, methodId)),
+    );
+  }
+
+  /** Pauses the channel until `run` has been called in the next turn. */
+  waitForTurn(run: () => void): void {
+    this.isWaiting = true;
+    this.host.turn.markDirty(new NextTurn(() => this.endPromise(run)));
+  }
+
+  /** Pauses the channel until the leader of a queue has answered. */
+  ask(question: LeaderQuestion): void {
+    this.isWaiting = true;
+    this.asker.ask(question);
+  }
+
+  onAnswer(question: LeaderQuestion, reply: QueueReply, queue: Queue): void {
+    this.isWaiting = false;
+    try {
+      if (reply.type === 'refused') throw refusalError(reply.refusal, question.methodId);
+      question.onReply(reply, queue);
+    } catch (error) {
+      this.onError(error);
+    }
+    this.drainKept();
+  }
+
+  /** Called when the output has room again. Resumes work that waited for it. */
+  onRoom(): void {
+    this.consuming.updateFlow();
+    if (this.isWaitingForRoom) {
+      this.isWaitingForRoom = false;
+      this.isWaiting = false;
+      this.drainKept();
+    }
+  }
+
+  /**
+   * Processes the method again after the client has read some output. This limits the memory that large answers use.
+   */
+  waitForRoom(methodId: number, bytes: Buffer): void {
+    this.isWaiting = true;
+    this.isWaitingForRoom = true;
+    const frame = keptRange('method', methodId, bytes, 0, bytes.length);
+    this.kept.unshift(frame);
+    this.countKept(frame.keptBytes);
+  }
+
+  // Ending.
+
+  /** Stops all input and output when the connection has ended. `close` follows, possibly in a later turn. */
+  end(): void {
+    if (this.state !== 'open') return;
+    this.state = 'ending';
+    this.publishing.end();
+    this.consuming.end();
+  }
+
+  /** Handles the client's channel.close: requeues unsettled deliveries, then answers. */
+  closeForClient(): void {
+    this.publishing.flushConfirms();
+    this.releaseAll();
+    this.closeWith({ name: 'channel.close-ok' });
+  }
+
+  /** Sends `method` after the auto-delete queues that lost their last consumer have been deleted. */
+  private closeWith(method: Method): void {
+    this.state = 'closing';
+    let isSent = false;
+    let timer: TimerHandle | null = null;
+    const send = (): void => {
+      timer?.cancel();
+      if (isSent || this.state !== 'closing') return;
+      isSent = true;
+      if (method.name === 'channel.close-ok') this.close();
+      this.send(method);
+      if (!this.isWaiting) return;
+      this.isWaiting = false;
+      this.host.onChannelIdle();
+    };
+    this.leftQueues.whenGone(send);
+    if (isSent) return;
+    this.isWaiting = true;
+    timer = this.host.timers.after(LEFT_QUEUES_MS_MAX, send);
+  }
+
+  /** Handles a channel.close from the client that arrives while the broker is closing the channel. */
+  closeAgain(): void {
+    if (this.isWaiting) {
+      this.isWaiting = false;
+      this.close(); // our channel.close was not sent, so no close-ok will come
+    }
+    this.send({ name: 'channel.close-ok' });
+  }
+
+  /** Releases the channel and requeues its unsettled deliveries. Sends nothing. */
+  close(): void {
+    if (this.state === 'closed') return;
+    if (this.state !== 'closing') this.releaseAll();
+    this.state = 'closed';
+    this.host.onChannelClosed(this);
+  }
+
+  /** Closes the channel with an error, and ignores its frames until close-ok. */
+  fail(error: AmqpError): void {
+    if (this.state !== 'open') return;
+    this.publishing.flushConfirms();
+    this.releaseAll();
+    const { replyCode, replyText, classId, methodId } = error;
+    this.closeWith({ name: 'channel.close', replyCode, replyText, classId, methodId });
+    this.host.onChannelClosing(this, error);
+  }
+
+  /** @throws AmqpError for `methodId` if the queue is missing, locked or not permitted */
+  queueForReading(name: string, methodId: number): Queue {
+    try {
+      return this.host.session.queueForReading(name);
+    } catch (error) {
+      throwRefusal(error, methodId);
+    }
+  }
+
+  /** Returns the queue, or null if it is missing. @throws AmqpError if it is locked or not permitted */
+  queueForDeleting(name: string, methodId: number): Queue | null {
+    try {
+      return this.host.session.queueForDeleting(name);
+    } catch (error) {
+      throwRefusal(error, methodId);
+    }
+  }
+
+  findAgain(queue: Queue): Queue | null {
+    return this.host.session.findAgain(queue);
+  }
+
+  send(method: Method): void {
+    this.host.send(this.number, method);
+  }
+
+  /** Calls `run` after a short delay, if the channel is still open. */
+  later(run: () => void): void {
+    this.host.timers.after(MOVED_RETRY_MS, () => {
+      if (this.state === 'open') run();
+    });
+  }
+
+  status(): ChannelStatus {
+    const { session } = this.host;
+    const { publishing, consuming } = this;
+    return {
+      connectionName: session.identity.connectionName,
+      number: this.number,
+      user: session.identity.user,
+      vhost: session.identity.vhost,
+      isConfirm: publishing.mode === 'confirm',
+      isTransactional: publishing.mode === 'tx',
+      prefetch: consuming.prefetch,
+      globalPrefetch: consuming.globalPrefetch,
+      consumers: consuming.consumerCount,
+      unsettled: consuming.unsettledCount,
+      unconfirmed: publishing.unconfirmedCount,
+      uncommitted: publishing.transaction?.publishCount ?? 0,
+      acksUncommitted: publishing.transaction?.settleCount ?? 0,
+      state: this.state === 'open' ? (publishing.isFlowOpen ? 'running' : 'flow') : 'closing',
+      counters: this.counters,
+    };
+  }
+
+  /** Handles an error from a frame or an answer. Errors that the client did not cause are bugs, and are rethrown. */
+  onError(error: unknown): void {
+    if (error instanceof AmqpError) {
+      if (error.scope === 'channel') this.fail(error);
+      else this.host.fail(error);
+    } else if (error instanceof Refusal) {
+      this.onError(refusalError(error, 0));
+    } else if (error instanceof DropConnection) {
+      this.host.drop(error.message);
+    } else {
+      throw error;
+    }
+  }
+
+  private take(kind: KeptKind, methodId: number, bytes: Buffer, start: number, end: number): void {
+    try {
+      if (kind === 'method') this.takeMethod(methodId, bytes, start, end);
+      else if (kind === 'header') this.publishing.onHeader(bytes, start, end);
+      else this.publishing.onBody(bytes, start, end);
+    } catch (error) {
+      if (error instanceof Undecided) this.takeWhenDecided(error, keptRange(kind, methodId, bytes, start, end));
+      else this.onError(error);
+    }
+  }
+
+  private takeMethod(methodId: number, bytes: Buffer, start: number, end: number): void {
+    this.publishing.expectMethod();
+    // An ack of the right size needs no Method object.
+    if (methodId === MethodId.basicAck && end - start === 9) {
+      this.consuming.onAck(bytes, start);
+      return;
+    }
+    handleMethod(this, methodOf(methodId, bytes, start, end), methodId, bytes, start, end);
+  }
+
+  private keep(frame: KeptFrame): void {
+    this.kept.push(frame);
+    this.countKept(frame.keptBytes);
+    const isMuch = this.keptBytes > KEPT_BYTES_MAX || this.host.keptBudget.bytes > KEPT_BYTES_OF_CONNECTION_MAX;
+    if (!isMuch || this.isReadingPaused) return;
+    this.isReadingPaused = true;
+    this.host.pauseReading(`kept:${this.number}`, `channel ${this.number} waits for an answer`);
+  }
+
+  private countKept(bytes: number): void {
+    this.keptBytes += bytes;
+    this.host.keptBudget.bytes += bytes;
+  }
+
+  private drainKept(): void {
+    if (this.isDraining) return;
+    this.isDraining = true;
+    if (!this.isWaiting && this.state === 'open') this.consuming.sendDeferredCancels();
+    while (!this.isWaiting && this.state === 'open') {
+      const frame = this.host.outbox.isAnswerFlowOpen ? this.kept.shift() : this.pauseKept();
+      if (frame === null) break;
+      this.countKept(-frame.keptBytes);
+      this.takeKept(frame);
+    }
+    this.isDraining = false;
+    if (this.isReadingPaused && this.keptBytes <= KEPT_BYTES_MAX / 2) this.resumeReading();
+    if (!this.isBusy) this.host.onChannelIdle();
+  }
+
+  /** Stops processing buffered frames while the client does not read the answers to earlier ones. */
+  private pauseKept(): null {
+    if (this.kept.length === 0) return null;
+    this.isWaiting = true;
+    this.isWaitingForRoom = true;
+    return null;
+  }
+
+  private takeKept(frame: KeptFrame): void {
+    const { kind, methodId, bytes, start, end } = frame;
+    if (kind !== 'publish') {
+      this.take(kind, methodId, bytes, start, end);
+      return;
+    }
+    try {
+      const { headerStart, headerEnd, bodyStart, bodyEnd } = frame;
+      this.publishing.publishUnit(bytes, start, end, headerStart, headerEnd, bodyStart, bodyEnd);
+    } catch (error) {
+      if (error instanceof Undecided) this.takeWhenDecided(error, frame);
+      else this.onError(error);
+    }
+  }
+
+  private resumeReading(): void {
+    this.isReadingPaused = false;
+    this.host.resumeReading(`kept:${this.number}`);
+  }
+
+  private endPromise(run: () => void): void {
+    this.isWaiting = false;
+    if (this.state !== 'open') return;
+    try {
+      run();
+    } catch (error) {
+      this.onError(error);
+    }
+    this.drainKept();
+  }
+
+  private releaseAll(): void {
+    const holder = this.asker.abandon();
+    this.isWaiting = false;
+    this.isWaitingForRoom = false;
+    this.kept.clear();
+    this.countKept(-this.keptBytes);
+    if (this.isReadingPaused) this.resumeReading();
+    this.publishing.close();
+    this.asker.release(holder);
+    this.consuming.close();
+    const { session } = this.host;
+    session.closeChannel();
+    this.host.onChannelReleased(this);
+    session.events.listener?.onChannel(session.identity, this.number, false);
+  }
+}
+
+/** A refused declaration is expected; anything else is a bug. */
+function throwRefusal(error: unknown, methodId: number): never {
+  throw error instanceof Refusal ? refusalError(error, methodId) : error;
+}

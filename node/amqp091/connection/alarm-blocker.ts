@@ -1,0 +1,151 @@
+/**
+ * Applies the alarms of the node to one connection. At the connection's first publish during an alarm, the connection
+ * is paused and gets `connection.blocked`. Connections that do not publish continue. Also reports when memory is
+ * critical.
+ *
+ * The node reads a little more input from a blocked connection, to detect that the client is closing. If it finds
+ * `connection.close` or a step before it (`basic.cancel`, `channel.close`), the frames up to there are processed and the
+ * client gets its answer, unless memory is critical. A client may go on publishing after such a step, so the bytes that
+ * pass in this way are limited for each alarm.
+ *
+ * A dead client may hold the memory that caused the alarm. Blocked clients therefore get heartbeats even if they
+ * negotiated none, because a failed write reveals a dead client.
+ *
+ * Source: behaviour 150.
+ */
+import { CloseSearch } from '../../../proto/amqp091/close-search.ts';
+import { every, type TimerHandle } from '../../base/timers.ts';
+import type { AlarmBoard, AlarmListener } from '../../broker/front-end.ts';
+import { BLOCKED_PROBE_MS } from '../../network/input/reading-gate.ts';
+import type { Connection } from './connection.ts';
+
+/** Maximum number of bytes that are read from a blocked client in search of `connection.close`. */
+const LOOK_AHEAD_BYTES_MAX = 64 * 1024;
+/** When this many bytes have passed before closing steps during one alarm, further steps wait. */
+const PASSED_BYTES_MAX = 64 * 1024;
+
+export class AlarmBlocker implements AlarmListener {
+  isBlocked = false;
+  isMemoryCritical = false;
+  private readonly connection: Connection;
+  private readonly board: AlarmBoard;
+  private isAlarmed = false;
+  private isBlockedSaid = false;
+  private probe: TimerHandle | null = null;
+  /** Searches the input after the blocked publish. Null if the connection was blocked within a body. */
+  private search: CloseSearch | null = null;
+  /** Size of the blocked publish, if the search begins after it. */
+  private publishBytes = 0;
+  private passedBytes = 0;
+
+  constructor(connection: Connection, board: AlarmBoard) {
+    this.connection = connection;
+    this.board = board;
+  }
+
+  /** Starts to apply the alarms. Call it when the connection is open. */
+  start(): void {
+    this.board.subscribe(this);
+    this.isAlarmed = this.board.reason !== null;
+    this.isMemoryCritical = this.board.isMemoryCritical;
+  }
+
+  stop(): void {
+    this.board.unsubscribe(this);
+    this.isAlarmed = false;
+    this.unblock(); // the client may have to answer connection.close
+  }
+
+  onAlarm(reason: string | null): void {
+    this.isAlarmed = reason !== null;
+    if (reason === null) this.onAlarmEnd();
+    const { isMemoryCritical } = this.board;
+    if (isMemoryCritical === this.isMemoryCritical) return;
+    this.isMemoryCritical = isMemoryCritical;
+    this.connection.channelSet.onMemory();
+    this.letGoIfClosing();
+  }
+
+  /** Hot path: called for a complete message. If it returns false, the message is parsed again after the alarm. */
+  mayTake(argsStart: number, bodyEnd: number): boolean {
+    if (this.onPublishing(bodyEnd - argsStart)) return true;
+    this.connection.parser.stopBefore(argsStart);
+    return false;
+  }
+
+  /**
+   * Hot path: called when content arrives. Returns false if this has blocked the connection.
+   * @param publishBytes the parsed bytes of the message
+   */
+  onPublishing(publishBytes = 0): boolean {
+    return !this.isAlarmed || this.isBlocked || !this.block(publishBytes);
+  }
+
+  /** Called for basic.cancel and channel.close. The alarm applies to the publishes after them. */
+  onClosingStep(): void {
+    this.isAlarmed = this.board.reason !== null;
+  }
+
+  /** Like `onPublishing`, for a part of a large body. The part is still accepted. */
+  onBody(): void {
+    if (this.isAlarmed && !this.isBlocked) this.startBlocking(null);
+  }
+
+  /** Called with input of a blocked client. The parser keeps the chunk. */
+  onUnparsed(chunk: Buffer): void {
+    if (this.search === null) return;
+    this.search.push(chunk);
+    if (this.search.bytes > LOOK_AHEAD_BYTES_MAX) this.connection.socket.pause();
+    this.letGoIfClosing();
+  }
+
+  private letGoIfClosing(): void {
+    if (this.isBlocked && this.search !== null && this.passIfClosing(this.search)) this.unblock();
+  }
+
+  /** Returns false, without blocking, if the client is already closing. */
+  private block(publishBytes: number): boolean {
+    const search = new CloseSearch();
+    for (const bytes of this.connection.parser.unparsed) search.push(bytes);
+    this.publishBytes = publishBytes;
+    if (this.passIfClosing(search)) return false;
+    this.startBlocking(search);
+    return true;
+  }
+
+  /** Suspends the alarm and returns true, if the input may be processed up to the method that the search has found. */
+  private passIfClosing({ isFound, stepAt }: CloseSearch): boolean {
+    if (this.isMemoryCritical || !(isFound || (stepAt >= 0 && this.passedBytes < PASSED_BYTES_MAX))) return false;
+    if (stepAt >= 0) this.passedBytes += this.publishBytes + stepAt;
+    this.isAlarmed = false;
+    return true;
+  }
+
+  private startBlocking(search: CloseSearch | null): void {
+    const { connection } = this;
+    const reason = this.board.reason ?? '';
+    this.isBlocked = true;
+    this.search = search;
+    connection.pauseReading('alarm', reason);
+    if (search !== null && search.bytes <= LOOK_AHEAD_BYTES_MAX) connection.socket.resume();
+    if (connection.heartbeatSeconds === 0) {
+      this.probe = every(connection.timers, BLOCKED_PROBE_MS, () => connection.sendHeartbeat());
+    }
+    if (!connection.capabilities.connectionBlocked || this.isBlockedSaid) return;
+    this.isBlockedSaid = true;
+    connection.sendMethod({ name: 'connection.blocked', reason });
+  }
+
+  private unblock(): void {
+    this.isBlocked = false;
+    this.probe?.cancel();
+    this.connection.resumeReading('alarm');
+  }
+
+  private onAlarmEnd(): void {
+    this.unblock();
+    this.passedBytes = 0;
+    if (this.isBlockedSaid) this.connection.sendMethod({ name: 'connection.unblocked' });
+    this.isBlockedSaid = false;
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * The state of one connection, its time limits, and the ways in which it closes.
+ *
+ *   handshake -> running -> draining (the client closes: channels finish their work)     -> ended
+ *        \           \----> closing  (the broker closes: input is dropped until close-ok) -> ended
+ *         \---------------> silent   (nothing is sent; the socket closes after three seconds)
+ *
+ * After our close-ok, the socket stays open for five seconds, so that the client can read the rest (behaviours 20, 21).
+ * Every state becomes `gone` when the socket closes.
+ */
+import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
+import type { TimerHandle } from '../../base/timers.ts';
+import type { Connection } from './connection.ts';
+
+/** Delay before the socket is closed after a refused login, or after a protocol error before the login. */
+const SILENT_CLOSE_DELAY_MS = 3000;
+/** How long a client may take to answer connection.close, or to close after our close-ok. */
+const CLOSE_TIMEOUT_MS = 5000;
+
+export type ConnectionState = 'handshake' | 'running' | 'draining' | 'closing' | 'silent' | 'ended' | 'gone';
+
+export class ConnectionLifecycle {
+  state: ConnectionState = 'handshake';
+  private readonly connection: Connection;
+  /** The time limit of the current state. */
+  private timer: TimerHandle | null = null;
+
+  constructor(connection: Connection) {
+    this.connection = connection;
+  }
+
+  get isIgnoringInput(): boolean {
+    return this.state === 'silent' || this.state === 'ended' || this.state === 'gone';
+  }
+
+  start(handshakeMs: number): void {
+    this.setTimer(handshakeMs, () => this.drop('handshake timed out'));
+  }
+
+  onOpen(): void {
+    this.timer?.cancel();
+    this.setState('running');
+  }
+
+  onSocketClosed(cause: string): void {
+    if (this.state === 'running') this.warn(`connection lost: ${cause}`);
+    this.setState('gone');
+    this.connection.outbox.close();
+    this.timer?.cancel();
+    void this.connection.releaseAll();
+  }
+
+  /**
+   * Closes the connection with code 320 (behaviour 149). Used when an operator asks for it, when the vhost or the login
+   * is gone, and when the node stops.
+   */
+  close(text: string): void {
+    if (this.state === 'running' || this.state === 'draining') {
+      this.sendClose(new AmqpError('connection', ReplyCode.connectionForced, text));
+    }
+  }
+
+  fail(error: AmqpError): void {
+    const isTrusted =
+      this.state === 'running' || this.state === 'draining' || this.connection.handshake.state === 'opening';
+    if (isTrusted && !this.isIgnoringInput && this.state !== 'closing') this.sendClose(error);
+    else if (this.state === 'handshake') this.closeSilently(error.replyText);
+  }
+
+  /** Sends connection.close before the connection is open (behaviour 9). @param reason for the log */
+  refuseLogin(text: string, reason: string): void {
+    this.warn(reason);
+    this.sendClose(new AmqpError('connection', ReplyCode.accessRefused, text));
+  }
+
+  /** Closes without an explanation, as required for a client that has not logged in (behaviours 10, 11, 15, 16). */
+  closeSilently(reason: string): void {
+    if (this.isIgnoringInput) return;
+    this.warn(`closed in the handshake: ${reason}`);
+    this.setState('silent');
+    this.setTimer(SILENT_CLOSE_DELAY_MS, () => this.connection.socket.destroy());
+  }
+
+  drop(reason: string): void {
+    if (this.state === 'gone') return;
+    this.warn(`dropped: ${reason}`);
+    this.setState('gone');
+    this.connection.outbox.close();
+    this.connection.socket.destroy();
+    void this.connection.releaseAll();
+  }
+
+  private sendClose(error: AmqpError): void {
+    if (this.isIgnoringInput) return;
+    this.warn(`closed with ${error.replyCode}: ${error.replyText}`);
+    this.setState('closing');
+    void this.connection.releaseAll();
+    const { replyCode, replyText, classId, methodId } = error;
+    this.connection.sendMethod({ name: 'connection.close', replyCode, replyText, classId, methodId });
+    this.setTimer(CLOSE_TIMEOUT_MS, () => this.connection.socket.destroy());
+  }
+
+  onCloseOk(): void {
+    if (this.state !== 'closing') return;
+    this.setState('ended');
+    this.connection.outbox.end();
+  }
+
+  /** Handles the client's connection.close. Channels first finish the frames that they have received. */
+  onClose(): void {
+    if (this.state === 'closing') {
+      this.connection.sendMethod({ name: 'connection.close-ok' });
+      return;
+    }
+    if (this.state !== 'running') return;
+    this.setState('draining');
+    if (this.connection.channelSet.isBusy) this.setTimer(CLOSE_TIMEOUT_MS, () => void this.finishClose());
+    else void this.finishClose();
+  }
+
+  onChannelIdle(): void {
+    if (this.state === 'draining' && !this.connection.channelSet.isBusy) void this.finishClose();
+  }
+
+  private async finishClose(): Promise<void> {
+    if (this.state !== 'draining') return;
+    this.connection.context.log.info(`${this.connection.name}: closed by the client`);
+    this.setState('ended');
+    this.setTimer(CLOSE_TIMEOUT_MS, () => this.connection.socket.destroy());
+    // Exclusive and unused auto-delete queues are deleted before close-ok is sent (behaviours 75, 76).
+    await this.connection.releaseAll();
+    await new Promise<void>((resolve) => this.connection.channelSet.leftQueues.whenGone(resolve));
+    this.connection.sendMethod({ name: 'connection.close-ok' });
+    this.setTimer(CLOSE_TIMEOUT_MS, () => this.connection.outbox.end());
+  }
+
+  private setState(state: ConnectionState): void {
+    if (this.state === 'handshake' && state !== 'handshake') this.connection.context.handshakes.end(this.connection);
+    this.state = state;
+  }
+
+  private setTimer(delayMs: number, run: () => void): void {
+    this.timer?.cancel();
+    if (this.state !== 'gone') this.timer = this.connection.timers.after(delayMs, run);
+  }
+
+  private warn(text: string): void {
+    this.connection.context.log.warning(`${this.connection.name}: ${text}`);
+  }
+}

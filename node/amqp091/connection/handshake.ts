@@ -1,0 +1,166 @@
+/**
+ * The methods on channel 0 until the connection is open:
+ *
+ *   connection.start -> start-ok -> (authenticate) -> tune -> tune-ok, open -> open-ok
+ *
+ * A client that has not logged in gets no explanations: after a wrong step, the socket is closed three seconds later
+ * (behaviours 10, 11, 15, 16).
+ *
+ * Source: AMQP 0-9-1 §2.2.4 and §1.4, behaviours 1 to 18.
+ */
+
+import { ReplyCode } from '../../../proto/amqp091/errors.ts';
+import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
+import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
+import { Undecided } from '../../access/access.ts';
+import {
+  type AcceptedLogin,
+  type Credentials,
+  certificateCredentials,
+  LoginRefused,
+  logIn,
+} from '../../network/login.ts';
+import type { ClientCapabilities } from '../channel/channel-host.ts';
+import { connectionError } from '../method-errors.ts';
+import type { ProtocolVersion } from '../protocol.ts';
+import type { Connection } from './connection.ts';
+import { amqPlainCredentials, plainCredentials } from './sasl.ts';
+
+/** The frame size that every peer must accept (FRAME_MIN_SIZE in RabbitMQ). */
+const FRAME_MAX_MIN = 4096;
+
+export class Handshake {
+  state: 'starting' | 'authenticating' | 'tuning' | 'opening' | 'entering' | 'done' = 'starting';
+  mechanism = '';
+  clientProperties: FieldTable = EMPTY_TABLE;
+  capabilities: ClientCapabilities = capabilitiesOf(EMPTY_TABLE);
+  private readonly connection: Connection;
+  /** Exists from the state `tuning` on. */
+  private login: AcceptedLogin | null = null;
+
+  constructor(connection: Connection) {
+    this.connection = connection;
+  }
+
+  start(version: ProtocolVersion): void {
+    const { startFrame, product } = this.connection.context;
+    this.connection.sendFrame(startFrame.encode(version, this.offeredMechanisms().join(' '), product));
+  }
+
+  /**
+   * @throws AmqpError 504 for an unexpected method. Before the login, the connection does not send the error to the
+   *   client.
+   */
+  onMethod(method: Method, methodId: number): void {
+    if (this.state === 'starting' && method.name === 'connection.start-ok') this.onStartOk(method);
+    else if (this.state === 'tuning' && method.name === 'connection.tune-ok') this.onTuneOk(method);
+    else if (this.state === 'opening' && method.name === 'connection.open') this.onOpen(method.virtualHost);
+    else {
+      const text = `unexpected method in connection state ${this.state}`;
+      throw connectionError(ReplyCode.channelError, text, methodId);
+    }
+  }
+
+  private onStartOk(method: ConnectionStartOk): void {
+    this.clientProperties = method.clientProperties;
+    this.capabilities = capabilitiesOf(method.clientProperties);
+    this.mechanism = method.mechanism;
+    const { context, socket, lifecycle } = this.connection;
+    const { mechanism, response } = method;
+    if (!this.offeredMechanisms().includes(mechanism)) lifecycle.closeSilently('unknown authentication mechanism');
+    else if (mechanism === 'EXTERNAL') void this.authenticate(certificateCredentials(context, socket)!);
+    else {
+      const credentials = mechanism === 'PLAIN' ? plainCredentials(response) : amqPlainCredentials(response);
+      if (credentials === 'malformed') lifecycle.closeSilently(`malformed ${mechanism} response`);
+      else if (credentials === 'empty') lifecycle.drop('empty AMQPLAIN response');
+      else void this.authenticate({ mechanism, ...credentials });
+    }
+  }
+
+  /** Returns those of `auth_mechanisms` that Warren implements. EXTERNAL needs a verified certificate (RFC 4422). */
+  private offeredMechanisms(): readonly string[] {
+    const { settings, socket } = this.connection;
+    return settings.mechanisms.filter(
+      (name) => name === 'PLAIN' || name === 'AMQPLAIN' || (name === 'EXTERNAL' && socket.peerNames() !== null),
+    );
+  }
+
+  private async authenticate(credentials: Credentials): Promise<void> {
+    const { context, socket, lifecycle } = this.connection;
+    this.state = 'authenticating';
+    try {
+      this.login = await logIn(context, socket, credentials);
+    } catch (error) {
+      if (!(error instanceof LoginRefused)) throw error;
+      if (this.capabilities.authenticationFailureClose)
+        lifecycle.refuseLogin(refusedText(this.mechanism), error.message);
+      else lifecycle.closeSilently(error.message);
+      return;
+    }
+    this.state = 'tuning';
+    const { channelMax, frameMax, heartbeatSeconds } = context.settings;
+    this.connection.sendMethod({ name: 'connection.tune', channelMax, frameMax, heartbeat: heartbeatSeconds });
+  }
+
+  /** The client may only lower the offered limits. 0 means no limit (behaviours 15 to 17). */
+  private onTuneOk({ channelMax, frameMax, heartbeat }: ConnectionTuneOk): void {
+    const { settings, lifecycle } = this.connection;
+    if (exceeds(channelMax, settings.channelMax)) {
+      lifecycle.closeSilently(`channel_max ${channelMax} in tune-ok, expected 1 to ${settings.channelMax}`);
+    } else if (exceeds(FRAME_MAX_MIN, frameMax) || exceeds(frameMax, settings.frameMax)) {
+      const range = settings.frameMax === 0 ? 'or more' : `to ${settings.frameMax}`;
+      lifecycle.closeSilently(`frame_max ${frameMax} in tune-ok, expected ${FRAME_MAX_MIN} ${range}`);
+    } else {
+      this.state = 'opening';
+      this.connection.onTuned(channelMax, frameMax, heartbeat);
+    }
+  }
+
+  private onOpen(vhost: string): void {
+    try {
+      this.connection.onOpen(this.login!, vhost);
+    } catch (error) {
+      if (!(error instanceof Undecided)) throw error;
+      this.state = 'entering';
+      void error.decided.then(() => this.onDecided(vhost));
+      return;
+    }
+    this.state = 'done';
+    this.connection.sendMethod({ name: 'connection.open-ok' });
+  }
+
+  private onDecided(vhost: string): void {
+    if (this.connection.state !== 'handshake') return;
+    this.state = 'opening';
+    try {
+      this.onOpen(vhost);
+    } catch (error) {
+      // Handled like an error of the first attempt: a refusal closes the connection, and a bug is rethrown.
+      this.connection.onInputError(error);
+    }
+  }
+}
+
+function refusedText(mechanism: string): string {
+  const what = `Login was refused using authentication mechanism ${mechanism}.`;
+  return `${what} For details see the broker logfile.`;
+}
+
+function capabilitiesOf(properties: FieldTable): ClientCapabilities {
+  const value = findField(properties, 'capabilities');
+  const table = value !== null && value.t === 'F' ? value.v : EMPTY_TABLE;
+  const can = (name: string): boolean => {
+    const flag = findField(table, name);
+    return flag !== null && flag.t === 't' && flag.v;
+  };
+  return {
+    consumerCancelNotify: can('consumer_cancel_notify'),
+    connectionBlocked: can('connection.blocked'),
+    authenticationFailureClose: can('authentication_failure_close'),
+  };
+}
+
+/** Returns whether `limit` is higher than `other`. 0 means no limit, so it is the highest value. */
+function exceeds(limit: number, other: number): boolean {
+  return (limit || Infinity) > (other || Infinity);
+}

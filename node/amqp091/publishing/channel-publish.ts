@@ -1,0 +1,380 @@
+/**
+ * The publishing half of a channel. It builds a Message from the frames, finds its Route, and publishes it or adds it
+ * to the transaction. It reports the result with a return or a confirm.
+ *
+ *   publish unit (hot) ----------------------\
+ *   method, header, bodies -> assembler ------> route cache -> validator -> publisher -> return / confirm
+ *
+ * Hot path: a publish with the same exchange and routing key as the previous one allocates only the Message.
+ */
+
+import { ReplyCode } from '../../../proto/amqp091/errors.ts';
+import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
+import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
+import type { Address } from '../../../proto/entry/address.ts';
+import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import { Undecided } from '../../access/access.ts';
+import { MessageValidator } from '../../broker/message-validator.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import { type Publisher, type PublisherSink, PublishResult } from '../../broker/session.ts';
+import { CachedRoute, RouteCache } from '../../network/input/route-cache.ts';
+import { type UnfinishedOwner, UnfinishedShare } from '../../network/input/unfinished-contents.ts';
+import type { Channel } from '../channel/channel.ts';
+import { writeMessage } from '../delivery/content-writer.ts';
+import { connectionError, preconditionFailed } from '../method-errors.ts';
+import { refusalError } from '../reply-codes.ts';
+import { NextTurn } from '../waiting.ts';
+import type { Commit } from './commit.ts';
+import { Confirms, type ConfirmsOwner, UNCONFIRMED_SPAN_MAX } from './confirms.ts';
+import { type Content, ContentAssembler } from './content-assembler.ts';
+import { Transaction, type TransactionPublish } from './transaction.ts';
+
+/** Maximum number of a transaction's publishes that are applied per turn, so that they do not block the event loop. */
+export const COMMITTED_PER_TURN_MAX = 4096;
+/** Size of the reserved ticket field before exchange and routing key. */
+const TICKET_BYTES = 2;
+/** Size of the fields class, weight and body size, which come before the property flags. */
+const CONTENT_HEADER_BYTES = 12;
+
+export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedOwner {
+  mode: 'plain' | 'confirm' | 'tx' = 'plain';
+  isFlowOpen = true;
+  /** Null before tx.select. */
+  transaction: Transaction | null = null;
+  /** Validates the properties, such as the user id, and rewrites reply_to. */
+  readonly validator: MessageValidator;
+  private readonly channel: Channel;
+  private readonly publisher: Publisher;
+  private readonly routes: RouteCache;
+  /** Created for the first message whose frames do not arrive in one chunk. */
+  private content: ContentAssembler | null = null;
+  private confirms: Confirms | null = null;
+  private commit: Commit | null = null;
+  /** Counts the publishes of this channel. The count is the token that identifies a publish to the Publisher. */
+  private lastToken = 0;
+  /** Only publishes after this token are answered to the client. Set by confirm.select and by each tx.commit. */
+  private tokenBase = 0;
+  private isConfirmHeld = false;
+  /** Bytes of the message that has arrived only in part. */
+  private unfinishedBytes = 0;
+
+  constructor(channel: Channel) {
+    const { session, routeBudget } = channel.host;
+    this.channel = channel;
+    this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
+    this.publisher = session.createPublisher(this, channel.number);
+    this.routes = new RouteCache(routeBudget);
+  }
+
+  get unconfirmedCount(): number {
+    return this.confirms === null ? 0 : this.confirms.unconfirmed;
+  }
+
+  // Content in frames.
+
+  /** @throws AmqpError 505 if a content frame was expected. */
+  expectMethod(): void {
+    if (this.content !== null) this.content.expectMethod();
+  }
+
+  /** Handles a basic.publish whose content follows in separate frames. */
+  onPublishMethod(bytes: Buffer, start: number, end: number): void {
+    this.channel.host.alarmBlocker.onPublishing();
+    this.assembler().begin(Buffer.from(bytes.subarray(start, end)));
+  }
+
+  onHeader(bytes: Buffer, start: number, end: number): void {
+    const content = this.assembler();
+    if (content.onHeader(bytes, start, end)) this.publishGathered(content);
+    else this.holdUnfinished(end - start);
+  }
+
+  get isCopying(): boolean {
+    return this.content?.isCopying ?? false;
+  }
+
+  onBody(bytes: Buffer, start: number, end: number): void {
+    this.channel.host.alarmBlocker.onBody(); // an alarm also blocks within a body, because many large bodies may be arriving
+    const content = this.assembler();
+    if (content.onBody(bytes, start, end)) this.publishGathered(content);
+    else if (content.isGathering) this.holdUnfinished(end - start);
+    else this.letGoUnfinished();
+  }
+
+  private assembler(): ContentAssembler {
+    const { host } = this.channel;
+    this.content ??= new ContentAssembler(host.maxMessageBytes, host.outbox.pool);
+    return this.content;
+  }
+
+  /** Counts bytes of a partly received message. This may close the connection if the node's limit is exceeded. */
+  private holdUnfinished(bytes: number): void {
+    this.unfinishedBytes += bytes;
+    this.channel.host.unfinished.add(bytes);
+  }
+
+  private letGoUnfinished(): void {
+    this.channel.host.unfinished.remove(this.unfinishedBytes);
+    this.unfinishedBytes = 0;
+  }
+
+  private publishGathered(content: ContentAssembler): void {
+    this.letGoUnfinished();
+    const taken = content.take();
+    const { args, bodyBytes } = content;
+    if (content.isTooLarge) throw this.tooLarge(bodyBytes);
+    this.publishTaken(taken, args, bodyBytes);
+  }
+
+  private publishTaken(taken: Content, args: Buffer, bodyBytes: number): void {
+    try {
+      this.publishContent(taken, args, bodyBytes);
+    } catch (error) {
+      // A backend has to decide whether the client may publish. No state has changed yet.
+      if (!(error instanceof Undecided)) throw error;
+      this.channel.waitFor(error.decided, MethodId.basicPublish, () => this.publishTaken(taken, args, bodyBytes));
+    }
+  }
+
+  private publishContent({ head, propertiesEnd, tail, lent }: Content, args: Buffer, bodyBytes: number): void {
+    const cached = this.findRoute(args, 0, args.length);
+    const { address } = cached.route;
+    const message = this.validator.admit(
+      address,
+      head,
+      0,
+      propertiesEnd,
+      propertiesEnd,
+      head.length,
+      tail,
+      bodyBytes,
+      false,
+    );
+    if (message instanceof Refusal) throw refusalError(message, MethodId.basicPublish);
+    message.lentParts = lent;
+    this.publish(cached, message);
+  }
+
+  /** Hot path: a publish whose method, header and at most one body frame are in one chunk. */
+  publishUnit(
+    bytes: Buffer,
+    argsStart: number,
+    argsEnd: number,
+    headerStart: number,
+    headerEnd: number,
+    bodyStart: number,
+    bodyEnd: number,
+  ): void {
+    if (this.content !== null) this.content.expectMethod();
+    this.channel.host.alarmBlocker.onPublishing();
+    const bodyBytes = bodyEnd - bodyStart;
+    if (bodyBytes > this.channel.host.maxMessageBytes) throw this.tooLarge(bodyBytes);
+    const cached = this.findRoute(bytes, argsStart, argsEnd);
+    const message = this.validator.admit(
+      cached.route.address,
+      bytes,
+      headerStart + CONTENT_HEADER_BYTES,
+      headerEnd,
+      bodyStart,
+      bodyEnd,
+      NO_PARTS,
+      bodyBytes,
+      true,
+    );
+    if (message instanceof Refusal) throw refusalError(message, MethodId.basicPublish);
+    this.publish(cached, message);
+  }
+
+  // Routes.
+
+  private findRoute(bytes: Buffer, argsStart: number, argsEnd: number): CachedRoute {
+    const cached = this.routes.find(bytes, argsStart + TICKET_BYTES, argsEnd);
+    if (cached !== null && this.publisher.isCurrent(cached.route)) return cached;
+    return this.resolveRoute(cached, bytes, argsStart, argsEnd);
+  }
+
+  /** Cold path: finds the route if the exchange or key is new, or if the topology has changed. */
+  private resolveRoute(cached: CachedRoute | null, bytes: Buffer, argsStart: number, argsEnd: number): CachedRoute {
+    const method = decodeMethod(60, 40, bytes, argsStart, argsEnd);
+    if (method === null || method.name !== 'basic.publish') throw new Error('basic.publish is decoded as such');
+    if (method.immediate) throw connectionError(ReplyCode.notImplemented, 'immediate=true', MethodId.basicPublish);
+    const route = this.publisher.route(method.exchange, method.routingKey);
+    if (route instanceof Refusal) throw refusalError(route, MethodId.basicPublish);
+    if (cached !== null) {
+      cached.route = route;
+      return cached;
+    }
+    const key = Buffer.from(bytes.subarray(argsStart + TICKET_BYTES, argsEnd));
+    const added = new CachedRoute(key, route, method.mandatory);
+    this.routes.add(added);
+    return added;
+  }
+
+  // Outcomes.
+
+  private publish(cached: CachedRoute, message: Message): void {
+    this.channel.counters.publish++;
+    if (this.transaction !== null) {
+      this.transaction.addPublish(cached.route, message, cached.isMandatory);
+      return;
+    }
+    const result = this.publisher.publish(cached.route, message, ++this.lastToken);
+    if (result === PublishResult.unroutable) this.onUnroutable(message, cached.isMandatory);
+    if (this.confirms !== null) this.noteForConfirm(this.confirms, result);
+  }
+
+  private noteForConfirm(confirms: Confirms, result: PublishResult): void {
+    this.channel.counters.publishToConfirm++;
+    if (result === PublishResult.pending) confirms.expect();
+    else if (result === PublishResult.rejected) confirms.reject();
+    else if (result === PublishResult.unroutable) confirms.acceptAlone();
+    else confirms.accept();
+    if (confirms.span >= UNCONFIRMED_SPAN_MAX && !this.isConfirmHeld) this.holdForConfirms();
+  }
+
+  onPublishDone(token: number, isAccepted: boolean): void {
+    const tag = token - this.tokenBase;
+    if (tag <= 0) return; // published before confirm.select, so it gets no confirm
+    if (this.confirms !== null) this.confirms.settle(tag, isAccepted);
+    else if (this.commit !== null) this.commit.onPublished(isAccepted);
+  }
+
+  onPublisherFlow(isOpen: boolean): void {
+    this.isFlowOpen = isOpen;
+    const { host, number } = this.channel;
+    if (isOpen) host.resumeReading(`flow:${number}`);
+    else host.pauseReading(`flow:${number}`, `a queue that channel ${number} publishes to`);
+  }
+
+  onConfirmsSent(): void {
+    if (!this.isConfirmHeld || this.confirms === null || this.confirms.span > UNCONFIRMED_SPAN_MAX / 2) return;
+    this.isConfirmHeld = false;
+    this.channel.host.resumeReading(`confirms:${this.channel.number}`);
+  }
+
+  private onUnroutable(message: Message, isMandatory: boolean): void {
+    if (!isMandatory) this.channel.counters.dropped++;
+    else if (this.channel.state === 'open') this.sendReturn(message);
+  }
+
+  /** Sends basic.return with the whole message. It precedes the confirm (behaviours 100, 107). */
+  private sendReturn(message: Message): void {
+    const { channel } = this;
+    const { host } = channel;
+    channel.counters.returned++;
+    const { exchange, routingKey } = message.address;
+    channel.send({ name: 'basic.return', replyCode: ReplyCode.noRoute, replyText: 'NO_ROUTE', exchange, routingKey });
+    writeMessage(host.outbox, channel.number, host.frameMax, message);
+    if (!host.outbox.isFlowOpen) host.pauseReading('output', 'the client does not read what is returned to it');
+  }
+
+  // Modes.
+
+  selectConfirm(): void {
+    if (this.mode === 'tx') throw preconditionFailed('cannot switch from tx to confirm mode', MethodId.confirmSelect);
+    if (this.mode === 'confirm') return;
+    const { host, number, counters } = this.channel;
+    this.mode = 'confirm';
+    this.tokenBase = this.lastToken;
+    this.confirms = new Confirms(number, host.outbox, host.turn, counters, this);
+  }
+
+  selectTransaction(): void {
+    if (this.mode === 'confirm') throw preconditionFailed('cannot switch from confirm to tx mode', MethodId.txSelect);
+    this.mode = 'tx';
+    this.transaction ??= new Transaction(
+      new UnfinishedShare(this.channel.host.context.unfinished, this, 'transactions'),
+    );
+  }
+
+  onUnfinishedOverflow(text: string): void {
+    this.channel.fail(preconditionFailed(text, MethodId.basicPublish));
+  }
+
+  /**
+   * Applies the publishes in order, and adds those without an immediate result to `commit`. If any of them may be
+   * stored, all are applied in one turn, so that they are written atomically.
+   */
+  commitPublishes(transaction: Transaction, commit: Commit): void {
+    this.commit = commit;
+    this.tokenBase = this.lastToken;
+    const { publishes, settles } = transaction.take();
+    const isWhole =
+      settles.length > 0 || publishes.some(({ route, message }) => this.publisher.mayStore(route, message));
+    if (!isWhole) {
+      this.commitSome(commit, publishes, 0);
+      return;
+    }
+    for (let i = 0; i < publishes.length; i++) this.commitOne(commit, publishes[i]!);
+    const { consuming } = this.channel;
+    const queues = new Set(settles.map(({ entry }) => entry.holding!.queue));
+    for (const { entry, outcome } of settles) consuming.apply(entry.holding!, entry.epoch, entry.position, outcome);
+    for (const queue of queues) commit.waitForBarrier(queue);
+    commit.seal();
+  }
+
+  /** Applies up to COMMITTED_PER_TURN_MAX per turn. Continues even if the channel closes meanwhile. */
+  private commitSome(commit: Commit, publishes: readonly TransactionPublish[], from: number): void {
+    const end = Math.min(publishes.length, from + COMMITTED_PER_TURN_MAX);
+    for (let i = from; i < end; i++) this.commitOne(commit, publishes[i]!);
+    if (end === publishes.length) commit.seal();
+    else this.channel.host.turn.markDirty(new NextTurn(() => this.commitSome(commit, publishes, end)));
+  }
+
+  private commitOne(commit: Commit, { route, message, isMandatory }: TransactionPublish): void {
+    const result = this.publishCommitted(route.address, route, message);
+    if (result === PublishResult.pending) commit.expectPublish();
+    else if (result === PublishResult.rejected) commit.onRejected();
+    else if (result === PublishResult.unroutable) this.onUnroutable(message, isMandatory);
+  }
+
+  endCommit(): void {
+    this.commit = null;
+  }
+
+  /**
+   * Publishes one message of a transaction. The topology may have changed meanwhile. If the exchange is gone, the
+   * message is unroutable.
+   */
+  private publishCommitted(address: Address, kept: CachedRoute['route'], message: Message): PublishResult {
+    const route = this.publisher.isCurrent(kept)
+      ? kept
+      : this.publisher.routeAgain(address.exchange, address.routingKey);
+    if (route instanceof Refusal) return PublishResult.unroutable;
+    return this.publisher.publish(route, message, ++this.lastToken);
+  }
+
+  /** Sends the confirms that are due. Called before the channel closes. */
+  flushConfirms(): void {
+    this.confirms?.flush();
+  }
+
+  /** Stops sending confirms. */
+  end(): void {
+    this.confirms?.close();
+  }
+
+  close(): void {
+    const { host, number } = this.channel;
+    this.end();
+    this.publisher.close();
+    this.routes.clear();
+    this.content?.release();
+    this.transaction?.take();
+    this.letGoUnfinished();
+    if (!this.isFlowOpen) host.resumeReading(`flow:${number}`);
+    if (this.isConfirmHeld) host.resumeReading(`confirms:${number}`);
+  }
+
+  private holdForConfirms(): void {
+    this.isConfirmHeld = true;
+    const { host, number } = this.channel;
+    host.pauseReading(`confirms:${number}`, `${UNCONFIRMED_SPAN_MAX} unconfirmed publishes on channel ${number}`);
+  }
+
+  private tooLarge(bodyBytes: number) {
+    const { maxMessageBytes } = this.channel.host;
+    const text = `message size ${bodyBytes} is larger than configured max size ${maxMessageBytes}`;
+    return preconditionFailed(text, MethodId.basicPublish);
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * Joins the frames of one publish (method, header, body frames) that did not arrive in one chunk.
+ *
+ *   method -- basic.publish --> header -- size 0 --> method
+ *                                 \---- size > 0 --> body -- complete --> method
+ *
+ * The body is collected in parts of at most 256 KiB. They grow as bytes arrive, so an announced size costs no memory.
+ * Bodies of 1 MiB or more use parts from a pool, because allocating, zeroing and collecting so much memory is slow.
+ *
+ * A body above the size limit is counted but not kept (behaviour 105). If a body is longer than announced, the channel
+ * keeps waiting for its end, as in RabbitMQ (behaviour 40).
+ *
+ * Source: AMQP 0-9-1 §4.2.6 (content framing), behaviours 36 to 40.
+ */
+import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
+import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
+import { type BufferPool, PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
+import { unexpectedFrame } from '../method-errors.ts';
+
+/**
+ * Maximum size of one part of a body. This also limits the size of a stored value, a peer frame and a copy. See
+ * Message.bodyTail.
+ */
+export const BODY_PART_BYTES_MAX = PART_BUFFER_BYTES;
+/** Bodies of at least this size use parts from the pool. */
+export const LENT_BODY_BYTES_MIN = 1024 * 1024;
+const PART_BYTES_MIN = 4 * 1024;
+/** In a large body, frames of at least this size are kept without a copy. */
+const KEPT_BYTES_MIN = 32 * 1024;
+/** Offset of the property flags, after class, weight and body size. */
+const PROPERTIES_AT = 12;
+const BASIC_CLASS = 60;
+const TWO_TO_32 = 4_294_967_296;
+const NO_BYTES = Buffer.alloc(0);
+
+export interface Content {
+  /** Properties and the head of the body; the property flags begin at 0. */
+  readonly head: Buffer;
+  readonly propertiesEnd: number;
+  readonly tail: readonly Buffer[];
+  /** The parts of the tail that belong to the pool. */
+  readonly lent: readonly Buffer[];
+}
+
+export class ContentAssembler {
+  state: 'method' | 'header' | 'body' = 'method';
+  /** A copy of the arguments of basic.publish. */
+  args: Buffer = NO_BYTES;
+  /** The whole body as announced. */
+  bodyBytes = 0;
+  private readonly bodyBytesMax: number;
+  private readonly pool: BufferPool;
+  private propertiesBytes = 0;
+  private receivedBytes = 0;
+  private parts: Buffer[] = [];
+  private lent: Buffer[] = [];
+  private part: Buffer = NO_BYTES;
+  private filledBytes = 0;
+  /** How large `part` will be when it is full. */
+  private partBytes = 0;
+
+  constructor(bodyBytesMax: number, pool: BufferPool) {
+    this.bodyBytesMax = bodyBytesMax;
+    this.pool = pool;
+  }
+
+  get isTooLarge(): boolean {
+    return this.bodyBytes > this.bodyBytesMax;
+  }
+
+  /** True if no reference to the buffers of body frames is kept. */
+  get isCopying(): boolean {
+    return this.state === 'body' && this.bodyBytes >= LENT_BODY_BYTES_MIN;
+  }
+
+  /** True if the body is collected: it is neither above the limit nor longer than announced. */
+  get isGathering(): boolean {
+    return !this.isTooLarge && this.receivedBytes <= this.bodyBytes;
+  }
+
+  /** @throws AmqpError 505 if a content frame was expected. */
+  expectMethod(): void {
+    if (this.state !== 'method') throw this.notContent();
+  }
+
+  begin(args: Buffer): void {
+    this.args = args;
+    this.state = 'header';
+  }
+
+  /** @returns true when the content is complete. @throws AmqpError 505 */
+  onHeader(bytes: Buffer, start: number, end: number): boolean {
+    if (this.state === 'method') throw unexpectedFrame('method frame, got non method frame instead', 0);
+    if (this.state === 'body') throw this.notContent();
+    // The weight of a content header is always 0.
+    if (bytes.readUInt16BE(start + 2) !== 0) throw this.notContent();
+    const classId = bytes.readUInt16BE(start);
+    if (classId !== BASIC_CLASS) {
+      throw unexpectedFrame(`content header for class 60, got one for class ${classId} instead`, MethodId.basicPublish);
+    }
+    this.bodyBytes = bytes.readUInt32BE(start + 4) * TWO_TO_32 + bytes.readUInt32BE(start + 8);
+    this.receivedBytes = 0;
+    this.propertiesBytes = end - start - PROPERTIES_AT;
+    this.parts = [];
+    this.startPart(this.propertiesBytes + Math.min(this.isTooLarge ? 0 : this.bodyBytes, BODY_PART_BYTES_MAX));
+    this.fill(bytes, start + PROPERTIES_AT, end);
+    this.state = this.bodyBytes === 0 ? 'method' : 'body';
+    return this.bodyBytes === 0;
+  }
+
+  /** @returns true when the content is complete. @throws AmqpError 505 */
+  onBody(bytes: Buffer, start: number, end: number): boolean {
+    if (this.state === 'method') throw unexpectedFrame('method frame, got non method frame instead', 0);
+    if (this.state === 'header') throw this.notContent();
+    this.receivedBytes += end - start;
+    if (this.receivedBytes > this.bodyBytes) {
+      this.release();
+      return false;
+    }
+    if (!this.isTooLarge) this.gather(bytes, start, end);
+    if (this.receivedBytes < this.bodyBytes) return false;
+    this.state = 'method';
+    return true;
+  }
+
+  take(): Content {
+    if (this.filledBytes > 0) this.parts.push(this.part.subarray(0, this.filledBytes));
+    const [head = NO_BYTES, ...tail] = this.parts;
+    const { lent } = this;
+    this.release();
+    return { head, propertiesEnd: this.propertiesBytes, tail, lent };
+  }
+
+  /** Discards the collected parts. */
+  release(): void {
+    this.parts = [];
+    this.lent = [];
+    this.part = NO_BYTES;
+    this.filledBytes = 0;
+    this.partBytes = 0;
+  }
+
+  private gather(bytes: Buffer, start: number, end: number): void {
+    if (this.bodyBytes < LENT_BODY_BYTES_MIN && this.isKept(bytes, start, end)) {
+      this.keep(bytes, start, end);
+      return;
+    }
+    let at = start;
+    while (at < end) {
+      if (this.filledBytes === this.partBytes) {
+        this.parts.push(this.part);
+        this.startPart(Math.min(this.bodyBytes - (this.receivedBytes - (end - at)), BODY_PART_BYTES_MAX));
+        if (this.partBytes === BODY_PART_BYTES_MAX && this.bodyBytes >= LENT_BODY_BYTES_MIN) this.borrow();
+      }
+      const pieceEnd = Math.min(end, at + this.partBytes - this.filledBytes);
+      this.fill(bytes, at, pieceEnd);
+      at = pieceEnd;
+    }
+  }
+
+  private borrow(): void {
+    this.part = this.pool.take(BODY_PART_BYTES_MAX);
+    this.lent.push(this.part);
+  }
+
+  /** Returns whether the frame is kept without a copy, because this body fills most of its buffer. */
+  private isKept(bytes: Buffer, start: number, end: number): boolean {
+    const isHeadFull = this.parts.length > 0 || this.filledBytes === this.partBytes;
+    if (!isHeadFull) return false;
+    const length = end - start;
+    return length >= KEPT_BYTES_MIN && length <= BODY_PART_BYTES_MAX && length * 2 >= bytes.buffer.byteLength;
+  }
+
+  private keep(bytes: Buffer, start: number, end: number): void {
+    if (this.filledBytes > 0) this.parts.push(this.part.subarray(0, this.filledBytes));
+    this.parts.push(bytes.subarray(start, end));
+    this.startPart(Math.min(this.bodyBytes - this.receivedBytes, BODY_PART_BYTES_MAX));
+  }
+
+  private startPart(partBytes: number): void {
+    this.part = NO_BYTES;
+    this.filledBytes = 0;
+    this.partBytes = partBytes;
+  }
+
+  /** Appends bytes to the current part. It grows by doubling, so that memory is used only for bytes that arrive. */
+  private fill(bytes: Buffer, start: number, end: number): void {
+    const needed = this.filledBytes + end - start;
+    if (needed > this.part.length) {
+      const larger = Buffer.allocUnsafeSlow(
+        Math.min(this.partBytes, Math.max(needed, this.part.length * 2, PART_BYTES_MIN)),
+      );
+      this.part.copy(larger, 0, 0, this.filledBytes);
+      this.part = larger;
+    }
+    bytes.copy(this.part, this.filledBytes, start, end);
+    this.filledBytes = needed;
+  }
+
+  private notContent(): AmqpError {
+    if (this.state === 'body') {
+      return unexpectedFrame('content body, got non content body frame instead', MethodId.basicPublish);
+    }
+    const text = 'expected content header for class 60, got non content header frame instead';
+    return new AmqpError('connection', ReplyCode.unexpectedFrame, text, 60, 40);
+  }
+}

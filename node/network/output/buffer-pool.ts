@@ -1,0 +1,84 @@
+/**
+ * Reusable buffers for socket output and for the parts of large bodies, shared by all connections of a node.
+ *
+ * Output buffers have three sizes. Small ones serve thousands of idle connections that each send a heartbeat in the
+ * same turn. Medium ones serve the hundreds of receivers of a fan-out. Large ones serve busy connections. Buffers for
+ * body parts are needed in bursts, so unused ones are freed after a delay.
+ */
+import type { TimerHandle, Timers } from '../../base/timers.ts';
+
+export const SMALL_BUFFER_BYTES = 4 * 1024;
+export const MEDIUM_BUFFER_BYTES = 32 * 1024;
+export const LARGE_BUFFER_BYTES = 128 * 1024;
+export const PART_BUFFER_BYTES = 256 * 1024;
+
+/** Maximum number of free buffers per size: 8 MiB each of large and medium ones, 4 MiB of small ones, 128 MiB of parts. */
+const LARGE_BUFFERS_KEPT = 64;
+const MEDIUM_BUFFERS_KEPT = 256;
+const SMALL_BUFFERS_KEPT = 1024;
+export const PART_BUFFERS_KEPT = 512;
+/** Part buffers that stay unused for this time are freed. */
+export const PARTS_KEPT_MS = 1000;
+
+export class BufferPool {
+  private readonly timers: Timers;
+  private readonly small: Buffer[] = [];
+  private readonly medium: Buffer[] = [];
+  private readonly large: Buffer[] = [];
+  private readonly parts: Buffer[] = [];
+  /** The lowest length of `parts` since the timer was set, which is the number of buffers that stayed unused. */
+  private partsUnwanted = 0;
+  private timer: TimerHandle | null = null;
+
+  constructor(timers: Timers) {
+    this.timers = timers;
+  }
+
+  /** Returns an uninitialised buffer of at least `bytes` bytes. Sizes above PART_BUFFER_BYTES are not pooled. */
+  take(bytes: number): Buffer {
+    if (bytes <= SMALL_BUFFER_BYTES) return this.small.pop() ?? Buffer.allocUnsafeSlow(SMALL_BUFFER_BYTES);
+    if (bytes <= MEDIUM_BUFFER_BYTES) return this.medium.pop() ?? Buffer.allocUnsafeSlow(MEDIUM_BUFFER_BYTES);
+    if (bytes <= LARGE_BUFFER_BYTES) return this.large.pop() ?? Buffer.allocUnsafeSlow(LARGE_BUFFER_BYTES);
+    if (bytes <= PART_BUFFER_BYTES) return this.takePart();
+    return Buffer.allocUnsafeSlow(bytes);
+  }
+
+  private takePart(): Buffer {
+    const part = this.parts.pop();
+    if (part === undefined) return Buffer.allocUnsafeSlow(PART_BUFFER_BYTES);
+    if (this.parts.length < this.partsUnwanted) this.partsUnwanted = this.parts.length;
+    return part;
+  }
+
+  /** Returns `buffer` to the pool. The caller must not use it again. */
+  give(buffer: Buffer): void {
+    if (buffer.length === SMALL_BUFFER_BYTES) {
+      if (this.small.length < SMALL_BUFFERS_KEPT) this.small.push(buffer);
+    } else if (buffer.length === MEDIUM_BUFFER_BYTES) {
+      if (this.medium.length < MEDIUM_BUFFERS_KEPT) this.medium.push(buffer);
+    } else if (buffer.length === LARGE_BUFFER_BYTES) {
+      if (this.large.length < LARGE_BUFFERS_KEPT) this.large.push(buffer);
+    } else if (buffer.length === PART_BUFFER_BYTES) {
+      if (this.parts.length < PART_BUFFERS_KEPT) this.parts.push(buffer);
+      if (this.timer === null) this.watchParts();
+    }
+  }
+
+  private watchParts(): void {
+    this.partsUnwanted = this.parts.length;
+    this.timer = this.timers.after(PARTS_KEPT_MS, () => this.letGoParts());
+  }
+
+  private letGoParts(): void {
+    this.timer = null;
+    this.parts.length -= this.partsUnwanted;
+    if (this.parts.length > 0) this.watchParts();
+  }
+}
+
+/** Splits a large body into the parts of a message, without copying it. */
+export function partsOf(bytes: Buffer): Buffer[] {
+  const parts: Buffer[] = [];
+  for (let at = 0; at < bytes.length; at += PART_BUFFER_BYTES) parts.push(bytes.subarray(at, at + PART_BUFFER_BYTES));
+  return parts;
+}

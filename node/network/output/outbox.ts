@@ -1,0 +1,240 @@
+/**
+ * Collects the output of one socket in pooled buffers, and writes it once at the end of the turn.
+ *
+ *   pieces: [view of pool buffer][large body, not copied][view of pool buffer]...
+ *   buffer: [ ..already in pieces.. | pieceStart ... at ) free ]
+ *
+ * Three limits apply to the bytes that the kernel has not accepted yet. "Control bytes" are all output other than
+ * messages, such as replies and confirms.
+ * - Above HIGH_WATER_BYTES in total, the owner pauses its consumers until half of that is left.
+ * - Above CONTROL_HIGH_WATER_BYTES of control bytes, the owner stops reading until half of that is left.
+ * - Above CONTROL_BYTES_MAX of control bytes, the owner closes the connection.
+ */
+
+import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
+import type { ClientSocket } from '../client-socket.ts';
+import { type BufferPool, LARGE_BUFFER_BYTES } from './buffer-pool.ts';
+
+/** Unsent bytes above which consumers are paused. A fast client reads this much in two to four turns. */
+export const HIGH_WATER_BYTES = 512 * 1024;
+/** Unsent control bytes above which the client's requests are not read. */
+export const CONTROL_HIGH_WATER_BYTES = 1024 * 1024;
+/** Unsent control bytes above which the connection is closed. */
+export const CONTROL_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum number of incomplete writes. Further output is merged, so that small writes do not keep a buffer each. */
+const FLIGHTS_MAX = 4;
+/** Pieces of at least this size are sent without a copy. For smaller ones, copying is cheaper. */
+export const BORROWED_PIECE_BYTES_MIN = 16 * 1024;
+
+export interface OutboxOwner {
+  /** Called with false above HIGH_WATER_BYTES, then with true when half of that is left. */
+  onOutputFlow(isOpen: boolean): void;
+  /** Called with false above CONTROL_HIGH_WATER_BYTES, then with true when half of that is left. */
+  onAnswerFlow(isOpen: boolean): void;
+  /** Called once above CONTROL_BYTES_MAX. The owner must close the connection. */
+  onOutputOverflow(controlBytes: number): void;
+  /** Called with the size of each write to the socket. */
+  onSent(bytes: number): void;
+}
+
+/** One write to the socket that has not completed yet. */
+class Flight {
+  readonly bytes: number;
+  readonly controlBytes: number;
+  readonly buffers: readonly Buffer[];
+
+  constructor(bytes: number, controlBytes: number, buffers: readonly Buffer[]) {
+    this.bytes = bytes;
+    this.controlBytes = controlBytes;
+    this.buffers = buffers;
+  }
+}
+
+const NO_BYTES = Buffer.alloc(0);
+
+export class Outbox implements Flushable {
+  readonly turnStage = TurnStage.sockets;
+  isDirty = false;
+  readonly pool: BufferPool;
+  /** The current buffer. After `reserve`, callers write into it at offset `at`. */
+  buffer: Buffer = NO_BYTES;
+  at = 0;
+  /** All bytes that the kernel has not accepted yet. */
+  unsentBytes = 0;
+  controlBytes = 0;
+  /** Total bytes written to this outbox, including unsent ones. */
+  writtenBytes = 0;
+  /** False from the high-water mark until half of it is left. */
+  isFlowOpen = true;
+  isAnswerFlowOpen = true;
+
+  private readonly socket: ClientSocket;
+  private readonly turn: TurnQueue;
+  private readonly owner: OutboxOwner;
+  private pieceStart = 0;
+  private pieces: Buffer[] = [];
+  private used: Buffer[] = [];
+  private pendingBytes = 0;
+  private pendingControlBytes = 0;
+  private readonly flights = new RingQueue<Flight>();
+  private lastFlushBytes = 0;
+  private isFlushDue = false;
+  private state: 'open' | 'ending' | 'overflown' | 'closed' = 'open';
+
+  constructor(socket: ClientSocket, pool: BufferPool, turn: TurnQueue, owner: OutboxOwner) {
+    this.socket = socket;
+    this.pool = pool;
+    this.turn = turn;
+    this.owner = owner;
+  }
+
+  /** Reserves `bytes` contiguous bytes at `buffer[at]`. Write them, then call `wrote` or `wroteContent`. */
+  reserve(bytes: number): void {
+    if (this.at + bytes > this.buffer.length) this.changeBuffer(bytes);
+  }
+
+  /** Records that the caller wrote `bytes` bytes of message content at `at`. */
+  wroteContent(bytes: number): void {
+    this.at += bytes;
+    this.count(bytes);
+  }
+
+  /** Records that the caller wrote `bytes` control bytes at `at`. */
+  wrote(bytes: number): void {
+    this.at += bytes;
+    this.pendingControlBytes += bytes;
+    this.controlBytes += bytes;
+    this.count(bytes);
+    if (this.controlBytes > CONTROL_HIGH_WATER_BYTES) this.checkAnswers();
+  }
+
+  /** Copies a small control frame to the output. */
+  append(frame: Buffer): void {
+    this.reserve(frame.length);
+    frame.copy(this.buffer, this.at);
+    this.wrote(frame.length);
+  }
+
+  /** Appends message content. A large range is not copied, so `bytes` must never change. */
+  appendContent(bytes: Buffer, start: number, end: number): void {
+    const length = end - start;
+    if (length >= BORROWED_PIECE_BYTES_MIN) {
+      this.sealPiece();
+      this.pieces.push(bytes.subarray(start, end));
+      this.count(length);
+      return;
+    }
+    if (length === 0) return;
+    this.reserve(length);
+    bytes.copy(this.buffer, this.at, start, end);
+    this.wroteContent(length);
+  }
+
+  /** Returns `buffers` to the pool after the output of this turn was sent. They must have no other user. */
+  giveWhenSent(buffers: readonly Buffer[]): void {
+    for (const buffer of buffers) this.used.push(buffer);
+  }
+
+  /** Writes the collected output, unless FLIGHTS_MAX writes are still incomplete. */
+  flush(): void {
+    if (this.flights.length < FLIGHTS_MAX || this.state !== 'open') this.flushAll();
+    else this.isFlushDue = true;
+  }
+
+  private flushAll(): void {
+    this.isFlushDue = false;
+    this.sealPiece();
+    if (this.pieces.length === 0) return;
+    if (this.buffer.length > 0) this.used.push(this.buffer);
+    if (this.state === 'closed') this.dropAll();
+    else this.send();
+    this.buffer = NO_BYTES;
+    this.at = 0;
+    this.pieceStart = 0;
+    this.pieces = [];
+    this.used = [];
+    this.pendingBytes = 0;
+    this.pendingControlBytes = 0;
+  }
+
+  /** Sends what was written, then closes the socket. */
+  end(): void {
+    if (this.state === 'closed' || this.state === 'ending') return;
+    this.flushAll();
+    this.state = 'ending';
+    this.socket.end();
+  }
+
+  /** Discards all further output. Call it when the socket has closed. */
+  close(): void {
+    this.state = 'closed';
+  }
+
+  private send(): void {
+    this.lastFlushBytes = this.pendingBytes;
+    this.flights.push(new Flight(this.pendingBytes, this.pendingControlBytes, this.used));
+    this.owner.onSent(this.pendingBytes);
+    this.socket.write(this.pieces, this.onWritten);
+  }
+
+  private dropAll(): void {
+    for (const buffer of this.used) this.pool.give(buffer);
+    this.unsentBytes -= this.pendingBytes;
+    this.controlBytes -= this.pendingControlBytes;
+  }
+
+  /** Completes the oldest write. The socket completes writes in order. */
+  private readonly onWritten = (): void => {
+    const flight = this.flights.shift();
+    if (flight === null) return;
+    for (const buffer of flight.buffers) this.pool.give(buffer);
+    this.unsentBytes -= flight.bytes;
+    this.controlBytes -= flight.controlBytes;
+    if (this.isFlushDue) this.turn.markDirty(this);
+    if (!this.isAnswerFlowOpen && this.controlBytes <= CONTROL_HIGH_WATER_BYTES / 2 && this.state !== 'closed') {
+      this.isAnswerFlowOpen = true;
+      this.owner.onAnswerFlow(true);
+    }
+    if (this.isFlowOpen || this.unsentBytes > HIGH_WATER_BYTES / 2 || this.state === 'closed') return;
+    this.isFlowOpen = true;
+    this.owner.onOutputFlow(true);
+  };
+
+  private count(bytes: number): void {
+    this.pendingBytes += bytes;
+    this.unsentBytes += bytes;
+    this.writtenBytes += bytes;
+    this.turn.markDirty(this);
+    if (this.unsentBytes > HIGH_WATER_BYTES && this.isFlowOpen) this.closeFlow();
+  }
+
+  private sealPiece(): void {
+    if (this.at > this.pieceStart) this.pieces.push(this.buffer.subarray(this.pieceStart, this.at));
+    this.pieceStart = this.at;
+  }
+
+  private changeBuffer(bytes: number): void {
+    this.sealPiece();
+    if (this.buffer.length > 0) this.used.push(this.buffer);
+    const expectedBytes = Math.min(Math.max(this.lastFlushBytes, this.pendingBytes + bytes), LARGE_BUFFER_BYTES);
+    this.buffer = this.pool.take(Math.max(bytes, expectedBytes));
+    this.at = 0;
+    this.pieceStart = 0;
+  }
+
+  private closeFlow(): void {
+    this.isFlowOpen = false;
+    this.owner.onOutputFlow(false);
+  }
+
+  private checkAnswers(): void {
+    if (this.isAnswerFlowOpen) {
+      this.isAnswerFlowOpen = false;
+      this.owner.onAnswerFlow(false);
+    }
+    if (this.controlBytes <= CONTROL_BYTES_MAX || this.state !== 'open') return;
+    this.state = 'overflown';
+    this.owner.onOutputOverflow(this.controlBytes);
+  }
+}
