@@ -1,3 +1,9 @@
+/**
+ * A client that has logged in. It holds the parts that serve the client, connects them with the session and the QoS 2
+ * state, and releases all of them when the connection ends.
+ *
+ *   MqttConnection -> Requests -> Publishing -> exchange -> queues -> Deliveries -> Outbox
+ */
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import { type AckType, type Connect, type Disconnect, PacketType } from '../../../../proto/mqtt/packets.ts';
 import { whenDecided } from '../../../access/access.ts';
