@@ -26,7 +26,13 @@ noteLicences(bundled);
 writeSbom(bundled);
 cpSync(join(root, 'node/host/index.cjs'), join(dist, 'lib/index.cjs'));
 publishDeclarations('node/index.d.ts');
-await writeDoc('docs/reference/configuration.md', 'node/config/configuration-doc.js', 'configurationDoc');
+const { pluginSettings } = await import('../dist/node/wiring/built-in-plugins.js');
+await writeDoc(
+  'docs/reference/configuration.md',
+  'node/config/configuration-doc.js',
+  'configurationDoc',
+  pluginSettings,
+);
 await writeDoc('docs/reference/commands.md', 'node/wiring/commands-doc.js', 'commandsDoc');
 // The stamp has the start time of the build, so that a file edited during the build counts as newer.
 writeFileSync(join(dist, 'stamp'), `${startedAt.toISOString()}\n`);
@@ -150,8 +156,8 @@ function publishDeclarations(entry) {
 }
 
 // Generates a page of the documentation with the function `name` of a built module.
-async function writeDoc(page, module, name) {
+async function writeDoc(page, module, name, ...parameters) {
   const target = join(root, page);
-  const content = (await import(new URL(`../dist/${module}`, import.meta.url).href))[name]();
+  const content = (await import(new URL(`../dist/${module}`, import.meta.url).href))[name](...parameters);
   if (existsSync(target) && readFileSync(target, 'utf8') !== content) writeFileSync(target, content);
 }

@@ -8,6 +8,7 @@
  * The log, the admin service and gRPC are loaded only if the options require
  * them, so that import and start together take less than 300 ms.
  */
+
 import { hostname } from 'node:os';
 import { SystemClock } from '../proto/base/clock.ts';
 import { StartError } from './base/start-error.ts';
@@ -20,8 +21,9 @@ import type { LogOutput } from './logging/node-log.ts';
 import { openLog } from './logging/open-log.ts';
 import type { Log, Plugin } from './plugin-api/index.ts';
 import { Catalogue } from './plugin-host/catalogue.ts';
+import type { Embedding } from './plugin-host/embedding.ts';
 import { Plugins } from './plugin-host/plugins.ts';
-import { builtInPlugins } from './wiring/built-in-plugins.ts';
+import { builtInPlugins, pluginSettings } from './wiring/built-in-plugins.ts';
 import type { NodePorts, NodeTesting, RunningNode } from './wiring/node-options.ts';
 
 export { StartError } from './base/start-error.ts';
@@ -73,7 +75,8 @@ export function startNode(
 export function startNode(options?: StartNodeOptions): Promise<StartedNode>;
 export async function startNode(options: StartNodeOptions = {}): Promise<StartedNode<number | null>> {
   const isAdminOn = options.admin ?? false;
-  const config = resolveConfig(entriesOf(options));
+  const { entries, enabled } = settingsOf(options);
+  const config = resolveConfig(pluginSettings, entries);
   const clock = new SystemClock();
   const catalogue = new Catalogue(
     builtInPlugins,
@@ -89,11 +92,8 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     configFiles: [],
     plugins: new Plugins(catalogue, [
       ...(options.plugins ?? []).map((plugin) => (typeof plugin === 'string' ? plugin : plugin.name)),
-      ...(options.mqtt === true ? ['rabbitmq_mqtt', 'rabbitmq_web_mqtt'] : []),
-      ...(options.stomp === true ? ['rabbitmq_stomp', 'rabbitmq_web_stomp'] : []),
+      ...enabled,
       ...catalogue.ofSettings(Object.keys(options.config ?? {})),
-      ...(config.isSet.has('managementPort') || config.isSet.has('managementTlsPort') ? ['rabbitmq_management'] : []),
-      ...(config.isSet.has('prometheusPort') || config.isSet.has('prometheusTlsPort') ? ['rabbitmq_prometheus'] : []),
     ]),
     testing: options.testing ?? null,
     onAdminPort() {},
@@ -115,7 +115,8 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
   return { name, ports, stop: () => host.stop() };
 }
 
-function entriesOf(options: StartNodeOptions): readonly Entry[] {
+/** Returns the settings that the options stand for, and the built-in plugins that they enable. */
+function settingsOf(options: StartNodeOptions): { entries: readonly Entry[]; enabled: readonly string[] } {
   const entry = (key: string, text: string): Entry => ({ key, text, layer: Layer.set, origin: 'startNode' });
   const entries = Object.entries(options.config ?? {}).map(([key, value]) => entry(key, String(value)));
   const has = (keys: RegExp): boolean => entries.some(({ key }) => keys.test(key));
@@ -124,18 +125,21 @@ function entriesOf(options: StartNodeOptions): readonly Entry[] {
   if (!has(/^listeners\.tcp/) || options.port !== undefined || options.host !== undefined) {
     entries.push(entry('listeners.tcp.default', `${address}:${options.port ?? 0}`));
   }
-  for (const name of ['mqtt', 'stomp']) {
-    if (!has(RegExp(`^${name}.listeners.tcp`))) entries.push(entry(`${name}.listeners.tcp.default`, `${address}:0`));
-    if (!has(RegExp(`^web_${name}.tcp.ip`))) entries.push(entry(`web_${name}.tcp.ip`, host));
-    if (!has(RegExp(`^web_${name}.(tcp.)?port`))) entries.push(entry(`web_${name}.tcp.port`, '0'));
-  }
-  if (!has(/^warren\.http_publish\.ip/)) entries.push(entry('warren.http_publish.ip', host));
-  if (options.httpPublish === true && !has(/^warren\.http_publish\.port/)) {
-    entries.push(entry('warren.http_publish.port', '0'));
-  }
+  const enabled: string[] = [];
+  const embedding: Embedding = {
+    options: { ...options },
+    host,
+    address,
+    has,
+    setDefault: (key, text, replacements) => {
+      if (!entries.some((set) => set.key === key || replacements?.test(set.key))) entries.push(entry(key, text));
+    },
+    enable: (...names) => void enabled.push(...names),
+  };
+  for (const plugin of builtInPlugins) plugin.embed?.(embedding);
   if (options.dataDir === undefined) entries.push(entry('warren.ephemeral', 'true'));
   else entries.push(entry('warren.data_dir', options.dataDir));
-  return entries;
+  return { entries, enabled };
 }
 
 async function outputOf(log: LogLevel | Log | undefined): Promise<LogOutput | null> {

@@ -24,7 +24,7 @@ export class NodeAccess implements Access {
 
   /** @throws Error for settings of a backend that are missing or contradict each other */
   static async create(context: BackendContext): Promise<NodeAccess> {
-    const { authBackends, loopbackUsers } = context.config;
+    const { authBackends, loopbackUsers } = context.config.values;
     return new NodeAccess(await createBackends(authBackends, context), loopbackUsers, context.clock);
   }
 

@@ -48,7 +48,7 @@ export async function openAccess(
   const context = {
     signingKeys: new Map<string, KeyObject>(),
     stopped: stopping.signal,
-    config: config.values,
+    config,
     view,
     permissions,
     answers,

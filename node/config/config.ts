@@ -6,20 +6,22 @@
  * every mistake with its place. Reads no files itself: see `node/config/load-config.ts`.
  */
 
-import { httpConsumeSettings } from '../plugins/http-consume/settings.ts';
-import { httpPublishSettings } from '../plugins/http-publish/settings.ts';
-import { managementSettings } from '../plugins/management/settings.ts';
-import { mqttSettings } from '../plugins/mqtt/settings.ts';
-import { telemetrySettings } from '../plugins/opentelemetry/settings.ts';
-import { prometheusSettings } from '../plugins/prometheus/settings.ts';
-import { stompSettings } from '../plugins/stomp/settings.ts';
 import { nearest } from './did-you-mean.ts';
-import { knownKeys, reasonForIgnoring } from './known-keys.ts';
-import { type Entry, type Environment, Layer, type Problem, type Setting } from './setting.ts';
+import { type KnownKeys, knownKeysOf, reasonForIgnoring } from './known-keys.ts';
+import type { PluginSettings } from './plugin-settings.ts';
+import {
+  type Declarations,
+  type Entry,
+  type Environment,
+  Layer,
+  type Problem,
+  type Setting,
+  type ValuesOf,
+} from './setting.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings, partitionHandlingNotes } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
-import { eventSettings } from './settings/events.ts';
+import { httpSettings } from './settings/http.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
 import { networkSettings } from './settings/network.ts';
@@ -31,39 +33,33 @@ import { vhostDefaultSettings } from './settings/vhost-defaults.ts';
 import { substitute } from './substitution.ts';
 import { usableEntries } from './unusable-values.ts';
 
-/** All settings. */
+/** The settings of the core. */
 export const settings = {
   ...networkSettings,
   ...tlsSettings,
-  ...mqttSettings,
-  ...stompSettings,
-  ...httpPublishSettings,
   ...clusterSettings,
   ...userSettings,
   ...vhostDefaultSettings,
   ...authSettings,
   ...definitionSettings,
   ...limitSettings,
-  ...managementSettings,
-  ...httpConsumeSettings,
-  ...prometheusSettings,
-  ...telemetrySettings,
   ...nodeSettings,
   ...logSettings,
   ...statisticsSettings,
-  ...eventSettings,
+  ...httpSettings,
 };
 
-type ValueOf<S> = S extends Setting<infer T> ? T : never;
-
 export type SettingName = keyof typeof settings;
-/** The values of all settings, by name. */
-export type NodeConfig = { readonly [K in SettingName]: ValueOf<(typeof settings)[K]> };
+export type NodeConfig = ValuesOf<typeof settings>;
 
 export interface ResolvedConfig {
   readonly values: NodeConfig;
   /** Settings that were set in any of the sources. */
   readonly isSet: ReadonlySet<SettingName>;
+  /** The settings of the core and of all plugins. */
+  readonly all: ReadonlyMap<Setting<unknown>, { readonly value: unknown; readonly isSet: boolean }>;
+  /** Returns the values of settings that a plugin has declared. */
+  read<D extends Declarations>(declarations: D): ValuesOf<D>;
   /** Warnings for the log, one line each. */
   readonly warnings: readonly string[];
 }
@@ -83,6 +79,7 @@ export class ConfigError extends Error {
 
 /** @throws ConfigError with every mistake, including those found while reading the files. */
 export function resolveConfig(
+  plugins: readonly PluginSettings[],
   entries: readonly Entry[],
   problemsSoFar: readonly Problem[] = [],
   warningsSoFar: readonly string[] = [],
@@ -91,44 +88,58 @@ export function resolveConfig(
   const problems = [...problemsSoFar];
   const warnings = [...warningsSoFar];
   const byLayer = [...entries].sort((a, b) => a.layer - b.layer);
-  const declared = Object.values(settings);
-  const ordered = usableEntries(substitute(byLayer, environment, declared, { problems, warnings }), declared, warnings);
-  const values: Record<string, unknown> = {};
-  const isSet = new Set<SettingName>();
-  const used = new Set<Entry>();
-  for (const name of settingNames()) {
-    const setting = settings[name];
+  const declared = settingsOf(plugins);
+  const substituted = substitute(byLayer, environment, declared, { problems, warnings });
+  const ordered = usableEntries(substituted, declared, plugins, warnings);
+  const all = new Map<Setting<unknown>, { value: unknown; isSet: boolean }>();
+  const unused = new Set(ordered);
+  for (const setting of declared) {
     const own = ordered.filter((entry) => setting.matches(entry.key));
-    for (const entry of own) used.add(entry);
-    if (own.length > 0) isSet.add(name);
-    values[name] = setting.resolve(own, problems);
+    for (const entry of own) unused.delete(entry);
+    all.set(setting, { value: setting.resolve(own, problems), isSet: own.length > 0 });
   }
-  for (const entry of ordered) {
-    if (!used.has(entry)) judgeUnused(entry, problems, warnings);
-  }
+  for (const entry of unused) judgeUnused(entry, declared, knownKeysOf(plugins), { problems, warnings });
   if (problems.length > 0) throw new ConfigError(problems);
-  if (values['isGuestRemote'] === true && !isSet.has('loopbackUsers')) values['loopbackUsers'] = [];
-  // The object is built from the declarations, so each value has the type of its setting.
-  const config = values as unknown as NodeConfig;
+
+  const read = <D extends Declarations>(declarations: D): ValuesOf<D> => {
+    const values = Object.entries(declarations).map(([name, setting]) => [name, all.get(setting)!.value]);
+    return Object.fromEntries(values) as ValuesOf<D>; // each value comes from the `resolve` of its setting
+  };
+  const names = Object.keys(settings) as SettingName[]; // keys of a constant object
+  const isSet = new Set(names.filter((name) => all.get(settings[name])!.isSet));
+  let values = read(settings);
+  if (values.isGuestRemote && !isSet.has('loopbackUsers')) values = { ...values, loopbackUsers: [] };
   if (isSet.has('clusterPartitionHandling')) {
-    const { clusterPartitionHandling: handling } = config;
+    const { clusterPartitionHandling: handling } = values;
     warnings.push(`cluster_partition_handling = ${handling}: ${partitionHandlingNotes[handling]}`);
   }
-  return { values: config, isSet, warnings };
+  return { values, isSet, all, read, warnings };
 }
 
-export function settingNames(): readonly SettingName[] {
-  return Object.keys(settings) as SettingName[]; // keys of a constant object
+/** Returns the keys of the settings that were set in any of the sources. */
+export function keysSet({ all }: ResolvedConfig): readonly string[] {
+  return [...all].flatMap(([{ key }, { isSet }]) => (isSet ? key : []));
+}
+
+/** Returns the settings of the core and of the plugins. */
+export function settingsOf(plugins: readonly PluginSettings[]): readonly Setting<unknown>[] {
+  const groups: readonly Declarations[] = [settings, ...plugins.flatMap(({ declared }) => declared)];
+  return [...new Set(groups.flatMap((group) => Object.values(group)))];
 }
 
 /** Reports a key that no setting uses: a warning if RabbitMQ knows it, else a mistake. */
-function judgeUnused(entry: Entry, problems: Problem[], warnings: string[]): void {
-  const reason = reasonForIgnoring(entry.key) ?? (entry.isOptional ? 'Warren has no such setting' : null);
+function judgeUnused(
+  entry: Entry,
+  declared: readonly Setting<unknown>[],
+  knownKeys: readonly KnownKeys[],
+  { problems, warnings }: { readonly problems: Problem[]; readonly warnings: string[] },
+): void {
+  const reason = reasonForIgnoring(knownKeys, entry.key) ?? (entry.isOptional ? 'Warren has no such setting' : null);
   if (reason !== null) {
     warnings.push(`${entry.origin}: ${entry.key} has no effect: ${reason}`);
     return;
   }
-  const suggestion = nearest(entry.key, candidateKeys());
+  const suggestion = nearest(entry.key, candidateKeys(declared, knownKeys));
   const hint = suggestion === null ? '' : `; did you mean ${suggestion}?`;
   problems.push({
     origin: entry.origin,
@@ -136,9 +147,8 @@ function judgeUnused(entry: Entry, problems: Problem[], warnings: string[]): voi
   });
 }
 
-function* candidateKeys(): Generator<string> {
-  for (const name of settingNames()) {
-    const setting = settings[name];
+function* candidateKeys(declared: readonly Setting<unknown>[], knownKeys: readonly KnownKeys[]): Generator<string> {
+  for (const setting of declared) {
     yield setting.key.replace(/\.\*$/, '');
     if (setting.key === 'listeners.tcp.*') yield 'listeners.tcp.default';
     if (setting.key === 'listeners.ssl.*') yield 'listeners.ssl.default';
@@ -166,8 +176,7 @@ export function entryOfSet(argument: string): Entry | null {
 /** Reads the environment variables of RabbitMQ's Docker image. Empty ones are ignored. */
 export function entriesOfEnvironment(environment: Environment): readonly Entry[] {
   const entries: Entry[] = [];
-  for (const name of settingNames()) {
-    const setting = settings[name];
+  for (const setting of Object.values(settings)) {
     const variable = setting.environment;
     const value = variable === null ? undefined : environment[variable];
     if (variable === null || value === undefined || value === '') continue;

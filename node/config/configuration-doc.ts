@@ -3,14 +3,13 @@
  * program. Returns Markdown.
  */
 
-import { httpPublishSettings } from '../plugins/http-publish/settings.ts';
-import { mqttSettings } from '../plugins/mqtt/settings.ts';
-import { stompSettings } from '../plugins/stomp/settings.ts';
-import { type SettingName, settingNames, settings } from './config.ts';
+import type { PluginSettings } from './plugin-settings.ts';
 import { ignoredKeysByReason } from './reference/ignored-keys.ts';
+import type { Setting } from './setting.ts';
 import { authSettings } from './settings/auth.ts';
 import { clusterSettings } from './settings/cluster.ts';
 import { definitionSettings } from './settings/definitions.ts';
+import { httpSettings } from './settings/http.ts';
 import { limitSettings } from './settings/limits.ts';
 import { logSettings } from './settings/log.ts';
 import { networkSettings } from './settings/network.ts';
@@ -20,28 +19,26 @@ import { tlsSettings } from './settings/tls.ts';
 import { userSettings } from './settings/users.ts';
 import { vhostDefaultSettings } from './settings/vhost-defaults.ts';
 
-const sections: readonly { readonly title: string; readonly settings: object }[] = [
-  { title: 'Listeners and client connections', settings: networkSettings },
-  { title: 'TLS for client connections', settings: tlsSettings },
-  { title: 'MQTT', settings: mqttSettings },
-  { title: 'STOMP', settings: stompSettings },
-  { title: 'HTTP publishing', settings: httpPublishSettings },
-  { title: 'Cluster', settings: clusterSettings },
-  { title: 'Users', settings: userSettings },
-  { title: 'Defaults for virtual hosts', settings: vhostDefaultSettings },
-  { title: 'Authentication', settings: authSettings },
-  { title: 'Definitions', settings: definitionSettings },
-  { title: 'Limits and alarms', settings: limitSettings },
-  { title: 'Node and data', settings: nodeSettings },
-  { title: 'Log', settings: logSettings },
-  { title: 'Statistics', settings: statisticsSettings },
+const coreSections: readonly PluginSettings[] = [
+  { title: 'Listeners and client connections', declared: [networkSettings, httpSettings] },
+  { title: 'TLS for client connections', declared: [tlsSettings] },
+  { title: 'Cluster', declared: [clusterSettings] },
+  { title: 'Users', declared: [userSettings] },
+  { title: 'Defaults for virtual hosts', declared: [vhostDefaultSettings] },
+  { title: 'Authentication', declared: [authSettings] },
+  { title: 'Definitions', declared: [definitionSettings] },
+  { title: 'Limits and alarms', declared: [limitSettings] },
+  { title: 'Node and data', declared: [nodeSettings] },
+  { title: 'Log', declared: [logSettings] },
+  { title: 'Statistics', declared: [statisticsSettings] },
 ];
 
 const introduction = `# Configuration
 
 All settings of a node. Most keys are those of RabbitMQ 3.13.
 
-This page is generated: change the texts in \`node/config/settings/*.ts\`, then run \`node deploy/build.mjs\`.
+This page is generated: change the texts in \`node/config/settings/*.ts\` or \`node/plugins/*/settings.ts\`, then run
+\`node deploy/build.mjs\`.
 
 ## Where settings come from
 
@@ -74,31 +71,38 @@ const withoutEffect = `## RabbitMQ settings without effect
 Warren accepts these settings of RabbitMQ 3.13 and ignores them. For each one that is set, the log has a warning with the
 reason. \`*\` stands for one word, \`**\` for any number of words. All other keys of RabbitMQ 3.13 are listed above.
 
-A time-out or size of AMQP, TLS, HTTP, MQTT, STOMP, statistics or an authentication backend that is outside the supported range is also
+A time-out or size of a protocol, TLS, statistics or an authentication backend that is outside the supported range is also
 ignored with a warning. Encrypted values (\`encrypted:...\`) are not decrypted.
 
 | Reason | Settings |
 |---|---|`;
 
-export function configurationDoc(): string {
+export function configurationDoc(plugins: readonly PluginSettings[]): string {
   const lines = [introduction];
+  // A plugin may list a setting of the core. Its section then replaces the earlier one.
+  const titleBySetting = new Map<Setting<unknown>, string>();
+  for (const { title, declared } of [...coreSections, ...plugins]) {
+    for (const setting of declared.flatMap((group) => Object.values(group))) {
+      titleBySetting.delete(setting);
+      titleBySetting.set(setting, title);
+    }
+  }
   let lastTitle = '';
-  for (const name of settingNames()) {
-    const title = sections.find((section) => name in section.settings)?.title ?? 'Other settings';
+  for (const [setting, title] of titleBySetting) {
     if (title !== lastTitle) {
       lines.push('', `## ${title}`, '', '| Setting | Description | Default | Values | Environment, flag |');
       lines.push('|---|---|---|---|---|');
     }
     lastTitle = title;
-    lines.push(rowOf(name));
+    lines.push(rowOf(setting));
   }
   lines.push('', withoutEffect);
-  for (const [reason, keys] of ignoredKeysByReason()) lines.push(tableRow([reason, [...keys].map(code).join(', ')]));
+  for (const [reason, keys] of ignoredKeysByReason(plugins))
+    lines.push(tableRow([reason, [...keys].map(code).join(', ')]));
   return `${lines.join('\n')}\n`;
 }
 
-function rowOf(name: SettingName): string {
-  const { key, doc, unit, defaultText, expected, environment, flag } = settings[name];
+function rowOf({ key, doc, unit, defaultText, expected, environment, flag }: Setting<unknown>): string {
   const sources = [environment, flag].filter((source) => source !== null);
   const defaultWithUnit = unit === null ? defaultText : `${defaultText} ${unit}`;
   return tableRow([code(key), doc, defaultWithUnit, expected, sources.map(code).join(', ')]);

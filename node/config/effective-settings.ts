@@ -1,16 +1,15 @@
 /** Lists the value of every setting for operators, without passwords, keys, or the credentials and queries of URLs. */
-import { type ResolvedConfig, settingNames, settings } from './config.ts';
+import type { ResolvedConfig } from './config.ts';
 import { HIDDEN, hideUrlSecrets, isSecretName } from './secret.ts';
 
 export type EffectiveSetting = readonly [key: string, value: string, source: 'configured' | 'default'];
 
 /** Sorted by key. A value that is made from several keys is written as JSON. */
-export function effectiveSettings({ values, isSet }: ResolvedConfig): readonly EffectiveSetting[] {
-  const rows = settingNames().map((name): EffectiveSetting => {
-    const { key, defaultText, isSecret } = settings[name];
-    const source = isSet.has(name) ? 'configured' : 'default';
-    if (isSecret && values[name] !== null) return [key, HIDDEN, source];
-    return [key, source === 'default' ? defaultText : textOf(values[name]), source];
+export function effectiveSettings({ all }: ResolvedConfig): readonly EffectiveSetting[] {
+  const rows = [...all].map(([{ key, defaultText, isSecret }, { value, isSet }]): EffectiveSetting => {
+    const source = isSet ? 'configured' : 'default';
+    if (isSecret && value !== null) return [key, HIDDEN, source];
+    return [key, isSet ? textOf(value) : defaultText, source];
   });
   return rows.sort(([a], [b]) => (a < b ? -1 : 1));
 }

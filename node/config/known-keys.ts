@@ -5,30 +5,51 @@
  *
  * Source: the schema files of RabbitMQ.
  */
+import type { PluginSettings } from './plugin-settings.ts';
 
 export interface KnownKeys {
   readonly reason: string;
   readonly patterns: readonly string[];
 }
 
-/** Returns the patterns of TLS options, for all listeners and clients. */
-function tlsOptions(...names: readonly string[]): readonly string[] {
-  const prefixes = [
-    'ssl_options',
-    'management.ssl',
-    'prometheus.ssl',
-    'web_mqtt.ssl',
-    'web_stomp.ssl',
-    'auth_*.ssl_options',
-    'management.listener.ssl_opts',
-    'definitions.tls',
+export const ERLANG_REASON = 'it configures the Erlang runtime, which Warren does not use';
+export const STORAGE_REASON = "it configures RabbitMQ's own storage and clustering, which Warren does not use";
+export const MANAGEMENT_REASON = 'the management API and the metrics have no such setting here';
+export const SHUTDOWN_REASON = 'HTTP listeners have a fixed shutdown time';
+export const NO_OPTIONS_REASON = 'it only says that no other ssl_options are set';
+const OPENSSL_REASON = 'OpenSSL decides this';
+
+/** Returns the options without effect of TLS listeners and clients. */
+export function ignoredTlsKeys(...prefixes: readonly string[]): readonly KnownKeys[] {
+  const keysOf = (...names: readonly string[]) =>
+    prefixes.flatMap((prefix) => names.map((name) => `${prefix}.${name}`));
+  return [
+    {
+      reason: OPENSSL_REASON,
+      patterns: keysOf(
+        'honor_*',
+        'secure_renegotiate',
+        'client_renegotiation',
+        'reuse_session*',
+        'bypass_pem_cache',
+        'log_*',
+      ),
+    },
+    {
+      reason: 'certificates and keys are read from files: set certfile, keyfile and cacertfile',
+      patterns: keysOf('cert', 'key.*', 'cacerts.*', 'dh', 'psk_identity'),
+    },
   ];
-  return prefixes.flatMap((prefix) => names.map((name) => `${prefix}.${name}`));
 }
 
-export const knownKeys: readonly KnownKeys[] = [
+export function ignoredBackendKeys(prefix: string): KnownKeys {
+  const reason = 'the backend has no such setting here; docs/reference/configuration.md lists those that it has';
+  return { reason, patterns: [`${prefix}.**`] };
+}
+
+const coreKeys: readonly KnownKeys[] = [
   {
-    reason: 'it configures the Erlang runtime, which Warren does not use',
+    reason: ERLANG_REASON,
     patterns: [
       'erlang.**',
       'nodename',
@@ -48,18 +69,10 @@ export const knownKeys: readonly KnownKeys[] = [
       'tcp_listen_options.*',
       'tcp_listen_options.linger.*',
       'num_acceptors.*',
-      'mqtt.num_acceptors.*',
-      'mqtt.tcp_listen_options.**',
-      'web_mqtt.num_acceptors.*',
-      'web_mqtt.use_file_handle_cache',
-      'stomp.num_acceptors.*',
-      'stomp.tcp_listen_options.**',
-      'web_stomp.num_acceptors.*',
-      'web_stomp.use_file_handle_cache',
     ],
   },
   {
-    reason: "it configures RabbitMQ's own storage and clustering, which Warren does not use",
+    reason: STORAGE_REASON,
     patterns: [
       'mnesia_table_loading_retry_limit',
       'mnesia_table_loading_retry_timeout',
@@ -76,7 +89,6 @@ export const knownKeys: readonly KnownKeys[] = [
       'classic_queue.**',
       'quorum_queue.**',
       'raft.**',
-      'mqtt.retained_message_store_dets_sync_interval',
       'vhost_restart_strategy',
       'cluster_keepalive_interval',
       'mirroring_sync_batch_size',
@@ -91,36 +103,10 @@ export const knownKeys: readonly KnownKeys[] = [
     reason: 'the memory limit of a container is detected; to use less, set vm_memory_high_watermark.absolute',
     patterns: ['total_memory_available_override_value'],
   },
-  {
-    reason: 'traces need no connection and no login',
-    patterns: ['tracing.**'],
-  },
-  {
-    reason: 'the event exchange and the message interceptors have no such setting here',
-    patterns: ['event_exchange.**', 'message_interceptors.**'],
-  },
-  {
-    reason: 'OpenSSL decides this',
-    patterns: [
-      ...tlsOptions(
-        'honor_*',
-        'secure_renegotiate',
-        'client_renegotiation',
-        'reuse_session*',
-        'bypass_pem_cache',
-        'log_*',
-      ),
-      'ssl_allow_poodle_attack',
-    ],
-  },
-  {
-    reason: 'it only says that no other ssl_options are set',
-    patterns: ['ssl_options', 'auth_*.ssl_options', 'management.listener.ssl_opts'],
-  },
-  {
-    reason: 'certificates and keys are read from files: set certfile, keyfile and cacertfile',
-    patterns: tlsOptions('cert', 'key.*', 'cacerts.*', 'dh', 'psk_identity'),
-  },
+  { reason: 'message interceptors have no such setting here', patterns: ['message_interceptors.**'] },
+  ...ignoredTlsKeys('ssl_options', 'auth_*.ssl_options', 'definitions.tls'),
+  { reason: OPENSSL_REASON, patterns: ['ssl_allow_poodle_attack'] },
+  { reason: NO_OPTIONS_REASON, patterns: ['ssl_options', 'auth_*.ssl_options'] },
   {
     reason: 'trusted certificates are read from trust_store.directory only',
     patterns: ['trust_store.**'],
@@ -150,14 +136,6 @@ export const knownKeys: readonly KnownKeys[] = [
     patterns: ['ranch_connection_max'],
   },
   {
-    reason: 'HTTP listeners have a fixed shutdown time',
-    patterns: [
-      'management.*.shutdown_timeout',
-      'management.listener.server.shutdown_timeout',
-      'prometheus.*.shutdown_timeout',
-    ],
-  },
-  {
     reason: 'this part of clustering is not built yet',
     patterns: [
       'cluster_formation.etcd.**',
@@ -171,37 +149,15 @@ export const knownKeys: readonly KnownKeys[] = [
     ],
   },
   {
-    reason: 'a WebSocket port takes one request per connection, with up to 16 KiB of headers',
-    patterns: ['web_mqtt.cowboy_opts.*', 'web_stomp.cowboy_opts.*'],
-  },
-  {
-    reason: 'WebSocket messages are not compressed',
-    patterns: ['web_mqtt.ws_opts.compress', 'web_stomp.ws_opts.compress'],
-  },
-  {
-    reason: 'MQTT has no such setting here; docs/reference/configuration.md lists those that it has',
-    patterns: ['mqtt.**', 'web_mqtt.**'],
-  },
-  {
-    reason: 'STOMP has no such setting here; docs/reference/configuration.md lists those that it has',
-    patterns: ['stomp.**', 'web_stomp.**'],
-  },
-  {
     reason: 'this protocol is not built yet',
     patterns: ['amqp1_0.**', 'stream.**'],
   },
-  {
-    reason: 'the management API and the metrics have no such setting here',
-    patterns: ['management.**', 'management_agent.**', 'prometheus.**', 'collect_statistics'],
-  },
+  { reason: MANAGEMENT_REASON, patterns: ['management_agent.**', 'collect_statistics'] },
   {
     reason: 'shovels and federation are not built yet',
     patterns: ['shovel.**', 'federation.**'],
   },
-  {
-    reason: 'the backend has no such setting here; docs/reference/configuration.md lists those that it has',
-    patterns: ['auth_cache.**', 'auth_http.**', 'auth_ldap.**', 'auth_oauth2.**'],
-  },
+  ignoredBackendKeys('auth_cache'),
   {
     reason: 'this way to log in is not built yet',
     patterns: ['credential_validator.**', 'anonymous_login_user', 'anonymous_login_pass'],
@@ -226,8 +182,12 @@ export const knownKeys: readonly KnownKeys[] = [
   },
 ];
 
+export function knownKeysOf(plugins: readonly PluginSettings[]): readonly KnownKeys[] {
+  return [...coreKeys, ...plugins.flatMap(({ ignored = [] }) => ignored)];
+}
+
 /** Returns why a key has no effect, or null if RabbitMQ does not know it either. */
-export function reasonForIgnoring(key: string): string | null {
+export function reasonForIgnoring(knownKeys: readonly KnownKeys[], key: string): string | null {
   const words = key.split('.');
   for (const group of knownKeys) {
     if (group.patterns.some((pattern) => isMatch(pattern.split('.'), words))) return group.reason;

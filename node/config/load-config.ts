@@ -1,10 +1,12 @@
 /** Reads all sources of the configuration of a `warren` process: rabbitmq-env.conf, environment, files and flags. */
+
 import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from './config.ts';
 import { withEnvFile } from './environment/env-file.ts';
 import { readErlangArguments } from './environment/erlang-arguments.ts';
 import { readSecretFiles, tolerateSecretFiles } from './environment/secret-files.ts';
 import { unusedVariableWarnings } from './environment/unused-variables.ts';
 import { loadConfigFiles } from './load-files.ts';
+import type { PluginSettings } from './plugin-settings.ts';
 import type { Entry, Environment } from './setting.ts';
 
 export interface LoadedConfig {
@@ -17,14 +19,16 @@ export interface LoadedConfig {
 
 /** @throws ConfigError with the mistakes of all sources */
 export function loadConfig(
+  plugins: readonly PluginSettings[],
   line: { readonly configFile: string | null; readonly entries: readonly Entry[] },
   processEnvironment: Environment,
 ): LoadedConfig {
   const { environment, warnings } = withEnvFile(processEnvironment);
-  const files = loadConfigFiles(line.configFile, environment);
+  const files = loadConfigFiles(plugins, line.configFile, environment);
   const secrets = readSecretFiles(environment);
-  const sources = [files, ...readErlangArguments(environment), { ...secrets, problems: [] }];
+  const sources = [files, ...readErlangArguments(plugins, environment), { ...secrets, problems: [] }];
   const config = resolveConfig(
+    plugins,
     [...sources.flatMap((source) => source.entries), ...entriesOfEnvironment(environment), ...line.entries],
     sources.flatMap((source) => source.problems),
     [...warnings, ...sources.flatMap((source) => source.warnings), ...unusedVariableWarnings(environment)],

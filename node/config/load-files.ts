@@ -3,9 +3,11 @@
  * RABBITMQ_ADVANCED_CONFIG_FILE. The content determines the format: new style (`key = value`) or classic
  * (Erlang terms). A file that was named but does not exist is a mistake.
  */
+
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, delimiter, dirname, join, resolve } from 'node:path';
 import { parseClassicConfig } from './classic/classic-config.ts';
+import type { PluginSettings } from './plugin-settings.ts';
 import { parseRabbitmqConf } from './rabbitmq-conf.ts';
 import type { Entry, Environment, Problem, Source } from './setting.ts';
 import { readTextFile } from './text-file.ts';
@@ -16,7 +18,11 @@ export interface LoadedFiles extends Source {
 }
 
 /** @param configFile the file of `--config`; null uses the environment variable. */
-export function loadConfigFiles(configFile: string | null, environment: Environment): LoadedFiles {
+export function loadConfigFiles(
+  plugins: readonly PluginSettings[],
+  configFile: string | null,
+  environment: Environment,
+): LoadedFiles {
   const problems: Problem[] = [];
   const warnings: string[] = [];
   const files: string[] = [];
@@ -32,7 +38,7 @@ export function loadConfigFiles(configFile: string | null, environment: Environm
         read({ path: file, origin: line }, [...parents, resolve(path)]),
       );
     const source: Source = isClassic(content)
-      ? parseClassicConfig(content, basename(path))
+      ? parseClassicConfig(plugins, content, basename(path))
       : { ...parseRabbitmqConf(content, basename(path), include), warnings: [] };
     append(problems, source.problems);
     append(warnings, source.warnings);

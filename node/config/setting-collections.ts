@@ -1,8 +1,13 @@
-/** Declares settings that collect the texts of all keys with a common prefix, as a map or as a list. */
-import { family, type Setting } from './setting.ts';
+/** Declares settings of texts: a single one, or those of all keys with a common prefix as a map or as a list. */
+import { family, type Setting, scalar } from './setting.ts';
+import { text as anyText } from './values.ts';
 
 /** Texts by the rest of their key. */
 export type TextMap = ReadonlyMap<string, string>;
+
+export function optionalText(key: string, doc: string): Setting<string | null> {
+  return scalar({ key, type: anyText, default: null, doc });
+}
 
 export function textMap(prefix: string, doc: string): Setting<TextMap> {
   return family<TextMap>({

@@ -62,6 +62,10 @@ export interface Setting<T> extends SettingDescription {
   resolve(entries: readonly Entry[], problems: Problem[]): T;
 }
 
+/** Settings by the names under which the code reads them. */
+export type Declarations = Readonly<Record<string, Setting<unknown>>>;
+export type ValuesOf<D extends Declarations> = { readonly [Name in keyof D]: D[Name]['default'] };
+
 interface Declaration<T> {
   readonly key: string;
   readonly default: T;

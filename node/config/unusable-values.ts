@@ -2,28 +2,33 @@
  * Values that RabbitMQ accepts and Warren can't use, such as a time-out of 0. They cause a warning instead of a mistake,
  * so that the node starts with the same file. Values that decide who may log in do not belong here.
  */
+import type { PluginSettings } from './plugin-settings.ts';
 import { isSecretName } from './secret.ts';
 import type { Entry, Problem, Setting } from './setting.ts';
 
-const LIMIT = /^(-?\d+|infinity)$/;
-const EMPTY = /^$/;
+export const LIMIT = /^(-?\d+|infinity)$/;
+export const EMPTY = /^$/;
 const ANY = /^/;
 
-/** Pairs of a key and a form of value. If the setting refuses a value of this form, the value is ignored. */
-const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
+/** A key and a form of value. If the setting refuses a value of this form, the value is ignored. */
+export type Tolerated = readonly [key: RegExp, text: RegExp];
+
+/** Returns the tolerated values of the TLS options whose keys begin with `group`. */
+export function toleratedTls(group: string): readonly Tolerated[] {
+  return [
+    [RegExp(`^${group}\\.(.+\\.)?versions\\.`), /^sslv3$/],
+    [RegExp(`^${group}\\.(.+\\.)?(password$|ciphers\\.)`), EMPTY],
+  ];
+}
+
+const coreTolerated: readonly Tolerated[] = [
+  ...toleratedTls('ssl_options'),
   [/^(collect_statistics_interval|connection_max|ssl_handshake_timeout|trust_store\.refresh_interval)$/, LIMIT],
   [/^(handshake_timeout|tcp_listen_options\.backlog|initial_frame_max)$/, LIMIT],
   [/^consumer_timeout$/, /^(\d+|infinity|false)$/],
   [/^warren\.use_long_name$/, /./],
-  [/^auth_(cache|http|ldap|oauth2)\..*(timeout|cache_ttl|pool_size|depth)$/, LIMIT],
-  [/^(management|prometheus)\..*(timeout|max_keepalive|backlog|max_age)$/, LIMIT],
-  [/^(web_)?(mqtt|stomp)\.(.*(timeout|backlog|max_\w+|_ttl|_limit|_maximum)|prefetch)$/, LIMIT],
+  [/^auth_\w+\..*(timeout|cache_ttl|pool_size|depth)$/, LIMIT],
   [/^management\.sample_retention_policies\.(global|basic|detailed)\./, LIMIT],
-  [/^(ssl_options|management|prometheus|web_mqtt|web_stomp)\.(.+\.)?versions\./, /^sslv3$/],
-  [/^(ssl_options|management|prometheus|web_mqtt|web_stomp)\.(.+\.)?(password$|ciphers\.)/, EMPTY],
-  [/^(prometheus\.path|event_exchange\.vhost|mqtt\.(vhost|exchange)|web_mqtt\.ws_path)$/, EMPTY],
-  [/^(stomp\.default_(vhost|topic_exchange)|web_stomp\.ws_path)$/, EMPTY],
-  [/^event_exchange\.protocol$/, /^amqp_1_0$/],
   [/^cluster_formation\.k8s\.address_type$/, /^ip$/],
   [/^(cluster_formation\.k8s\.\w+_path|definitions\.(https\.url|import_backend|tls\.password))$/, EMPTY],
   [/^definitions\.(hashing\.algorithm|skip_if_unchanged)$/, ANY],
@@ -36,12 +41,14 @@ const tolerated: readonly (readonly [key: RegExp, text: RegExp])[] = [
 export function usableEntries(
   entries: readonly Entry[],
   settings: readonly Setting<unknown>[],
+  plugins: readonly PluginSettings[],
   warnings: string[],
 ): Entry[] {
+  const tolerated = [...coreTolerated, ...plugins.flatMap((plugin) => plugin.tolerated ?? [])];
   const usable: Entry[] = [];
   for (const entry of entries) {
     const { origin, key, text } = entry;
-    const problem = toleratedProblem(entry, settings);
+    const problem = toleratedProblem(entry, settings, tolerated);
     if (problem === null) usable.push(entry);
     else warnings.push(`${origin}: ${problem.text}; it has no effect`);
     // An encrypted value stays a mistake. If it were ignored, the default password would apply.
@@ -54,7 +61,11 @@ export function usableEntries(
   return usable;
 }
 
-function toleratedProblem(entry: Entry, settings: readonly Setting<unknown>[]): Problem | null {
+function toleratedProblem(
+  entry: Entry,
+  settings: readonly Setting<unknown>[],
+  tolerated: readonly Tolerated[],
+): Problem | null {
   if (entry.key.includes('.crl_sources.')) return null; // these keys are valid only together
   if (!entry.isOptional && !tolerated.some(([key, text]) => key.test(entry.key) && text.test(entry.text))) return null;
   const problems: Problem[] = [];

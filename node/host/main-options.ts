@@ -5,7 +5,7 @@
 
 import { parseArgs } from 'node:util';
 import { textOrNull } from '../../proto/base/json.ts';
-import { entryOfSet, settingNames, settings } from '../config/config.ts';
+import { entryOfSet, settings } from '../config/config.ts';
 import { type Entry, Layer } from '../config/setting.ts';
 
 export type WarrenLine =
@@ -57,8 +57,7 @@ function declaredFlags() {
     'ready-file': { type: 'string' },
     set: { type: 'string', multiple: true },
   };
-  for (const name of settingNames()) {
-    const { flag } = settings[name];
+  for (const { flag } of Object.values(settings)) {
     if (flag !== null) options[flag.slice(2)] = { type: switches.has(flag) ? 'boolean' : 'string' };
   }
   return options;
@@ -66,8 +65,7 @@ function declaredFlags() {
 
 function entriesOfFlags(values: Readonly<Record<string, unknown>>): readonly Entry[] {
   const entries: Entry[] = [];
-  for (const name of settingNames()) {
-    const { flag, key } = settings[name];
+  for (const { flag, key } of Object.values(settings)) {
     const value = flag === null ? undefined : values[flag.slice(2)];
     if (flag === null || value === undefined) continue;
     const entryKey = key === 'listeners.tcp.*' ? 'listeners.tcp.default' : key;
@@ -90,8 +88,7 @@ export function usageText(): string {
     row('--config FILE', "Configuration file: rabbitmq.conf or RabbitMQ's classic rabbitmq.config."),
     row('--set KEY=VALUE', 'Any setting, as in rabbitmq.conf. May be repeated.'),
   ];
-  for (const name of settingNames()) {
-    const { flag, doc } = settings[name];
+  for (const { flag, doc } of Object.values(settings)) {
     if (flag !== null) lines.push(row(`${flag}${switches.has(flag) ? '' : ' VALUE'}`, doc.split(/(?<=[.])\s/)[0]!));
   }
   lines.push(

@@ -5,12 +5,15 @@
  * A built-in plugin always starts, so its `plugin.ts` loads other code on demand. The parts that an operator can switch
  * have the names of RabbitMQ's plugins.
  */
+
 import type { AdminMethod } from '../admin/admin-service.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
 import type { CliCommand } from '../cli/command.ts';
+import type { ResolvedConfig } from '../config/config.ts';
+import type { PluginSettings } from '../config/plugin-settings.ts';
 import type { HttpService } from '../http/http-services.ts';
 import type { Login } from '../http/login.ts';
 import type { Route } from '../http/route.ts';
@@ -18,10 +21,16 @@ import type { FrontEndContext } from '../network/front-end-context.ts';
 import type { PortPlan } from '../network/ports/port-plans.ts';
 import type { PortService } from '../network/ports/service.ts';
 import type { Host, Metric, Plugin } from '../plugin-api/index.ts';
+import type { Embedding } from './embedding.ts';
 
 export interface BuiltIn extends Pick<Plugin, 'name' | 'description' | 'requires'>, Partial<Pick<Plugin, 'start'>> {
   /** The names that operators can enable. `name` itself is listed, as always on, if the plugin has a description. */
   readonly switches?: Readonly<Record<string, PluginEntry>>;
+  readonly settings?: PluginSettings;
+  /** Called by `startNode`, before the settings are checked. */
+  embed?(node: Embedding): void;
+  /** Returns an addition to the line that says that the node is ready. @param ports those of `NodePorts` */
+  startNote?(config: ResolvedConfig, ports: Readonly<Record<string, number | null>>): string | null;
   /** Loads the commands of `warrenctl`. */
   commands?(): Promise<readonly CliCommand[]>;
   /** Called when the core runs, before definitions are imported and ports open. `start` is called before the broker loads. */
@@ -34,7 +43,7 @@ export interface PluginEntry {
   readonly requires?: readonly string[];
   /** True if it is enabled when there is no plugins file. */
   readonly isDefault?: true;
-  /** Without a plugins file, a setting of this group enables it. */
+  /** Without a plugins file, a setting whose key begins with this word enables it. */
   readonly settingGroup?: string;
 }
 

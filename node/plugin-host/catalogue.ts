@@ -72,8 +72,8 @@ export class Catalogue {
   }
 
   /** Returns the plugins that these settings ask for. */
-  ofSettings(settingNames: Iterable<string>): readonly string[] {
-    const groups = [...settingNames].map((name) => name.split('.')[0]);
+  ofSettings(keys: Iterable<string>): readonly string[] {
+    const groups = [...keys].map((key) => key.split('.')[0]);
     return [...this.available].flatMap(([name, { settingGroup }]) => (groups.includes(settingGroup) ? name : []));
   }
 

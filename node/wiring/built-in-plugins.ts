@@ -27,3 +27,5 @@ export const builtInPlugins: readonly BuiltIn[] = [
   prometheus,
   httpConsume,
 ];
+
+export const pluginSettings = builtInPlugins.flatMap(({ settings }) => settings ?? []);

@@ -48,7 +48,7 @@ export class NodeReplication {
     this.policies = new MetadataPolicySource(metadata.view, (text) => log.info(text));
     metadata.subscribe(this.policies);
     const { values, isSet } = config;
-    const hasSingleCopies = isSet.has('mqtt.durableQueueType') && values['mqtt.durableQueueType'] === 'classic';
+    const hasSingleCopies = isSet.has('sessionQueueType') && values.sessionQueueType === 'classic';
     const policies = hasSingleCopies ? this.policies : withSessionReplicas(this.policies);
     this.placement = new QueuePlacement(metadata.view, policies, values.queueLeaderLocator);
     metadata.subscribe(this.placement);

@@ -1,12 +1,14 @@
 /** The limits, operator policies, users and queue type that the configuration gives to virtual hosts. */
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import amqp from 'amqplib';
 import { readRules } from '../../node/admin/defaults/rules.ts';
-import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { entryOfSet } from '../../node/config/config.ts';
 import { type ApiClient, startApiNode } from '../plugins/management/support/api.ts';
+import { resolveConfig } from '../support/config.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const config = {

@@ -1,8 +1,8 @@
 /** The classic names of TLS, proxy and HTTP listener settings. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
-import { resolveConfig } from '../../node/config/config.ts';
+import { parseClassicConfig, resolveConfig } from '../support/config.ts';
 
 test('classic names become keys of rabbitmq.conf that have an effect', () => {
   for (const [application, terms, ...expected] of [

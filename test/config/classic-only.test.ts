@@ -1,9 +1,11 @@
 /** Settings that RabbitMQ's users can write only, or mostly, in a classic file. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
-import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { entryOfSet } from '../../node/config/config.ts';
 import { readErlangArguments } from '../../node/config/environment/erlang-arguments.ts';
+import { managementSettings } from '../../node/plugins/management/settings.ts';
+import { parseClassicConfig, resolveConfig } from '../support/config.ts';
 
 function load(terms: string, application = 'rabbit') {
   const { entries, problems, warnings } = parseClassicConfig(`[{${application}, [${terms}]}].`, 'f');
@@ -33,7 +35,10 @@ test('classic TLS options that restrict clients are never dropped', () => {
   ] as const) {
     const { values, warnings } = load(`{ssl_options, [${option}]}`);
     assert.deepEqual([values.tlsOptions[field], warnings], [expected, []], option);
-    assert.deepEqual(load(`{ssl_config, [${option}]}`, 'rabbitmq_management').values.managementTls[field], expected);
+    assert.deepEqual(
+      load(`{ssl_config, [${option}]}`, 'rabbitmq_management').read(managementSettings).managementTls[field],
+      expected,
+    );
   }
 });
 
@@ -52,7 +57,7 @@ test('the warning about an ignored setting names its replacement', () => {
     [load('{quorum_cluster_size, 5}').warnings, /has no effect here; .*x-quorum-initial-group-size/],
     [load('{trace_vhosts, [<<"/">>]}').warnings, /trace_on/],
     [load('{inet_dist_use_interface, {127,0,0,1}}', 'kernel').warnings, /all interfaces unless cluster.interface/],
-    [readErlangArguments({ RABBITMQ_SERVER_ERL_ARGS: '-proto_dist inet_tls' })[0]!.warnings, /cluster.tls/],
+    [readErlangArguments([], { RABBITMQ_SERVER_ERL_ARGS: '-proto_dist inet_tls' })[0]!.warnings, /cluster.tls/],
   ] as const) {
     assert.match(warnings.join(), text);
   }

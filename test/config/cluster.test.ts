@@ -1,16 +1,17 @@
 /**
  * The configuration of links between nodes.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parsePeerAddress } from '../../cluster/drivers/peer/address.ts';
-import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
-import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { entryOfSet } from '../../node/config/config.ts';
 import { wantedName } from '../../node/config/stateful-set.ts';
 import { clusterSettingsOf } from '../../node/discovery/cluster-settings.ts';
 import { findNodes } from '../../node/discovery/dns-search.ts';
 import { clusterOfNote, clusterOfRows, NO_CLUSTER } from '../../node/stores/membership-note.ts';
 import { peerTlsFilesOf } from '../../node/wiring/link-files.ts';
+import { parseClassicConfig, resolveConfig } from '../support/config.ts';
 
 function configOf(...lines: readonly string[]) {
   return resolveConfig(lines.map((line) => entryOfSet(line)!)).values;

@@ -2,11 +2,13 @@
  * The configuration from the operator's view: the meaning of each value, the precedence of the sources, and
  * the text of every error.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConfigError, entriesOfEnvironment, entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { ConfigError, entriesOfEnvironment, entryOfSet, keysSet } from '../../node/config/config.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
 import { type Entry, Layer } from '../../node/config/setting.ts';
+import { resolveConfig } from '../support/config.ts';
 
 function fromFile(content: string) {
   const { entries, problems } = parseRabbitmqConf(content, 'rabbitmq.conf');
@@ -28,7 +30,7 @@ function entry(key: string, text: string, layer: Layer): Entry {
 }
 
 test("the defaults are RabbitMQ's, except for the consumer timeout, which is off", () => {
-  const { values, isSet, warnings } = resolveConfig([]);
+  const { values, warnings } = resolveConfig([]);
   assert.deepEqual(values.tcpListeners, [{ host: null, port: 5672, isExplicit: false }]);
   assert.equal(values.heartbeatSeconds, 60);
   assert.equal(values.frameMax, 131072);
@@ -40,7 +42,7 @@ test("the defaults are RabbitMQ's, except for the consumer timeout, which is off
   assert.deepEqual(values.diskFreeLimit, { type: 'absolute', bytes: 50_000_000 });
   assert.deepEqual(values.loopbackUsers, ['guest']);
   assert.deepEqual(values.defaultUserTags, ['administrator']);
-  assert.equal(isSet.size, 0);
+  assert.deepEqual(keysSet(resolveConfig([])), []);
   assert.deepEqual(warnings, []);
 });
 

@@ -2,12 +2,12 @@
  * The classic configuration file: its meaning, and that a malformed file causes an error with line and
  * column, never a crash.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from '../../node/config/classic/erlang-terms.ts';
-import { resolveConfig } from '../../node/config/config.ts';
+import { parseClassicConfig, resolveConfig } from '../support/config.ts';
 
 function plain(term: ErlangTerm): unknown {
   if (term.type === 'list') return term.items.map(plain);

@@ -1,12 +1,13 @@
 /** Files and environments as users of RabbitMQ have them, read as the `warren` process reads them. */
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { resolveNodeName } from '../../node/base/node-name.ts';
 import { withEnvFile } from '../../node/config/environment/env-file.ts';
-import { loadConfig } from '../../node/config/load-config.ts';
 import type { Environment } from '../../node/config/setting.ts';
+import { loadConfig } from '../support/config.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const folder = temporaryFolder('config');
@@ -18,7 +19,11 @@ function file(name: string, content: string | Buffer): string {
 }
 
 function load(content: string | Buffer, environment: Environment = {}) {
-  return loadConfig({ configFile: file('f', content), entries: [] }, environment).config;
+  const { values, isSet, all, warnings } = loadConfig(
+    { configFile: file('f', content), entries: [] },
+    environment,
+  ).config;
+  return { values, isSet, all, warnings };
 }
 
 for (const [application, terms, ...lines] of [

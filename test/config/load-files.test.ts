@@ -1,13 +1,15 @@
 /**
  * Which configuration files are read, and that docs/reference/configuration.md is up to date.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { configurationDoc } from '../../node/config/configuration-doc.ts';
-import { loadConfigFiles } from '../../node/config/load-files.ts';
+import { pluginSettings } from '../../node/wiring/built-in-plugins.ts';
+import { loadConfigFiles } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 
 test('the content of a file decides whether it has the new or the classic format, not its name', (context) => {
@@ -50,5 +52,5 @@ test('a configuration file that was named but does not exist is an error', () =>
 test('docs/reference/configuration.md matches the declarations', () => {
   const path = join(repositoryRoot, 'docs/reference/configuration.md');
   assert.ok(existsSync(path), 'docs/reference/configuration.md is missing; build writes it when it is there');
-  assert.equal(readFileSync(path, 'utf8'), configurationDoc());
+  assert.equal(readFileSync(path, 'utf8'), configurationDoc(pluginSettings));
 });

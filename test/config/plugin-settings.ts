@@ -1,9 +1,10 @@
 /** Reads settings in both formats, and describes the ports that they give to the plugins of a protocol. */
-import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
-import { entryOfSet, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
+
+import { entryOfSet, type ResolvedConfig } from '../../node/config/config.ts';
 import type { ClientProtocol } from '../../node/plugin-host/built-in.ts';
 import { Catalogue } from '../../node/plugin-host/catalogue.ts';
 import { builtInPlugins } from '../../node/wiring/built-in-plugins.ts';
+import { parseClassicConfig, resolveConfig } from '../support/config.ts';
 
 export const catalogue = new Catalogue(builtInPlugins);
 

@@ -1,11 +1,12 @@
 /** How secrets look in everything that prints values, and what remains of a URI with credentials. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { format, inspect } from 'node:util';
-import { resolveConfig } from '../../node/config/config.ts';
 import { hideCredentials, Secret } from '../../node/config/secret.ts';
 import { Layer } from '../../node/config/setting.ts';
 import { redact } from '../../node/logging/log.ts';
+import { resolveConfig } from '../support/config.ts';
 
 test('a secret prints as *** wherever a value can be printed', () => {
   const secret = new Secret('hunter2');
@@ -30,9 +31,9 @@ test('the whole configuration can be printed without its secrets', () => {
     { key: 'default_pass', text: 'hunter2' },
     { key: 'warren.cookie', text: 'hunter3' },
   ].map((entry) => ({ ...entry, layer: Layer.set, origin: '--set' }));
-  const { values } = resolveConfig(entries);
+  const { values, all } = resolveConfig(entries);
   assert.equal(values.defaultPass.expose(), 'hunter2');
-  assert.doesNotMatch(inspect(values, { depth: 9 }) + JSON.stringify(values), /hunter/);
+  assert.doesNotMatch(inspect([values, all], { depth: 9 }) + JSON.stringify([values, ...all]), /hunter/);
 });
 
 test('credentials in URIs are hidden, everything else of a text stays', () => {

@@ -2,10 +2,11 @@
  * Values that RabbitMQ accepts and Warren can't use. They cause a warning, or an error if ignoring them would be
  * insecure.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../node/config/classic/classic-config.ts';
-import { ConfigError, entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { ConfigError, entryOfSet } from '../../node/config/config.ts';
+import { parseClassicConfig, resolveConfig } from '../support/config.ts';
 
 const resolve = (...lines: string[]) => resolveConfig(lines.map((line) => entryOfSet(line)!));
 
@@ -46,9 +47,8 @@ for (const line of [
   'message_interceptors.outgoing.timestamp.enabled = true',
 ]) {
   test(`${line} is ignored with one warning`, () => {
-    const { values, isSet, warnings } = resolve(line);
-    assert.deepEqual(values, resolve().values);
-    assert.equal(isSet.size, 0);
+    const { all, warnings } = resolve(line);
+    assert.deepEqual(all, resolve().all);
     assert.equal(warnings.length, 1);
     assert.ok(warnings[0]!.startsWith(`--set: ${line.split(' ')[0]} `), warnings[0]);
   });

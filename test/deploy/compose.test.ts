@@ -2,13 +2,15 @@
  * Checks the compose file: three nodes with the same list of nodes, which reach each other by host name and
  * store their data in separate volumes. The test reads their command lines as Warren does.
  */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parseLine } from '../../node/cli/options.ts';
-import { entriesOfEnvironment, resolveConfig } from '../../node/config/config.ts';
+import { entriesOfEnvironment } from '../../node/config/config.ts';
 import { parseWarrenLine } from '../../node/host/main-options.ts';
 import { cliCommands } from '../../node/wiring/commands.ts';
+import { resolveConfig } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { readYaml } from './support/manifests.ts';
 

@@ -3,6 +3,7 @@
  * node is started with the command of its systemd unit, used by warrenctl, and removed again; its data
  * remains. systemd itself does not run, so the syntax of the unit is checked, but not its restrictions.
  */
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -10,9 +11,9 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { warrenVersion } from '../../node/base/version.ts';
-import { resolveConfig } from '../../node/config/config.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
 import { brokenLinks } from '../support/broken-links.ts';
+import { resolveConfig } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { Machine } from './support/machine.ts';
 

@@ -2,6 +2,7 @@
  * Checks that the manifests match each other and this version of Warren. Resources that refer to each other
  * exist. Commands, settings, ports and folders are read as the programs read them.
  */
+
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -13,11 +14,12 @@ import type { Role, RoleBinding } from 'kubernetes-types/rbac/v1.js';
 import { USUAL_PEER_PORT } from '../../cluster/drivers/peer/address.ts';
 import { warrenVersion } from '../../node/base/version.ts';
 import { parseLine } from '../../node/cli/options.ts';
-import { entriesOfEnvironment, type ResolvedConfig, resolveConfig } from '../../node/config/config.ts';
+import { entriesOfEnvironment, type ResolvedConfig } from '../../node/config/config.ts';
 import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
 import { podsOf, wantedName } from '../../node/config/stateful-set.ts';
 import { parseWarrenLine } from '../../node/host/main-options.ts';
 import { cliCommands } from '../../node/wiring/commands.ts';
+import { resolveConfig } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { kustomizedFiles, manifestFolder, readPod, readResources, resourceOf } from './support/manifests.ts';
 

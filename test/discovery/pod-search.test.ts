@@ -1,8 +1,10 @@
 /** Which pods must agree on founding a cluster, for each answer of a mock Kubernetes API. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { entryOfSet } from '../../node/config/config.ts';
 import { PodSearch, STABLE_ANSWERS } from '../../node/discovery/pod-search.ts';
+import { resolveConfig } from '../support/config.ts';
 import {
   accountSettings,
   endpoints,

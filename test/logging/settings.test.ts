@@ -1,12 +1,14 @@
 /** How the settings select the outputs, levels and layouts of the log. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { entryOfSet, resolveConfig } from '../../node/config/config.ts';
+import { entryOfSet } from '../../node/config/config.ts';
 import { inCategory } from '../../node/logging/category.ts';
 import { layoutOf } from '../../node/logging/layout.ts';
 import { consoleOutput, openLog } from '../../node/logging/open-log.ts';
 import { SystemClock } from '../../proto/base/clock.ts';
+import { resolveConfig } from '../support/config.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const configOf = (...lines: readonly string[]) => resolveConfig(lines.map((line) => entryOfSet(line)!));

@@ -7,7 +7,7 @@ import type { KeyObject } from 'node:crypto';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
-import type { NodeConfig } from '../../config/config.ts';
+import type { ResolvedConfig } from '../../config/config.ts';
 import type { AuthResult, LoginTarget } from '../access.ts';
 import type { AnswerCache } from '../answer-cache.ts';
 import type { InternalPermissions } from '../internal-permissions.ts';
@@ -29,11 +29,11 @@ export interface Backend {
   authorise(login: Login, tags: readonly string[]): Promise<AuthResult>;
 }
 
-/** The parts of the node that backends use. */
-export interface BackendContext {
+/** The parts of the node that backends use. A backend may replace `config` with the values of its own settings. */
+export interface BackendContext<Config = ResolvedConfig> {
   /** The static OAuth 2 keys by id. The backend adds the configured ones, and operators may add more. */
   readonly signingKeys: Map<string, KeyObject>;
-  readonly config: NodeConfig;
+  readonly config: Config;
   readonly view: MetadataView;
   readonly permissions: InternalPermissions;
   readonly answers: AnswerCache;

@@ -20,7 +20,7 @@ interface Remembered {
 
 /** @throws Error if no backend is configured, or if the configured backend is the cache itself */
 export async function createCache(context: BackendContext): Promise<CacheBackend> {
-  const { authCachedBackend: cached } = context.config;
+  const { authCachedBackend: cached } = context.config.values;
   if (cached === null) throw new Error('auth_backends has cache: expected auth_cache.cached_backend, such as http');
   if (cached.authn === 'cache' || cached.authz === 'cache') {
     throw new Error('auth_cache.cached_backend = cache: expected another backend, such as http');
@@ -57,9 +57,11 @@ export class CacheBackend implements Backend {
     const { clears } = this.context.answers;
     const result = await ask();
     const isKept =
-      result.type === 'accepted' ? result.rights.expiresAtMs === Number.POSITIVE_INFINITY : config.authCacheRefusals;
+      result.type === 'accepted'
+        ? result.rights.expiresAtMs === Number.POSITIVE_INFINITY
+        : config.values.authCacheRefusals;
     if (!isKept || clears !== this.context.answers.clears) return result;
-    this.remembered.set(key, { result, untilMs: clock.monotonicMs() + config.authCacheTtlMs });
+    this.remembered.set(key, { result, untilMs: clock.monotonicMs() + config.values.authCacheTtlMs });
     dropOldest(this.remembered, LOGINS_MAX);
     return result;
   }

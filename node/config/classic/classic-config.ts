@@ -7,11 +7,12 @@
  */
 
 import { nearest } from '../did-you-mean.ts';
+import type { PluginSettings } from '../plugin-settings.ts';
 import { type Entry, Layer, type Problem, type Source } from '../setting.ts';
-import { authEntries, backendListEntries, isAuthApplication } from './classic-auth.ts';
-import { listenerRulesOf } from './classic-listeners.ts';
-import { applyRules } from './classic-rules.ts';
-import { optionalRulesOf } from './classic-settings.ts';
+import { backendListEntries, cacheApplication } from './classic-auth.ts';
+import { rabbitListenerRules, trustStoreRules } from './classic-listeners.ts';
+import { applyRules, type ClassicApplication, values } from './classic-rules.ts';
+import { optionalRabbitRules, statisticsRules } from './classic-settings.ts';
 import { listenerText, pairOf, scalarText } from './classic-terms.ts';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from './erlang-terms.ts';
 
@@ -54,8 +55,8 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ['kernel', 'the port for other nodes is open on all interfaces unless cluster.interface is set'],
 ]);
 
-export function parseClassicConfig(content: string, fileName: string): Source {
-  const result = new Translation((line) => `${fileName}:${line}`);
+export function parseClassicConfig(plugins: readonly PluginSettings[], content: string, fileName: string): Source {
+  const result = new Translation(plugins, (line) => `${fileName}:${line}`);
   try {
     const root = parseErlangTerm(content);
     if (root !== null) result.addFile(root);
@@ -67,19 +68,38 @@ export function parseClassicConfig(content: string, fileName: string): Source {
 }
 
 /** Translates `{key, value}` terms that are not from a file. */
-export function translateApplication(name: string, items: readonly ErlangTerm[], origin: string): Source {
-  const result = new Translation(() => origin);
+export function translateApplication(
+  plugins: readonly PluginSettings[],
+  name: string,
+  items: readonly ErlangTerm[],
+  origin: string,
+): Source {
+  const result = new Translation(plugins, () => origin);
   result.addApplication(name, items, 1);
   return result;
+}
+
+function coreApplications(): Readonly<Record<string, ClassicApplication>> {
+  return {
+    rabbit: { rules: rabbitListenerRules(), optionalRules: optionalRabbitRules() },
+    rabbitmq_auth_backend_cache: cacheApplication,
+    rabbitmq_management_agent: {
+      optionalRules: { ...statisticsRules(), ...values('management_agent.', 'disable_metrics_collector') },
+    },
+    rabbitmq_trust_store: { rules: trustStoreRules() },
+  };
 }
 
 class Translation implements Source {
   readonly entries: Entry[] = [];
   readonly problems: Problem[] = [];
   readonly warnings: string[] = [];
+  private readonly applications: ReadonlyMap<string, ClassicApplication>;
   private readonly originOf: (line: number) => string;
 
-  constructor(originOf: (line: number) => string) {
+  constructor(plugins: readonly PluginSettings[], originOf: (line: number) => string) {
+    const applications = [coreApplications(), ...plugins.map(({ classic = {} }) => classic)];
+    this.applications = new Map(applications.flatMap((byName) => Object.entries(byName)));
     this.originOf = originOf;
   }
 
@@ -99,16 +119,17 @@ class Translation implements Source {
   }
 
   addApplication(name: string, all: readonly ErlangTerm[], line: number): void {
-    if (isAuthApplication(name)) {
-      for (const item of all) for (const [key, text] of authEntries(name, item)) this.add(key, text, item);
+    const { rules = {}, optionalRules, entriesOf } = this.applications.get(name) ?? {};
+    if (entriesOf !== undefined) {
+      for (const item of all) for (const [key, text] of entriesOf(item)) this.add(key, text, item);
       return;
     }
-    const rest = applyRules(listenerRulesOf(name), name, all, this);
-    const items = applyRules(optionalRulesOf(name), name, rest, {
+    const rest = applyRules(rules, name, all, this);
+    const items = applyRules(optionalRules ?? {}, name, rest, {
       add: (key, text, term) => void this.entries.push({ ...this.entryOf(key, text, term), isOptional: true }),
       ignore: (path, term) => this.ignore(path, term),
     });
-    if (name !== 'rabbit' && (items.length < all.length || Object.keys(optionalRulesOf(name)).length > 0)) {
+    if (name !== 'rabbit' && (items.length < all.length || optionalRules !== undefined)) {
       for (const item of items) this.ignore(`${name}.${pairOf(item)?.name ?? '?'}`, item);
       return;
     }

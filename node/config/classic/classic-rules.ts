@@ -16,6 +16,17 @@ export interface ClassicOutput {
 export type Rule = (term: ErlangTerm, path: string, output: ClassicOutput) => void;
 export type Rules = Readonly<Record<string, Rule>>;
 
+export type KeyAndText = readonly [key: string, text: string];
+
+/** The translation of the section of one Erlang application. */
+export interface ClassicApplication {
+  readonly rules?: Rules;
+  /** For settings whose form differs between versions of RabbitMQ. An unusable value is only a warning. */
+  readonly optionalRules?: Rules;
+  /** Replaces the rules, and translates every `{key, value}`. */
+  readonly entriesOf?: (setting: ErlangTerm) => readonly KeyAndText[];
+}
+
 export function value(key: string, textOf = scalarText): Rule {
   return (term, path, output) => {
     const text = textOf(term);

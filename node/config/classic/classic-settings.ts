@@ -1,5 +1,5 @@
 /**
- * Translates the classic names of clustering, logging, definitions, defaults, statistics, events and MQTT logins into
+ * Translates the classic names of clustering, logging, definitions, defaults and statistics into
  * keys of rabbitmq.conf. Their forms differ between versions of RabbitMQ, so an unusable one is only a warning.
  *
  * Source: the mappings in the schema files of RabbitMQ 3.13.
@@ -8,48 +8,24 @@ import { group, list, named, type Rule, type Rules, value, values } from './clas
 import { scalarText } from './classic-terms.ts';
 import type { ErlangTerm } from './erlang-terms.ts';
 
-export function optionalRulesOf(application: string): Rules {
-  switch (application) {
-    case 'rabbit':
-      return {
-        ...clusterRules(),
-        ...logRules(),
-        ...defaultRules(),
-        ...values('', 'collect_statistics_interval'),
-        definitions: tree('definitions', {
-          local_path: value('definitions.local.path'),
-          url: value('definitions.https.url'),
-          hashing_algorithm: value('definitions.hashing.algorithm'),
-          ssl_options: tree('definitions.tls'),
-        }),
-        incoming_message_interceptors: named((name) => value(`message_interceptors.incoming.${name}.overwrite`)),
-      };
-    case 'rabbitmq_management':
-      return {
-        ...statisticsRules(),
-        ...values('management.', 'load_definitions', 'login_session_timeout'),
-        ...values('management.', 'oauth_enabled', 'oauth_client_id', 'oauth_client_secret', 'oauth_scopes'),
-        ...values('management.', 'oauth_provider_url', 'oauth_metadata_url'),
-        ...values('management.', 'oauth_initiated_logon_type', 'oauth_disable_basic_auth'),
-        oauth_resource_servers: tree('management.oauth_resource_servers'),
-        oauth_authorization_endpoint_params: tree('management.oauth_authorization_endpoint_params'),
-        oauth_token_endpoint_params: tree('management.oauth_token_endpoint_params'),
-      };
-    case 'rabbitmq_management_agent':
-      return { ...statisticsRules(), ...values('management_agent.', 'disable_metrics_collector') };
-    case 'rabbitmq_mqtt':
-      return values('mqtt.', 'ignore_colons_in_username');
-    case 'rabbitmq_event_exchange':
-      return values('event_exchange.', 'vhost', 'protocol');
-    case 'rabbitmq_tracing':
-      return { directory: value('tracing.dir') };
-    default:
-      return {};
-  }
+export function optionalRabbitRules(): Rules {
+  return {
+    ...clusterRules(),
+    ...logRules(),
+    ...defaultRules(),
+    ...values('', 'collect_statistics_interval'),
+    definitions: tree('definitions', {
+      local_path: value('definitions.local.path'),
+      url: value('definitions.https.url'),
+      hashing_algorithm: value('definitions.hashing.algorithm'),
+      ssl_options: tree('definitions.tls'),
+    }),
+    incoming_message_interceptors: named((name) => value(`message_interceptors.incoming.${name}.overwrite`)),
+  };
 }
 
 /** Returns a rule that turns nested names into dotted keys, and numbers the items of other lists. */
-function tree(key: string, exceptions: Rules = {}): Rule {
+export function tree(key: string, exceptions: Rules = {}): Rule {
   return (term, path, output) => {
     if (term.type !== 'list') value(key)(term, path, output);
     else if (term.items.every((item) => item.type !== 'tuple')) list(key)(term, path, output);
@@ -149,7 +125,7 @@ function commaSeparated(term: ErlangTerm): string | null {
   return texts.includes(null) ? null : texts.join(',');
 }
 
-function statisticsRules(): Rules {
+export function statisticsRules(): Rules {
   return {
     rates_mode: value('management.rates_mode'),
     sample_retention_policies: tree('management.sample_retention_policies'),

@@ -4,8 +4,10 @@
  *
  * Source: Erlang's manual of erl, "-Application Par Val".
  */
+
 import { translateApplication } from '../classic/classic-config.ts';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from '../classic/erlang-terms.ts';
+import type { PluginSettings } from '../plugin-settings.ts';
 import { type Environment, Layer, type Source } from '../setting.ts';
 
 export const erlangArgumentVariables = [
@@ -14,9 +16,9 @@ export const erlangArgumentVariables = [
   'RABBITMQ_SERVER_START_ARGS',
 ];
 
-export function readErlangArguments(environment: Environment): readonly Source[] {
+export function readErlangArguments(plugins: readonly PluginSettings[], environment: Environment): readonly Source[] {
   const sources = erlangArgumentVariables.flatMap((variable) =>
-    flagsOf(environment[variable] ?? '').flatMap(([flag = '', ...words]) => readFlag(flag, words, variable)),
+    flagsOf(environment[variable] ?? '').flatMap(([flag = '', ...words]) => readFlag(plugins, flag, words, variable)),
   );
   if (!environment['RABBITMQ_NODE_PORT']) return sources;
   // Drop the listeners of the arguments. They are in the same layer as RABBITMQ_NODE_PORT, so both would be opened.
@@ -26,7 +28,12 @@ export function readErlangArguments(environment: Environment): readonly Source[]
   }));
 }
 
-function readFlag(flag: string, words: readonly string[], variable: string): readonly Source[] {
+function readFlag(
+  plugins: readonly PluginSettings[],
+  flag: string,
+  words: readonly string[],
+  variable: string,
+): readonly Source[] {
   const warning = (text: string): Source => ({ entries: [], problems: [], warnings: [`${variable}: ${text}`] });
   if (flag === '-setcookie') return [warning('-setcookie has no effect: set RABBITMQ_ERLANG_COOKIE')];
   if (flag === '-proto_dist' && /tls/.test(words.join())) {
@@ -41,7 +48,7 @@ function readFlag(flag: string, words: readonly string[], variable: string): rea
       const expected = 'expected an Erlang term as its value, such as 30, true or "text"';
       return [...sources, warning(`${flag} ${words[index]} and the keys after it have no effect: ${expected}`)];
     }
-    const { entries, problems, warnings } = translateApplication(flag.slice(1), [setting], variable);
+    const { entries, problems, warnings } = translateApplication(plugins, flag.slice(1), [setting], variable);
     sources.push({
       entries: entries.map((entry) => ({ ...entry, layer: Layer.environment, isOptional: true })),
       problems: [],

@@ -1,22 +1,28 @@
 /** Lists the keys of RabbitMQ 3.13 that no setting declares, by the reason for ignoring them. For the documentation. */
-import { settings } from '../config.ts';
-import { reasonForIgnoring } from '../known-keys.ts';
+
+import { settingsOf } from '../config.ts';
+import { knownKeysOf, reasonForIgnoring } from '../known-keys.ts';
+import type { PluginSettings } from '../plugin-settings.ts';
 import { rabbitmqKeys } from './rabbitmq-keys.ts';
 
 /** Returns whether a setting reads a key of `rabbitmqKeys`. */
-export function isDeclared(pattern: string): boolean {
+export function isDeclared(plugins: readonly PluginSettings[], pattern: string): boolean {
   const key = pattern.replaceAll('*', '1');
-  return Object.values(settings).some((setting) => setting.matches(key));
+  return settingsOf(plugins).some((setting) => setting.matches(key));
 }
 
 /**
  * Returns the ignored keys by reason. Several keys are listed as `prefix.**` if all keys with that prefix have the same
  * reason.
  */
-export function ignoredKeysByReason(): ReadonlyMap<string, ReadonlySet<string>> {
+export function ignoredKeysByReason(plugins: readonly PluginSettings[]): ReadonlyMap<string, ReadonlySet<string>> {
+  const knownKeys = knownKeysOf(plugins);
   const decisions = [
-    ...rabbitmqKeys().map((key) => ({ key, reason: isDeclared(key) ? null : reasonForIgnoring(key) })),
-    ...Object.values(settings).map(({ key }) => ({ key, reason: null })),
+    ...rabbitmqKeys(plugins).map((key) => ({
+      key,
+      reason: isDeclared(plugins, key) ? null : reasonForIgnoring(knownKeys, key),
+    })),
+    ...settingsOf(plugins).map(({ key }) => ({ key, reason: null })),
   ];
   const keysByReason = new Map<string, Set<string>>();
   for (const { key, reason } of decisions) {

@@ -1,13 +1,10 @@
 /**
- * Declares the settings of authentication and authorisation: the list of backends, and the options of the HTTP and
- * cache backends. OAuth 2 and LDAP have files of their own.
+ * Declares the settings of authentication and authorisation: the list of backends, and the options of the cache.
+ * The other backends are plugins.
  */
 
-import { ldapSettings } from '../../plugins/ldap/settings.ts';
-import { oauth2Settings } from '../../plugins/oauth2/settings.ts';
 import { family, scalar } from '../setting.ts';
 import { boolean, integer, oneOf, type ValueType } from '../values.ts';
-import { tlsClientSetting } from './tls-client.ts';
 
 const backendNames = ['internal', 'http', 'ldap', 'oauth2', 'cache'] as const;
 export type BackendName = (typeof backendNames)[number];
@@ -46,11 +43,6 @@ function addBackend(backends: readonly AuthBackend[], suffix: string, text: stri
   const changed = half === null ? { place, authn: name, authz: name } : { ...known, [half]: name };
   return [...backends.filter((backend) => backend.place !== place), changed].sort((a, b) => a.place - b.place);
 }
-
-const httpUrl: ValueType<string> = {
-  expected: 'an http:// or https:// URL',
-  parse: (text) => (/^https?:$/.test(URL.parse(text)?.protocol ?? '') ? text : null),
-};
 
 export const authSettings = {
   authBackends: family<readonly AuthBackend[]>({
@@ -97,51 +89,4 @@ export const authSettings = {
       return name?.[0] ?? null;
     },
   }),
-  authHttpMethod: scalar({
-    key: 'auth_http.http_method',
-    type: oneOf('get', 'post'),
-    default: 'get' as const,
-    doc: 'Method of the requests to the HTTP backend. With `get`, passwords are part of the URL, which servers often log.',
-  }),
-  authHttpUserPath: scalar({
-    key: 'auth_http.user_path',
-    type: httpUrl,
-    default: 'http://localhost:8000/auth/user',
-    doc: 'URL that the HTTP backend asks whether a password is right.',
-  }),
-  authHttpVhostPath: scalar({
-    key: 'auth_http.vhost_path',
-    type: httpUrl,
-    default: 'http://localhost:8000/auth/vhost',
-    doc: 'URL that the HTTP backend asks whether a user may enter a vhost.',
-  }),
-  authHttpResourcePath: scalar({
-    key: 'auth_http.resource_path',
-    type: httpUrl,
-    default: 'http://localhost:8000/auth/resource',
-    doc: 'URL that the HTTP backend asks for permissions on queues and exchanges.',
-  }),
-  authHttpTopicPath: scalar({
-    key: 'auth_http.topic_path',
-    type: httpUrl,
-    default: 'http://localhost:8000/auth/topic',
-    doc: 'URL that the HTTP backend asks whether a routing key is allowed on a topic exchange.',
-  }),
-  authHttpRequestTimeoutMs: scalar({
-    key: 'auth_http.request_timeout',
-    type: integer(1, 600_000),
-    default: 15_000,
-    unit: 'milliseconds',
-    doc: 'Time limit for an answer of the HTTP backend. After that, the request counts as refused.',
-  }),
-  authHttpConnectionTimeoutMs: scalar({
-    key: 'auth_http.connection_timeout',
-    type: integer(1, 600_000),
-    default: 15_000,
-    unit: 'milliseconds',
-    doc: 'Time limit for a connection to the HTTP backend.',
-  }),
-  authHttpTls: tlsClientSetting('auth_http.ssl_options', 'the HTTP backend'),
-  ...ldapSettings,
-  ...oauth2Settings,
 };

@@ -166,4 +166,10 @@ export const clusterSettings = {
     default: null,
     doc: 'PEM file with the private key of this certificate, without a passphrase.',
   }),
+  sessionQueueType: scalar({
+    key: 'mqtt.durable_queue_type',
+    type: oneOf('classic', 'quorum'),
+    default: 'classic' as const,
+    doc: 'Type of the queues of persistent sessions. In a cluster, they have replicas unless you set `classic` explicitly.',
+  }),
 };

@@ -1,12 +1,11 @@
 /**
  * Declares the settings that the HTTP listeners of the management API and of Prometheus have in common: options of
- * connections, and ports with TLS. The names are those of RabbitMQ 3.13, except for `proxy_protocol`.
+ * connections, logins and the size of requests. The names are those of RabbitMQ 3.13, except for `proxy_protocol`.
  *
  * The keys are explained in docs/reference/http-listeners.md.
  */
 import { problemOf, type Setting, scalar } from '../setting.ts';
-import { boolean, filledText, integer, port, type ValueType } from '../values.ts';
-import { tlsOptions } from './tls.ts';
+import { boolean, byteSize, filledText, integer, type ValueType } from '../values.ts';
 
 /** Options of one HTTP listener. For times and `requestsMax`, 0 means no limit. */
 export interface HttpOptions {
@@ -54,7 +53,7 @@ const keys: readonly HttpKey[] = [
 ];
 
 /** @param olderPrefix another prefix for the same keys */
-function httpOptions(prefix: string, olderPrefix = prefix): Setting<HttpOptions> {
+export function httpOptions(prefix: string, olderPrefix = prefix): Setting<HttpOptions> {
   const byKey = new Map([prefix, olderPrefix].flatMap((start) => keys.map((key) => [`${start}.${key[0]}`, key])));
   const reference = 'see [HTTP listeners](http-listeners.md#connections)';
   return {
@@ -82,7 +81,7 @@ function httpOptions(prefix: string, olderPrefix = prefix): Setting<HttpOptions>
   };
 }
 
-function tlsInterface(prefix: string): Setting<string | null> {
+export function tlsInterface(prefix: string): Setting<string | null> {
   return scalar({
     key: `${prefix}.ip`,
     type: filledText,
@@ -92,37 +91,18 @@ function tlsInterface(prefix: string): Setting<string | null> {
   });
 }
 
-export const managementListenerSettings = {
-  managementHttp: httpOptions('management.tcp', 'management.listener.server'),
-  managementTlsPort: scalar({
-    key: 'management.ssl.port',
-    type: port,
-    default: null,
-    defaultText: '15671 if `management.ssl.certfile` is set',
-    doc: 'Port of the management API with [TLS](../operating/tls.md#https). With TLS, the other port is opened only if `management.tcp.port` or `management.tcp.ip` is set.',
+export const httpSettings = {
+  managementBodyBytesMax: scalar({
+    key: 'management.http.max_body_size',
+    type: byteSize,
+    default: 10_000_000,
+    unit: 'bytes',
+    doc: 'Maximum size of a request body, such as uploaded definitions. A larger one is refused with status 413.',
   }),
-  managementTlsInterface: tlsInterface('management.ssl'),
-  managementTls: tlsOptions('management.ssl', 'of the management API', 'management.listener.ssl_opts'),
-  managementHttps: httpOptions('management.ssl', 'management.listener.server'),
-  isManagementListenerTls: scalar({
-    key: 'management.listener.ssl',
+  isBasicAuthDisabled: scalar({
+    key: 'management.disable_basic_auth',
     type: boolean,
-    default: null,
-    defaultText: 'false',
-    doc: 'Older form of `management.ssl.*`: the port in `management.listener.port` uses TLS, with the settings in `management.listener.ssl_opts.*`.',
+    default: false,
+    doc: 'Whether the HTTP API accepts only Bearer tokens, and no passwords.',
   }),
-};
-
-export const prometheusListenerSettings = {
-  prometheusHttp: httpOptions('prometheus.tcp'),
-  prometheusTlsPort: scalar({
-    key: 'prometheus.ssl.port',
-    type: port,
-    default: null,
-    defaultText: '15691 if `prometheus.ssl.certfile` is set',
-    doc: 'Port of the Prometheus endpoints with [TLS](../operating/tls.md#https).',
-  }),
-  prometheusTlsInterface: tlsInterface('prometheus.ssl'),
-  prometheusTls: tlsOptions('prometheus.ssl', 'of the Prometheus endpoints'),
-  prometheusHttps: httpOptions('prometheus.ssl'),
 };

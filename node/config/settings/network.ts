@@ -60,7 +60,7 @@ export const networkSettings = {
     expected: `${listenAddress.expected}; or listeners.tcp = none`,
     environment: 'RABBITMQ_NODE_PORT',
     flag: '--port',
-    doc: 'Port for AMQP 0-9-1 clients. Each key adds one listener: `listeners.tcp.default = 5672`, `listeners.tcp.1 = 127.0.0.1:5672`. `listeners.tcp = none` opens none. If a port that is set here is taken, the node does not start. If only the default port is taken, the node logs a warning and starts without it, provided that it has another listener for AMQP, MQTT or STOMP. `RABBITMQ_NODE_IP_ADDRESS` sets the address of the default listener.',
+    doc: 'Port for AMQP 0-9-1 clients. Each key adds one listener: `listeners.tcp.default = 5672`, `listeners.tcp.1 = 127.0.0.1:5672`. `listeners.tcp = none` opens none. If a port that is set here is taken, the node does not start. If only the default port is taken, the node logs a warning and starts without it, provided that it has another listener for clients. `RABBITMQ_NODE_IP_ADDRESS` sets the address of the default listener.',
     add: addListener,
   }),
   tcpBacklog: scalar({
@@ -182,5 +182,19 @@ export const networkSettings = {
     type: filledText,
     default: null,
     doc: 'PEM file with the private key of this certificate, without a passphrase.',
+  }),
+  stampsTime: scalar({
+    key: 'message_interceptors.incoming.set_header_timestamp.overwrite',
+    type: boolean,
+    default: null,
+    defaultText: 'off',
+    doc: 'Adds the header `timestamp_in_ms` and the property `timestamp` with the current time to each message that a client publishes. `true` replaces values of the client, `false` keeps them.',
+  }),
+  stampsNode: scalar({
+    key: 'message_interceptors.incoming.set_header_routing_node.overwrite',
+    type: boolean,
+    default: null,
+    defaultText: 'off',
+    doc: 'Adds the header `x-routed-by` with the name of the node to each message that a client publishes. `true` replaces a value of the client, `false` keeps it.',
   }),
 };

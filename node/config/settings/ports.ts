@@ -1,7 +1,9 @@
 /** Declares the TCP and WebSocket listeners of a protocol plugin. RabbitMQ's plugins all use the same keys for them. */
-import { family, type Setting, scalar } from '../setting.ts';
+
+import { ERLANG_REASON, ignoredTlsKeys, type KnownKeys } from '../known-keys.ts';
+import { family, type Setting, scalar, type ValuesOf } from '../setting.ts';
 import { textList } from '../setting-collections.ts';
-import { settingGroup } from '../setting-group.ts';
+import { EMPTY, LIMIT, type Tolerated, toleratedTls } from '../unusable-values.ts';
 import {
   addListener,
   boolean,
@@ -16,14 +18,14 @@ import {
 } from '../values.ts';
 import { tlsOptions } from './tls.ts';
 
-export type TcpPortSettings = ReturnType<ReturnType<typeof tcpPortSettings>['read']>;
-export type WebSocketSettings = ReturnType<ReturnType<typeof webSocketSettings>['read']>;
+export type TcpPortSettings = ValuesOf<ReturnType<typeof tcpPortSettings>>;
+export type WebSocketSettings = ValuesOf<ReturnType<typeof webSocketSettings>>;
 
 /** The longest delay that a timer supports. */
 export const timeLimit = integer(1, 2 ** 31 - 1);
 
-export function tcpPortSettings<Prefix extends string>(prefix: Prefix, plainPort: number, tlsPort: number) {
-  return settingGroup(prefix, {
+export function tcpPortSettings(prefix: string, plainPort: number, tlsPort: number) {
+  return {
     plainAddresses: addresses(
       `${prefix}.listeners.tcp`,
       plainPort,
@@ -48,16 +50,16 @@ export function tcpPortSettings<Prefix extends string>(prefix: Prefix, plainPort
       doc: 'Sends small packets without delay (TCP_NODELAY).',
     }),
     hasProxyProtocol: proxyProtocol(prefix),
-  });
+  };
 }
 
-export function webSocketSettings<Prefix extends string>(
-  prefix: Prefix,
+export function webSocketSettings(
+  prefix: string,
   plainPort: number,
   tlsPort: number,
   portAliases: readonly string[] = [],
 ) {
-  return settingGroup(prefix, {
+  return {
     plainPort: scalar({
       key: `${prefix}.tcp.port`,
       aliases: portAliases,
@@ -87,7 +89,41 @@ export function webSocketSettings<Prefix extends string>(
       'Web pages on other hosts that [may connect](../protocols/websocket.md#origins). Each key adds one origin, such as `https://app.example.com`. `*` allows all.',
     ),
     ...webSocketLimits(prefix),
-  });
+  };
+}
+
+/** Returns the keys without effect of a protocol and its WebSocket variant. */
+export function ignoredProtocolKeys(name: string): readonly KnownKeys[] {
+  const web = `web_${name}`;
+  return [
+    {
+      reason: ERLANG_REASON,
+      patterns: [
+        `${name}.num_acceptors.*`,
+        `${name}.tcp_listen_options.**`,
+        `${web}.num_acceptors.*`,
+        `${web}.use_file_handle_cache`,
+      ],
+    },
+    ...ignoredTlsKeys(`${web}.ssl`),
+    {
+      reason: 'a WebSocket port takes one request per connection, with up to 16 KiB of headers',
+      patterns: [`${web}.cowboy_opts.*`],
+    },
+    { reason: 'WebSocket messages are not compressed', patterns: [`${web}.ws_opts.compress`] },
+    {
+      reason: `${name.toUpperCase()} has no such setting here; docs/reference/configuration.md lists those that it has`,
+      patterns: [`${name}.**`, `${web}.**`],
+    },
+  ];
+}
+
+export function toleratedProtocolValues(name: string): readonly Tolerated[] {
+  return [
+    [RegExp(`^(web_)?${name}\\.(.*(timeout|backlog|max_\\w+|_ttl|_limit|_maximum)|prefetch)$`), LIMIT],
+    [RegExp(`^web_${name}\\.ws_path$`), EMPTY],
+    ...toleratedTls(`web_${name}`),
+  ];
 }
 
 function webSocketLimits(prefix: string) {

@@ -1,4 +1,5 @@
 /** The event exchange, the events for `consume_event_stream`, and the log exchange. */
+
 import { numberOf } from '../../admin/admin-codec.ts';
 import { question } from '../../admin/method-kinds.ts';
 import { OnDemand } from '../../base/on-demand.ts';
@@ -6,22 +7,24 @@ import type { BuiltIn, BuiltInHost, ServedNode } from '../../plugin-host/built-i
 import { keepExchange } from './broker-exchanges.ts';
 import { EVENT_EXCHANGE, EventExchange } from './event-exchange.ts';
 import { LOG_EXCHANGE, publishedLog } from './log-exchange.ts';
+import { eventSettings, settings } from './settings.ts';
 
 const EVENT_PLUGIN = 'rabbitmq_event_exchange';
 
 export const events: BuiltIn = {
   name: 'events',
+  settings,
   switches: { [EVENT_PLUGIN]: { description: 'Publishes events to amq.rabbitmq.event' } },
   async serve(node, host) {
     await serveEvents(node, host);
-    if (node.config.values.hasLogExchange) await serveLog(node, host);
+    if (node.config.read(eventSettings).hasLogExchange) await serveLog(node, host);
   },
 };
 
 /** It does not wait for the ports, because imported definitions may bind queues to the exchange, and cause events. */
 async function serveEvents(node: ServedNode, host: BuiltInHost): Promise<void> {
   const { config, clock, plugins, nodeId, name, metadata, broker, alarms } = node;
-  const vhost = config.values.eventVhost ?? config.values.defaultVhost;
+  const vhost = config.read(eventSettings).eventVhost ?? config.values.defaultVhost;
   const exchange = new EventExchange({
     nodeId,
     nodeName: name,
@@ -55,9 +58,9 @@ async function serveEvents(node: ServedNode, host: BuiltInHost): Promise<void> {
 
 async function serveLog(node: ServedNode, host: BuiltInHost): Promise<void> {
   const { config, clock, log, name, broker } = node;
-  const { logExchangeLevel, defaultVhost: vhost } = config.values;
+  const vhost = config.values.defaultVhost;
   const target = { announcer: broker.createAnnouncer(), nodeName: name, vhost, nowMs: () => clock.wallMs() };
-  log.copy = publishedLog(logExchangeLevel, target);
+  log.copy = publishedLog(config.read(eventSettings).logExchangeLevel, target);
   host.onStop(() => {
     log.copy = null;
   });

@@ -4,10 +4,13 @@
  *
  * Source: RabbitMQ 3.13's requests, recorded with a real node.
  */
+
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
 import { type Backend, type BackendContext, type Login, messageOf } from '../../access/backends/backend.ts';
 import { HttpClient } from '../../access/backends/http-client.ts';
+import type { HttpAuthSettings } from './settings.ts';
+import { httpAuthSettings } from './settings.ts';
 
 /** A parameter without a value is not sent. */
 type Parameters = Readonly<Record<string, string | null | undefined>>;
@@ -15,11 +18,12 @@ type Parameters = Readonly<Record<string, string | null | undefined>>;
 const ANSWER_BYTES_MAX = 64 * 1024;
 
 export class HttpBackend implements Backend {
-  private readonly context: BackendContext;
+  private readonly context: BackendContext<HttpAuthSettings>;
   private readonly client: HttpClient;
 
   /** @throws Error for a TLS option that can't be obeyed */
-  constructor(context: BackendContext) {
+  constructor(node: BackendContext) {
+    const context = { ...node, config: node.config.read(httpAuthSettings) };
     const { authHttpTls, authHttpConnectionTimeoutMs, authHttpRequestTimeoutMs } = context.config;
     this.context = context;
     this.client = new HttpClient(authHttpTls, {

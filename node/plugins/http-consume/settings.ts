@@ -1,4 +1,6 @@
 /** Declares the settings for consuming over HTTP. RabbitMQ has no equivalent. See docs/protocols/http-consuming.md. */
+import type { PluginSettings } from '../../config/plugin-settings.ts';
+import type { ValuesOf } from '../../config/setting.ts';
 import { scalar } from '../../config/setting.ts';
 import { integer } from '../../config/values.ts';
 
@@ -31,4 +33,11 @@ export const httpConsumeSettings = {
     unit: 'milliseconds',
     doc: 'Interval at which an event stream gets a comment, so that proxies keep it open, and at which its permissions are checked again.',
   }),
+};
+
+export type HttpConsumeSettings = ValuesOf<typeof httpConsumeSettings>;
+
+export const settings: PluginSettings = {
+  title: 'Consuming over HTTP',
+  declared: [httpConsumeSettings],
 };

@@ -22,7 +22,7 @@ import { Call } from './call.ts';
 import { HttpConnection } from './connection.ts';
 import type { HttpPublishContext } from './context.ts';
 import { badRequest, HttpRefusal } from './http-refusal.ts';
-import { httpPublishSettingsOf } from './settings.ts';
+import { httpPublishSettings } from './settings.ts';
 import { Stats } from './stats.ts';
 
 /** Interval at which the deadlines of all connections are checked. A timer per request would cost more. */
@@ -36,7 +36,7 @@ export class HttpPublishFrontEnd implements HttpService {
   private timer: TimerHandle | null = null;
 
   constructor({ config, metadata, time }: Pick<NodeParts, 'config' | 'metadata' | 'time'>, node: FrontEndContext) {
-    const settings = httpPublishSettingsOf(config.values);
+    const settings = config.read(httpPublishSettings);
     const arrivals = new Arrivals(node.broker.clock);
     this.context = { node, settings, view: metadata.view, time, arrivals, stats: new Stats(), usersVersion: 0 };
     metadata.subscribe({

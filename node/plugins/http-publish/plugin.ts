@@ -1,15 +1,21 @@
 /** Publishing over HTTP, on ports of its own. They are open if the settings name them. */
+
 import type { PortPlan } from '../../network/ports/port-plans.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
-import { HTTP_PUBLISH, type HttpPublishSettings, httpPublishSettingsOf } from './settings.ts';
+import { HTTP_PUBLISH, type HttpPublishSettings, httpPublishSettings, settings } from './settings.ts';
 
 export const httpPublish: BuiltIn = {
   name: 'http_publish',
+  settings,
+  embed(node) {
+    node.setDefault(`${HTTP_PUBLISH}.ip`, node.host);
+    if (node.options['httpPublish'] === true) node.setDefault(`${HTTP_PUBLISH}.port`, '0');
+  },
   serve(node, host) {
     host.protocol({
       name: 'http_publish',
       ports: [
-        { plugin: null, connectionProtocol: 'HTTP publish', plans: plansOf(httpPublishSettingsOf(node.config.values)) },
+        { plugin: null, connectionProtocol: 'HTTP publish', plans: plansOf(node.config.read(httpPublishSettings)) },
       ],
       start: async (context) => new (await import('./front-end.ts')).HttpPublishFrontEnd(node, context),
     });

@@ -1,13 +1,14 @@
 /** Declares the settings of HTTP publishing. RabbitMQ has no such listener, so the keys begin with `warren`. */
+import type { PluginSettings } from '../../config/plugin-settings.ts';
+import type { ValuesOf } from '../../config/setting.ts';
 import { scalar } from '../../config/setting.ts';
-import { settingGroup } from '../../config/setting-group.ts';
 import { timeLimit } from '../../config/settings/ports.ts';
 import { tlsOptions } from '../../config/settings/tls.ts';
 import { boolean, byteSize, filledText, integer, orInfinity, port } from '../../config/values.ts';
 
 export const HTTP_PUBLISH = 'warren.http_publish';
 
-const group = settingGroup('httpPublish', {
+export const httpPublishSettings = {
   plainPort: scalar({
     key: `${HTTP_PUBLISH}.port`,
     type: port,
@@ -70,8 +71,11 @@ const group = settingGroup('httpPublish', {
     unit: 'milliseconds',
     doc: 'A connection is closed if the headers of its next request do not arrive within this time.',
   }),
-});
+};
 
-export const httpPublishSettings = group.settings;
-export const httpPublishSettingsOf = group.read;
-export type HttpPublishSettings = ReturnType<typeof httpPublishSettingsOf>;
+export type HttpPublishSettings = ValuesOf<typeof httpPublishSettings>;
+
+export const settings: PluginSettings = {
+  title: 'HTTP publishing',
+  declared: [httpPublishSettings],
+};

@@ -3,6 +3,7 @@
  *
  * Source: the documented behaviour of RabbitMQ's rabbit_auth_backend_ldap.
  */
+
 import { hash } from 'node:crypto';
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
@@ -12,7 +13,8 @@ import { type ErlangTerm, parseErlangTerm } from '../../config/classic/erlang-te
 import { Secret } from '../../config/secret.ts';
 import { LdapPool } from './pool.ts';
 import { compileQuery, compileTagQueries, type Query, type QueryContext } from './queries.ts';
-import type { LdapCredentials } from './settings.ts';
+import type { LdapCredentials, LdapSettings } from './settings.ts';
+import { ldapSettings } from './settings.ts';
 import { fill, fillDn, userVariables, type Variables } from './templates.ts';
 
 interface LdapUser {
@@ -22,8 +24,9 @@ interface LdapUser {
 }
 
 /** @throws Error for missing or invalid settings */
-export async function createLdap(context: BackendContext): Promise<Backend> {
-  const { config } = context;
+export async function createLdap(node: BackendContext): Promise<Backend> {
+  const config = node.config.read(ldapSettings);
+  const context = { ...node, config };
   if (config.ldapServers.length === 0) throw new Error('auth_backends has ldap: expected auth_ldap.servers.1');
   if (config.ldapDnLookupAttribute !== '' && config.ldapDnLookupBase === '') {
     throw new Error('auth_ldap.dn_lookup_attribute is set: expected auth_ldap.dn_lookup_base');
@@ -40,12 +43,12 @@ export async function createLdap(context: BackendContext): Promise<Backend> {
 }
 
 class LdapBackend implements Backend {
-  private readonly context: BackendContext;
+  private readonly context: BackendContext<LdapSettings>;
   private readonly pool: LdapPool;
   private readonly queries: Readonly<Record<'vhost' | 'resource' | 'topic', Query>>;
   private readonly tagQueries: ReturnType<typeof compileTagQueries>;
 
-  constructor(context: BackendContext, pool: LdapPool) {
+  constructor(context: BackendContext<LdapSettings>, pool: LdapPool) {
     const { config } = context;
     this.context = context;
     this.pool = pool;

@@ -1,7 +1,10 @@
 /** The login backend `ldap`: authentication by LDAP. */
+
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
+import { settings } from './settings.ts';
 
 export const ldap: BuiltIn = {
   name: 'rabbitmq_auth_backend_ldap',
   description: 'Authentication by LDAP',
+  settings,
 };

@@ -6,13 +6,13 @@
 import { type BackendContext, messageOf } from '../../access/backends/backend.ts';
 import { BindRefused, type ConnectionSettings, LdapConnection } from './connection.ts';
 import type { Directory } from './queries.ts';
-import type { LdapCredentials } from './settings.ts';
+import type { LdapCredentials, LdapSettings } from './settings.ts';
 
 /** Maximum number of callers that wait for a connection. Further callers fail immediately. */
 export const WAITING_MAX = 5000;
 
 export class LdapPool {
-  private readonly context: BackendContext;
+  private readonly context: BackendContext<LdapSettings>;
   private readonly settings: ConnectionSettings;
   /** A server that fails moves to the end, so that later logins do not wait for it. */
   private hosts: readonly string[];
@@ -20,7 +20,7 @@ export class LdapPool {
   private readonly waiting: (() => void)[] = [];
   private busyCount = 0;
 
-  constructor(context: BackendContext, settings: ConnectionSettings) {
+  constructor(context: BackendContext<LdapSettings>, settings: ConnectionSettings) {
     this.context = context;
     this.settings = settings;
     this.hosts = context.config.ldapServers;

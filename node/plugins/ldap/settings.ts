@@ -3,7 +3,11 @@
  *
  * Source: the schema and the defaults of RabbitMQ's plugin rabbitmq_auth_backend_ldap.
  */
+import { backendApplication, sourceOf, textOf, tlsKeyOf } from '../../config/classic/classic-auth.ts';
+import { ignoredBackendKeys } from '../../config/known-keys.ts';
+import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
+import type { ValuesOf } from '../../config/setting.ts';
 import { family, type Setting, scalar } from '../../config/setting.ts';
 import { textList } from '../../config/setting-collections.ts';
 import { tlsClientSetting } from '../../config/settings/tls-client.ts';
@@ -131,4 +135,42 @@ export const ldapSettings = {
     default: '[]',
     doc: 'List of `{TAG, QUERY}` that decides the tags of a user. In advanced.config: `tag_queries`.',
   }),
+};
+
+export type LdapSettings = ValuesOf<typeof ldapSettings>;
+
+const classicKeyOf = (key: string): string =>
+  tlsKeyOf(key)
+    .replace(/^auth_ldap\.pool_size$/, 'auth_ldap.connection_pool_size')
+    .replace(/^auth_ldap\.((vhost|resource|topic)_access)_query$/, 'auth_ldap.queries.$1')
+    .replace(/^auth_ldap\.tag_queries$/, 'auth_ldap.queries.tags');
+
+const application = backendApplication('auth_ldap', classicKeyOf, (key, value) => {
+  if (key.startsWith('auth_ldap.queries.')) return [[key, sourceOf(value)]];
+  if (!key.endsWith('_bind') || !('items' in value)) return null;
+  const [dn = '', password = ''] = value.items.map(textOf);
+  return [
+    [`${key}.user_dn`, dn],
+    [`${key}.password`, password],
+  ];
+});
+
+export const settings: PluginSettings = {
+  title: 'LDAP',
+  declared: [ldapSettings],
+  classic: { rabbitmq_auth_backend_ldap: application },
+  ignored: [ignoredBackendKeys('auth_ldap')],
+  rabbitmqKeys: `
+auth_ldap.: connection_pool_size dn_lookup_attribute dn_lookup_base dn_lookup_bind group_lookup_base idle_timeout log
+auth_ldap.: other_bind port servers ssl_options timeout use_ssl use_starttls user_bind_pattern user_dn_pattern
+auth_ldap.dn_lookup_bind.: password user_dn
+auth_ldap.other_bind.: password user_dn
+auth_ldap.servers.: *
+auth_ldap.ssl_options.: cacertfile cert certfile client_renegotiation crl_check depth dh dhfile fail_if_no_peer_cert
+auth_ldap.ssl_options.: honor_cipher_order honor_ecc_order hostname_verification keyfile log_alert password
+auth_ldap.ssl_options.: psk_identity reuse_sessions secure_renegotiate sni verify
+auth_ldap.ssl_options.cacerts.: *
+auth_ldap.ssl_options.key.: DSAPrivateKey PrivateKeyInfo RSAPrivateKey
+auth_ldap.ssl_options.versions.: *
+`,
 };

@@ -1,12 +1,15 @@
 /** The HTTP API and the web UI. */
+
 import { OnDemand } from '../../base/on-demand.ts';
-import type { NodeConfig } from '../../config/config.ts';
 import { addressOf } from '../../config/values.ts';
 import type { HttpPort } from '../../http/http-services.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
+import type { ManagementSettings } from './settings.ts';
+import { managementSettings, settings } from './settings.ts';
 
 export const management: BuiltIn = {
   name: 'management',
+  settings,
   switches: {
     rabbitmq_management: {
       description: 'HTTP API on port 15672',
@@ -14,14 +17,26 @@ export const management: BuiltIn = {
       isDefault: true,
     },
   },
+  embed(node) {
+    if (node.has(/^management\.(tcp|listener|ssl)\.port$/)) node.enable('rabbitmq_management');
+  },
+  startNote: (config, { management: port = null }) =>
+    port === null ? null : `web UI at ${webUiAddress(config.read(managementSettings), port)}`,
   serve(node, host) {
     // The site outlives its ports, so that logins remain valid if the plugin is enabled again.
     const site = new OnDemand(async () => (await import('./site.ts')).openSite(node, host.login));
-    host.http('rabbitmq_management', { ports: managementPorts(node.config.values), load: site.get });
+    host.http('rabbitmq_management', { ports: managementPorts(node.config.read(managementSettings)), load: site.get });
   },
 };
 
-export function managementPorts(values: NodeConfig): readonly HttpPort[] {
+/** Returns the URL of the open port `port`, for a browser on this machine. */
+function webUiAddress(values: ManagementSettings, port: number): string {
+  const { protocol, address } = managementPorts(values).find(({ address }) => [0, port].includes(address.port))!;
+  const host = address.host === null || ['0.0.0.0', '::'].includes(address.host) ? 'localhost' : address.host;
+  return `${protocol}://${host.includes(':') ? `[${host}]` : host}:${port}${values.managementPathPrefix}/`;
+}
+
+export function managementPorts(values: ManagementSettings): readonly HttpPort[] {
   const plain: HttpPort = {
     prefix: 'management.tcp',
     protocol: 'http',

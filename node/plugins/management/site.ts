@@ -1,24 +1,27 @@
 /** Puts together what the management ports serve. Loaded with their first request. */
-import type { NodeConfig } from '../../config/config.ts';
+
 import type { BrowserPolicy } from '../../http/browser-policy.ts';
 import type { HttpSite } from '../../http/http-services.ts';
 import type { Login } from '../../http/login.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { apiRoutes } from './routes/all.ts';
+import { loginSettingsOf } from './sessions/oauth-resources.ts';
+import type { ManagementSettings } from './settings.ts';
+import { managementSettings } from './settings.ts';
 
 export async function openSite(node: ServedNode, login: Login): Promise<HttpSite> {
-  const { values } = node.config;
+  const values = node.config.read(managementSettings);
   const api = apiRoutes((await Promise.all(node.added.routes.map((load) => load()))).flat());
   const site = { pathPrefix: values.managementPathPrefix, browserPolicy: managementPolicy(values) };
   if (values.rabbitmqUiDir !== null) {
     const { withRabbitmqUi } = await import('./routes/rabbitmq-ui.ts');
-    return { ...site, routes: await withRabbitmqUi(api, values.rabbitmqUiDir, values) };
+    return { ...site, routes: await withRabbitmqUi(api, values.rabbitmqUiDir, loginSettingsOf(node.config)) };
   }
   const { sessions, routes } = (await import('./sessions/open-sessions.ts')).openSessions(node, login);
   return { ...site, sessions, routes: [...api, ...(await import('./routes/ui.ts')).uiRoutes, ...routes] };
 }
 
-function managementPolicy(values: NodeConfig): BrowserPolicy {
+function managementPolicy(values: ManagementSettings): BrowserPolicy {
   const headers = Object.entries({
     'content-security-policy': values.managementCsp,
     'strict-transport-security': values.managementHsts,

@@ -2,19 +2,22 @@
  * MQTT over TCP and WebSocket. Sessions and retained messages belong to the cluster, so a node also loads their code
  * without a listener: to expire sessions, or because it leads a queue of retained messages.
  */
+
 import { OnDemand } from '../../base/on-demand.ts';
-import type { NodeConfig } from '../../config/config.ts';
+import type { ResolvedConfig } from '../../config/config.ts';
 import { tcpPlans, webSocketPlans } from '../../network/ports/port-plans.ts';
 import type { BuiltIn, BuiltInHost, ClientProtocol, ServedNode } from '../../plugin-host/built-in.ts';
 import { alwaysOn } from '../../plugin-host/catalogue.ts';
+import { embedProtocol } from '../../plugin-host/embedding.ts';
 import { RETAINED_QUEUE } from './interfaces/retained.ts';
 import { retainedMethods } from './methods.ts';
 import { retainedMetrics } from './metrics.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
-import { mqttPorts, WEB_MQTT_PORTS, webMqttPorts } from './settings.ts';
+import { mqttPorts, mqttSettings, settings, WEB_MQTT_PORTS, webMqttPorts } from './settings.ts';
 
 export const mqtt: BuiltIn = {
   name: 'mqtt',
+  settings,
   switches: {
     rabbitmq_mqtt: { description: 'MQTT on port 1883', settingGroup: 'mqtt' },
     rabbitmq_web_mqtt: {
@@ -24,6 +27,7 @@ export const mqtt: BuiltIn = {
     },
     rabbitmq_web_mqtt_examples: alwaysOn('Page /examples/ on port 15675', 'rabbitmq_web_mqtt'),
   },
+  embed: (node) => embedProtocol('mqtt', node),
   commands: async () => (await import('./commands.ts')).retainedCommands,
   serve: (node, host) => serveClients(node, host, serveRetained(node, host)),
 };
@@ -42,7 +46,7 @@ function serveRetained(node: ServedNode, host: BuiltInHost): OnDemand<RetainedSt
 function serveClients(node: ServedNode, host: BuiltInHost, retained: OnDemand<RetainedStore>): void {
   const service = host.protocol({
     name: 'mqtt',
-    ports: portsOf(node.config.values),
+    ports: portsOf(node.config),
     start: async (context) => (await import('./start.ts')).startMqtt(node, context, await retained.get()),
   });
   host.whileEnabled(null, (stops) => {
@@ -59,17 +63,18 @@ function serveClients(node: ServedNode, host: BuiltInHost, retained: OnDemand<Re
   });
 }
 
-export function portsOf(values: NodeConfig): ClientProtocol['ports'] {
-  const webPlans = webSocketPlans('mqtt', webMqttPorts.read(values), {
+export function portsOf(config: ResolvedConfig): ClientProtocol['ports'] {
+  const own = config.read(mqttSettings);
+  const webPlans = webSocketPlans('mqtt', config.read(webMqttPorts), {
     defaultPorts: WEB_MQTT_PORTS,
     subProtocols: ['mqtt', 'mqttv3.1'],
     isSubProtocolRequired: true,
     acceptsText: false,
-    loginBytesMax: values['mqtt.packetBytesMaxBeforeLogin'],
-    bodyBytesMax: Math.min(values.maxMessageBytes, values['mqtt.packetBytesMax']),
+    loginBytesMax: own.packetBytesMaxBeforeLogin,
+    bodyBytesMax: Math.min(config.values.maxMessageBytes, own.packetBytesMax),
   });
   return [
-    { plugin: 'rabbitmq_mqtt', connectionProtocol: 'MQTT', plans: tcpPlans('mqtt', mqttPorts.read(values)) },
+    { plugin: 'rabbitmq_mqtt', connectionProtocol: 'MQTT', plans: tcpPlans('mqtt', config.read(mqttPorts)) },
     { plugin: 'rabbitmq_web_mqtt', connectionProtocol: 'Web MQTT', plans: webPlans },
   ];
 }

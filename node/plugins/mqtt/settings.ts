@@ -1,9 +1,21 @@
 /** Declares the settings of MQTT and of MQTT over WebSocket. The names are those of RabbitMQ 3.13. */
+import { tcpPorts, webSocketPorts } from '../../config/classic/classic-listeners.ts';
+import { values } from '../../config/classic/classic-rules.ts';
+import { STORAGE_REASON } from '../../config/known-keys.ts';
+import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
+import type { ValuesOf } from '../../config/setting.ts';
 import { type Setting, scalar } from '../../config/setting.ts';
-import { settingGroup } from '../../config/setting-group.ts';
-import { tcpPortSettings, timeLimit, webSocketSettings } from '../../config/settings/ports.ts';
-import { boolean, byteSize, filledText, integer, oneOf, orInfinity, secret, text } from '../../config/values.ts';
+import { clusterSettings } from '../../config/settings/cluster.ts';
+import {
+  ignoredProtocolKeys,
+  tcpPortSettings,
+  timeLimit,
+  toleratedProtocolValues,
+  webSocketSettings,
+} from '../../config/settings/ports.ts';
+import { EMPTY } from '../../config/unusable-values.ts';
+import { boolean, byteSize, filledText, integer, orInfinity, secret, text } from '../../config/values.ts';
 
 export const MQTT_PORTS = [1883, 8883] as const;
 export const WEB_MQTT_PORTS = [15675, 15676] as const;
@@ -12,7 +24,7 @@ export const WEB_MQTT_PORTS = [15675, 15676] as const;
 const PACKET_BYTES_MAX = 268_435_455;
 const SUBSCRIPTION_TTL = 'mqtt.subscription_ttl';
 
-const mqtt = settingGroup('mqtt', {
+export const mqttSettings = {
   isAnonymousAllowed: scalar({
     key: 'mqtt.allow_anonymous',
     type: boolean,
@@ -51,12 +63,7 @@ const mqtt = settingGroup('mqtt', {
     default: 'amq.topic',
     doc: 'Topic exchange for all messages and subscriptions. The node does not declare it, and refuses clients while it is missing.',
   }),
-  durableQueueType: scalar({
-    key: 'mqtt.durable_queue_type',
-    type: oneOf('classic', 'quorum'),
-    default: 'classic' as const,
-    doc: 'Type of the queues of persistent sessions. In a cluster, they have replicas unless you set `classic` explicitly.',
-  }),
+  durableQueueType: clusterSettings.sessionQueueType,
   sessionExpirySecondsMax: sessionExpiry(),
   prefetch: scalar({
     key: 'mqtt.prefetch',
@@ -135,14 +142,12 @@ const mqtt = settingGroup('mqtt', {
     defaultText: '128MiB',
     doc: 'Maximum total size of the retained messages in a vhost. RabbitMQ has no such setting.',
   }),
-});
+};
 
 export const mqttPorts = tcpPortSettings('mqtt', ...MQTT_PORTS);
 export const webMqttPorts = webSocketSettings('web_mqtt', ...WEB_MQTT_PORTS);
-export const mqttSettings = { ...mqttPorts.settings, ...mqtt.settings, ...webMqttPorts.settings };
 
-export const mqttSettingsOf = mqtt.read;
-export type MqttSettings = ReturnType<typeof mqttSettingsOf>;
+export type MqttSettings = ValuesOf<typeof mqttSettings>;
 
 function sessionExpiry(): Setting<number> {
   const setting = scalar({
@@ -167,3 +172,50 @@ function inSeconds(ttl: string): string {
   if (ttl === 'undefined') return 'infinity';
   return /^\d+$/.test(ttl) ? String(Math.ceil(Number(ttl) / 1000)) : ttl;
 }
+
+export const settings: PluginSettings = {
+  title: 'MQTT',
+  declared: [mqttPorts, mqttSettings, webMqttPorts],
+  classic: {
+    rabbitmq_mqtt: {
+      rules: {
+        ...tcpPorts('mqtt'),
+        ...values('mqtt.', 'allow_anonymous', 'default_user', 'default_pass', 'ssl_cert_login', 'login_timeout'),
+        ...values('mqtt.', 'vhost', 'exchange', 'durable_queue_type', 'retained_message_store', 'sparkplug'),
+        ...values('mqtt.', 'subscription_ttl', 'max_session_expiry_interval_seconds', 'prefetch', 'mailbox_soft_limit'),
+        ...values('mqtt.', 'max_packet_size_authenticated', 'max_packet_size_unauthenticated', 'topic_alias_maximum'),
+      },
+      optionalRules: values('mqtt.', 'ignore_colons_in_username'),
+    },
+    rabbitmq_web_mqtt: { rules: webSocketPorts('web_mqtt') },
+  },
+  ignored: [
+    { reason: STORAGE_REASON, patterns: ['mqtt.retained_message_store_dets_sync_interval'] },
+    ...ignoredProtocolKeys('mqtt'),
+  ],
+  tolerated: [...toleratedProtocolValues('mqtt'), [/^mqtt\.(vhost|exchange)$/, EMPTY]],
+  rabbitmqKeys: `
+mqtt.: allow_anonymous default_pass default_user durable_queue_type exchange login_timeout mailbox_soft_limit
+mqtt.: max_packet_size_authenticated max_packet_size_unauthenticated max_session_expiry_interval_seconds prefetch
+mqtt.: proxy_protocol retained_message_store retained_message_store_dets_sync_interval sparkplug ssl_cert_login
+mqtt.: subscription_ttl tcp_listen_options topic_alias_maximum vhost
+mqtt.listeners.: ssl tcp
+mqtt.listeners.ssl.: *
+mqtt.listeners.tcp.: *
+mqtt.num_acceptors.: ssl tcp
+mqtt.tcp_listen_options.: backlog buffer delay_send dontroute exit_on_close fd high_msgq_watermark high_watermark
+mqtt.tcp_listen_options.: keepalive low_msgq_watermark low_watermark nodelay port priority recbuf send_timeout
+mqtt.tcp_listen_options.: send_timeout_close sndbuf tos
+mqtt.tcp_listen_options.linger.: on timeout
+web_mqtt.: max_connections proxy_protocol use_file_handle_cache ws_path
+web_mqtt.cowboy_opts.: idle_timeout max_empty_lines max_header_name_length max_header_value_length max_headers
+web_mqtt.cowboy_opts.: max_keepalive max_request_line_length timeout
+web_mqtt.num_acceptors.: ssl tcp
+web_mqtt.ssl.: backlog cacertfile certfile client_renegotiation crl_check depth honor_cipher_order honor_ecc_order ip
+web_mqtt.ssl.: keyfile listener password port reuse_sessions secure_renegotiate
+web_mqtt.ssl.ciphers.: *
+web_mqtt.ssl.versions.: *
+web_mqtt.tcp.: backlog ip listener port
+web_mqtt.ws_opts.: compress idle_timeout max_frame_size
+`,
+};

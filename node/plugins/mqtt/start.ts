@@ -8,11 +8,11 @@ import { MqttFrontEnd } from './front-end.ts';
 import { TopicMapping } from './mapping/topic-mapping.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
 import { NodeSessions } from './session/node-sessions.ts';
-import { mqttSettingsOf } from './settings.ts';
+import { mqttSettings } from './settings.ts';
 
 export function startMqtt(parts: NodeParts, context: FrontEndContext, retained: RetainedStore): ProtocolService {
   const { broker, metadata } = parts;
-  const settings = mqttSettingsOf(parts.config.values);
+  const settings = parts.config.read(mqttSettings);
   const sessions = new NodeSessions({
     ...parts,
     retained,

@@ -4,6 +4,7 @@
  *
  * Source: the documented behaviour of RabbitMQ's rabbit_auth_backend_oauth2.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVerifyOptions, jwtVerify } from 'jose';
 import type { AuthResult, PermissionKind, RefusedLogin, Rights } from '../../access/access.ts';
@@ -11,6 +12,8 @@ import { type Backend, type BackendContext, type Login, messageOf } from '../../
 import { scopesOf, wordsOf } from './claims.ts';
 import { type ResourceServer, resourceServersOf } from './resource-servers.ts';
 import { Scopes } from './scopes.ts';
+import type { Oauth2Settings } from './settings.ts';
+import { oauth2Settings } from './settings.ts';
 import { weaknessOf } from './static-keys.ts';
 
 /** A new token is accepted even if the provider's clock is ahead by up to this much. Expiry has no tolerance. */
@@ -24,15 +27,16 @@ interface Token {
 }
 
 /** @throws Error for missing or invalid settings */
-export async function createOauth2(context: BackendContext): Promise<Backend> {
+export async function createOauth2(node: BackendContext): Promise<Backend> {
+  const context = { ...node, config: node.config.read(oauth2Settings) };
   return new Oauth2Backend(context, await resourceServersOf(context));
 }
 
 class Oauth2Backend implements Backend {
-  readonly context: BackendContext;
+  readonly context: BackendContext<Oauth2Settings>;
   private readonly servers: readonly ResourceServer[];
 
-  constructor(context: BackendContext, servers: readonly ResourceServer[]) {
+  constructor(context: BackendContext<Oauth2Settings>, servers: readonly ResourceServer[]) {
     this.context = context;
     this.servers = servers;
   }

@@ -4,11 +4,13 @@
  * The keys are downloaded for the first token, when they are old, and when a token names an unknown key. While the provider
  * is unreachable, the last keys stay in use. URLs never come from a token.
  */
+
 import type { KeyObject } from 'node:crypto';
 import { isObject } from '../../../proto/base/json.ts';
 import { type BackendContext, messageOf } from '../../access/backends/backend.ts';
 import { HttpClient } from '../../access/backends/http-client.ts';
 import type { TlsClientOptions } from '../../config/settings/tls-client.ts';
+import type { Oauth2Settings } from './settings.ts';
 import { attempt, parseJwk } from './static-keys.ts';
 
 /** Maximum age of the downloaded keys. A key that the provider has withdrawn is still accepted for this long. */
@@ -37,7 +39,7 @@ interface PublishedKey {
 }
 
 export class ProviderKeys {
-  private readonly context: BackendContext;
+  private readonly context: BackendContext<Oauth2Settings>;
   private readonly client: HttpClient;
   /** The URL of the keys, or of the OpenID configuration that names it. */
   private readonly url: URL;
@@ -48,7 +50,10 @@ export class ProviderKeys {
   private downloading: Promise<void> | null = null;
 
   /** @throws Error for a URL without https */
-  constructor(context: BackendContext, { issuer, jwksUrl, discoveryPath, discoveryParameters, tls }: Provider) {
+  constructor(
+    context: BackendContext<Oauth2Settings>,
+    { issuer, jwksUrl, discoveryPath, discoveryParameters, tls }: Provider,
+  ) {
     this.context = context;
     this.client = new HttpClient(tls, LIMITS);
     this.isDiscovery = jwksUrl === null;

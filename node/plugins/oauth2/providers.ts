@@ -1,12 +1,13 @@
 /** Reads the settings of an OAuth 2 provider, for the backend and for the login of the web UI. */
-import type { NodeConfig } from '../../config/config.ts';
+
 import { below } from '../../config/setting-collections.ts';
 import { defaultTlsClientOptions, withTlsOption } from '../../config/settings/tls-client.ts';
 import type { Provider } from './provider-keys.ts';
+import type { Oauth2Settings } from './settings.ts';
 import { DISCOVERY_PATH } from './settings.ts';
 
 /** @param name an entry of `auth_oauth2.oauth_providers`, or null for the main provider */
-export function providerOf(config: NodeConfig, name: string | null): Provider {
+export function providerOf(config: Oauth2Settings, name: string | null): Provider {
   if (name === null) {
     const { oauthIssuer: issuer, oauthJwksUrl: jwksUrl, oauthTls: tls } = config;
     return {

@@ -2,6 +2,7 @@
  * Builds the resource servers from the settings. A resource server is one audience of tokens, with its rules for scopes
  * and the keys of its provider. Most clusters have one; `auth_oauth2.resource_servers` adds more.
  */
+
 import type { KeyObject } from 'node:crypto';
 import type { BackendContext } from '../../access/backends/backend.ts';
 import { below, groupsOf, listOf, type TextMap } from '../../config/setting-collections.ts';
@@ -9,6 +10,7 @@ import { defaultTlsClientOptions, withTlsOption } from '../../config/settings/tl
 import type { ScopeRules } from './claims.ts';
 import { ProviderKeys } from './provider-keys.ts';
 import { providerOf } from './providers.ts';
+import type { Oauth2Settings } from './settings.ts';
 import { readStaticKeys } from './static-keys.ts';
 
 export interface ResourceServer extends ScopeRules {
@@ -28,7 +30,7 @@ const SERVER_FIELD =
 const PROVIDER_FIELD = /^(issuer|jwks_uri|discovery_endpoint_(path|params\..+))$/;
 
 /** @throws Error for missing or invalid settings */
-export async function resourceServersOf(context: BackendContext): Promise<readonly ResourceServer[]> {
+export async function resourceServersOf(context: BackendContext<Oauth2Settings>): Promise<readonly ResourceServer[]> {
   const { config } = context;
   const groups = new Map([...groupsOf(config.oauthResourceServers)].map(([name, own]) => [own.get('id') ?? name, own]));
   const mainId = config.oauthResourceServerId;
@@ -42,7 +44,11 @@ export async function resourceServersOf(context: BackendContext): Promise<readon
 }
 
 /** A setting of the resource server overrides that of its provider, which overrides the general one. */
-async function resourceServerOf(context: BackendContext, id: string, own: TextMap): Promise<ResourceServer> {
+async function resourceServerOf(
+  context: BackendContext<Oauth2Settings>,
+  id: string,
+  own: TextMap,
+): Promise<ResourceServer> {
   const { config } = context;
   const providerName = own.get('oauth_provider_id') ?? config.oauthDefaultProvider;
   const provider = providerOf(config, providerName);
@@ -89,7 +95,7 @@ async function findKeys(
   throw new Error(`unknown key id, expected one of ${known.join(', ')}`);
 }
 
-function noteUnusedFields({ config, onNote }: BackendContext): void {
+function noteUnusedFields({ config, onNote }: BackendContext<Oauth2Settings>): void {
   const note = (prefix: string, settings: TextMap, isUsed: (field: string, text: string) => boolean): void => {
     for (const [key, text] of settings) {
       const field = key.slice(key.indexOf('.') + 1);

@@ -1,19 +1,20 @@
 /**
- * Declares the settings of the OAuth 2 backend, and those that tell a browser where to get a token.
+ * Declares the settings of the OAuth 2 backend.
  *
  * Source: the schema of RabbitMQ's plugin rabbitmq_auth_backend_oauth2. The keys for scope aliases are those of RabbitMQ 4.1.
  */
+
+import { ignoredBackendKeys } from '../../config/known-keys.ts';
+import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
-import { family, type Setting, scalar } from '../../config/setting.ts';
-import { textList, textMap } from '../../config/setting-collections.ts';
+import type { ValuesOf } from '../../config/setting.ts';
+import { family, scalar } from '../../config/setting.ts';
+import { optionalText, textList, textMap } from '../../config/setting-collections.ts';
 import { tlsClientSetting } from '../../config/settings/tls-client.ts';
-import { boolean, oneOf, secret, text } from '../../config/values.ts';
+import { boolean, text } from '../../config/values.ts';
+import { oauth2Application } from './classic.ts';
 
 export const DISCOVERY_PATH = '.well-known/openid-configuration';
-
-function optionalText(key: string, doc: string): Setting<string | null> {
-  return scalar({ key, type: text, default: null, doc });
-}
 
 export const oauth2Settings = {
   oauthResourceServerId: optionalText(
@@ -112,59 +113,24 @@ export const oauth2Settings = {
     'auth_oauth2.default_oauth_provider',
     'Name of the entry in `oauth_providers` for audiences that name no provider.',
   ),
-  isBasicAuthDisabled: scalar({
-    key: 'management.disable_basic_auth',
-    type: boolean,
-    default: false,
-    doc: 'Whether the HTTP API accepts only Bearer tokens, and no passwords.',
-  }),
-  oauthBrowserEnabled: scalar({
-    key: 'management.oauth_enabled',
-    type: boolean,
-    default: false,
-    doc: 'Whether the web UI offers a [login with OAuth 2](../operating/web-login.md#oauth-2). The API accepts tokens regardless of this setting.',
-  }),
-  oauthBrowserClientId: optionalText('management.oauth_client_id', 'Client id of the web UI at the provider.'),
-  oauthBrowserClientSecret: scalar({
-    key: 'management.oauth_client_secret',
-    type: secret,
-    default: null,
-    doc: 'Client secret of the web UI, if the provider requires one. It is never sent to a browser.',
-  }),
-  oauthBrowserProviderUrl: optionalText(
-    'management.oauth_provider_url',
-    'URL of the provider at which users of the web UI log in. If not set, `auth_oauth2.issuer`.',
-  ),
-  oauthBrowserMetadataUrl: optionalText(
-    'management.oauth_metadata_url',
-    "URL of the provider's OpenID configuration. If not set, `.well-known/openid-configuration` below the provider's URL.",
-  ),
-  oauthBrowserScopes: optionalText(
-    'management.oauth_scopes',
-    'Scopes that the web UI requests. If not set, `openid profile`.',
-  ),
-  oauthBrowserLogonType: scalar({
-    key: 'management.oauth_initiated_logon_type',
-    type: oneOf('sp_initiated', 'idp_initiated'),
-    default: 'sp_initiated',
-    doc: 'Whether a login begins in the web UI (`sp_initiated`), or at a portal that sends a token to `/login`.',
-  }),
-  oauthBrowserHidesPassword: scalar({
-    key: 'management.oauth_disable_basic_auth',
-    type: boolean,
-    default: true,
-    doc: 'Whether the login page hides the password form if it offers OAuth 2.',
-  }),
-  oauthBrowserResources: textMap(
-    'management.oauth_resource_servers',
-    'Settings of the web UI for one audience: `NAME.id`, with optional `label`, `disabled`, `oauth_client_id`, `oauth_client_secret`, `oauth_scopes`, `oauth_provider_url`, `oauth_metadata_url` and `oauth_initiated_logon_type`.',
-  ),
-  oauthBrowserAuthorizationParams: textMap(
-    'management.oauth_authorization_endpoint_params',
-    "Additional parameters for the provider's login page. `audience` and `resource` default to the resource server id; `''` omits one.",
-  ),
-  oauthBrowserTokenParams: textMap(
-    'management.oauth_token_endpoint_params',
-    'Additional parameters of token requests.',
-  ),
+};
+
+export type Oauth2Settings = ValuesOf<typeof oauth2Settings>;
+
+export const settings: PluginSettings = {
+  title: 'OAuth 2',
+  declared: [oauth2Settings],
+  classic: { rabbitmq_auth_backend_oauth2: oauth2Application },
+  ignored: [ignoredBackendKeys('auth_oauth2')],
+  rabbitmqKeys: `
+auth_oauth2.: additional_scopes_key authorization_endpoint default_key default_oauth_provider end_session_endpoint
+auth_oauth2.: issuer jwks_url resource_server_id resource_server_type scope_prefix token_endpoint verify_aud
+auth_oauth2.algorithms.: *
+auth_oauth2.https.: cacertfile crl_check depth fail_if_no_peer_cert hostname_verification peer_verification verify
+auth_oauth2.oauth_providers.*.: authorization_endpoint end_session_endpoint issuer jwks_uri token_endpoint
+auth_oauth2.oauth_providers.*.https.: cacertfile crl_check depth hostname_verification verify
+auth_oauth2.preferred_username_claims.: *
+auth_oauth2.resource_servers.*.: additional_scopes_key id oauth_provider_id resource_server_type scope_prefix
+auth_oauth2.signing_keys.: *
+`,
 };

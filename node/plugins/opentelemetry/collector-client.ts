@@ -1,14 +1,15 @@
 /** Posts spans to a collector by OTLP over HTTP or HTTPS. */
+
 import { HttpClient } from '../../access/backends/http-client.ts';
 import { warrenVersion } from '../../base/version.ts';
-import type { NodeConfig } from '../../config/config.ts';
 import type { Secret } from '../../config/secret.ts';
 import { encodeSpans } from './otlp.ts';
+import type { TelemetrySettings } from './settings.ts';
 import type { ExporterParts } from './span-exporter.ts';
 
 const LIMITS = { connectionTimeoutMs: 5000, requestTimeoutMs: 10_000, bytesMax: 64 * 1024 };
 
-export function collectorClient(endpoint: Secret, values: NodeConfig, nodeName: string): ExporterParts['send'] {
+export function collectorClient(endpoint: Secret, values: TelemetrySettings, nodeName: string): ExporterParts['send'] {
   const url = new URL(endpoint.expose());
   if (url.pathname === '/') url.pathname = '/v1/traces';
   const configured = (values.otelHeaders ?? []).map(([name, value]) => [name, value.expose()] as const);

@@ -1,13 +1,17 @@
 /** Connects the broker to an OpenTelemetry collector. Without an endpoint, it loads no other code of this folder. */
+
 import { randomBytes } from 'node:crypto';
 import { pooledRandom } from '../../../proto/base/random-pool.ts';
 import { counter } from '../../base/metric.ts';
 import { SystemTimers } from '../../base/timers.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
+import { settings, telemetrySettings } from './settings.ts';
 
 export const openTelemetry: BuiltIn = {
   name: 'opentelemetry',
-  async serve({ config: { values }, clock, name, broker, warnings }, host) {
+  settings,
+  async serve({ config, clock, name, broker, warnings }, host) {
+    const values = config.read(telemetrySettings);
     if (values.otelEndpoint === null) return;
     const [{ collectorClient }, { MessageSpans }, { SpanExporter }, { TraceSampler }] = await Promise.all([
       import('./collector-client.ts'),

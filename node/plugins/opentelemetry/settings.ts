@@ -1,5 +1,7 @@
 /** Declares the settings of the export of OpenTelemetry spans. RabbitMQ has no such settings. */
+import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
+import type { ValuesOf } from '../../config/setting.ts';
 import { scalar } from '../../config/setting.ts';
 import { tlsClientSetting } from '../../config/settings/tls-client.ts';
 import { filledText, fraction, integer, type ValueType } from '../../config/values.ts';
@@ -60,4 +62,11 @@ export const telemetrySettings = {
     doc: 'Maximum number of spans that wait for the collector. Further spans are dropped.',
   }),
   otelTls: tlsClientSetting('warren.otel.ssl_options', 'the OpenTelemetry collector'),
+};
+
+export type TelemetrySettings = ValuesOf<typeof telemetrySettings>;
+
+export const settings: PluginSettings = {
+  title: 'OpenTelemetry',
+  declared: [telemetrySettings],
 };

@@ -1,12 +1,15 @@
 /** The Prometheus endpoints. Their code is loaded by the first scrape. */
+
 import { OnDemand } from '../../base/on-demand.ts';
-import type { NodeConfig } from '../../config/config.ts';
 import { addressOf } from '../../config/values.ts';
 import type { HttpPort } from '../../http/http-services.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
+import type { PrometheusSettings } from './settings.ts';
+import { prometheusSettings, settings } from './settings.ts';
 
 export const prometheus: BuiltIn = {
   name: 'prometheus',
+  settings,
   switches: {
     rabbitmq_prometheus: {
       description: 'Metrics on port 15692',
@@ -14,8 +17,11 @@ export const prometheus: BuiltIn = {
       isDefault: true,
     },
   },
+  embed(node) {
+    if (node.has(/^prometheus\.(tcp|ssl)\.port$/)) node.enable('rabbitmq_prometheus');
+  },
   serve(node, host) {
-    const { values } = node.config;
+    const values = node.config.read(prometheusSettings);
     const scraper = new OnDemand(async () => new (await import('./scraper.ts')).Scraper(node));
     host.onStop(() => scraper.stop());
     host.http('rabbitmq_prometheus', {
@@ -25,7 +31,7 @@ export const prometheus: BuiltIn = {
   },
 };
 
-export function prometheusPorts(values: NodeConfig): readonly HttpPort[] {
+export function prometheusPorts(values: PrometheusSettings): readonly HttpPort[] {
   const ports: HttpPort[] = [];
   if (values.prometheusListener !== 'none') {
     ports.push({

@@ -1,12 +1,13 @@
 /** The routes of the Prometheus port. Source: the rabbitmq_prometheus plugin of RabbitMQ 3.13. */
-import type { NodeConfig } from '../../config/config.ts';
+
 import { DEFAULT_POLICY } from '../../http/browser-policy.ts';
 import type { HttpSite } from '../../http/http-services.ts';
 import { badRequest, type Route } from '../../http/route.ts';
 import type { Scraper } from './scraper.ts';
+import type { PrometheusSettings } from './settings.ts';
 import { CONTENT_TYPE } from './text-format.ts';
 
-export function metricSite(values: NodeConfig, scraper: Scraper): HttpSite {
+export function metricSite(values: PrometheusSettings, scraper: Scraper): HttpSite {
   const route = (path: string, summary: string, scrape: (query: URLSearchParams) => AsyncIterable<string>): Route => ({
     method: 'GET',
     path: `${values.prometheusPath}${path}`.replace('//', '/'),

@@ -1,4 +1,5 @@
 /** Puts together the text of the three endpoints from the metric families. Knows nothing about HTTP. */
+
 import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
 import { metricOf } from '../../base/metric.ts';
 import type { Metric } from '../../plugin-api/metric.ts';
@@ -19,6 +20,7 @@ import { healthMetrics, identityMetrics, type NodeReading } from './families/nod
 import type { ListedMetric } from './object-metric.ts';
 import { QueueWaits, WAIT_METRIC, WINDOW_MS } from './queue-waits.ts';
 import { EVERYTHING, queueRows, type Selection } from './rows.ts';
+import { prometheusSettings } from './settings.ts';
 import { Slicer } from './slicer.ts';
 import type { MetricSources } from './sources.ts';
 import { headLines, metricLines, sampleLine } from './text-format.ts';
@@ -136,7 +138,7 @@ function detailedName(name: string): string {
  * warning, so that it fails neither the start nor the scrape.
  */
 function hiddenQueuesOf({ config, log }: MetricSources): Pattern | null {
-  const text = config.values.prometheusQueueFilter;
+  const text = config.read(prometheusSettings).prometheusQueueFilter;
   if (text === '') return null;
   const pattern = compilePattern(text);
   if (pattern.type === 'pattern') return pattern;

@@ -1,6 +1,13 @@
 /** Declares the settings of the Prometheus endpoints. The names are those of RabbitMQ 3.13. */
+import { httpListeners } from '../../config/classic/classic-listeners.ts';
+import { group, values } from '../../config/classic/classic-rules.ts';
+import { ignoredTlsKeys, MANAGEMENT_REASON, SHUTDOWN_REASON } from '../../config/known-keys.ts';
+import type { PluginSettings } from '../../config/plugin-settings.ts';
+import type { ValuesOf } from '../../config/setting.ts';
 import { scalar } from '../../config/setting.ts';
-import { prometheusListenerSettings } from '../../config/settings/http.ts';
+import { httpOptions, tlsInterface } from '../../config/settings/http.ts';
+import { tlsOptions } from '../../config/settings/tls.ts';
+import { EMPTY, LIMIT, toleratedTls } from '../../config/unusable-values.ts';
 import { boolean, filledText, listenAddressOrNone, port, text, urlPath } from '../../config/values.ts';
 
 export const prometheusSettings = {
@@ -25,7 +32,17 @@ export const prometheusSettings = {
     defaultText: 'not set',
     doc: 'Replaces `prometheus.tcp.ip` and `prometheus.tcp.port`. With `none`, the node opens no Prometheus port without TLS.',
   }),
-  ...prometheusListenerSettings,
+  prometheusHttp: httpOptions('prometheus.tcp'),
+  prometheusTlsPort: scalar({
+    key: 'prometheus.ssl.port',
+    type: port,
+    default: null,
+    defaultText: '15691 if `prometheus.ssl.certfile` is set',
+    doc: 'Port of the Prometheus endpoints with [TLS](../operating/tls.md#https).',
+  }),
+  prometheusTlsInterface: tlsInterface('prometheus.ssl'),
+  prometheusTls: tlsOptions('prometheus.ssl', 'of the Prometheus endpoints'),
+  prometheusHttps: httpOptions('prometheus.ssl'),
   prometheusPath: scalar({
     key: 'prometheus.path',
     type: { ...urlPath, expected: 'a path (/metrics)' },
@@ -51,4 +68,41 @@ export const prometheusSettings = {
     defaultText: 'none',
     doc: 'Queues whose names match this regular expression are left out of the aggregated queue gauges.',
   }),
+};
+
+export type PrometheusSettings = ValuesOf<typeof prometheusSettings>;
+
+export const settings: PluginSettings = {
+  title: 'Prometheus',
+  declared: [prometheusSettings],
+  classic: {
+    rabbitmq_prometheus: {
+      rules: {
+        ...httpListeners('prometheus'),
+        ...values('prometheus.', 'path', 'return_per_object_metrics', 'filter_aggregated_queue_metrics_pattern'),
+        authentication: group(values('prometheus.authentication.', 'enabled')),
+      },
+    },
+  },
+  ignored: [
+    ...ignoredTlsKeys('prometheus.ssl'),
+    { reason: SHUTDOWN_REASON, patterns: ['prometheus.*.shutdown_timeout'] },
+    { reason: MANAGEMENT_REASON, patterns: ['prometheus.**'] },
+  ],
+  tolerated: [
+    [/^prometheus\..*(timeout|max_keepalive|backlog|max_age)$/, LIMIT],
+    [/^prometheus\.path$/, EMPTY],
+    ...toleratedTls('prometheus'),
+  ],
+  rabbitmqKeys: `
+prometheus.: filter_aggregated_queue_metrics_pattern path return_per_object_metrics
+prometheus.authentication.: enabled
+prometheus.ssl.: backlog cacertfile certfile client_renegotiation compress depth fail_if_no_peer_cert
+prometheus.ssl.: honor_cipher_order honor_ecc_order idle_timeout inactivity_timeout ip keyfile max_keepalive password
+prometheus.ssl.: port request_timeout reuse_sessions secure_renegotiate shutdown_timeout verify
+prometheus.ssl.ciphers.: *
+prometheus.ssl.versions.: *
+prometheus.tcp.: compress idle_timeout inactivity_timeout ip listener max_keepalive port request_timeout
+prometheus.tcp.: shutdown_timeout
+`,
 };

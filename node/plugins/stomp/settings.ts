@@ -1,8 +1,18 @@
 /** Declares the settings of STOMP and of STOMP over WebSocket. The names are those of RabbitMQ 3.13. */
+import { tcpPorts, webSocketPorts } from '../../config/classic/classic-listeners.ts';
+import { group, value, values } from '../../config/classic/classic-rules.ts';
+import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { Secret } from '../../config/secret.ts';
+import type { ValuesOf } from '../../config/setting.ts';
 import { scalar } from '../../config/setting.ts';
-import { settingGroup } from '../../config/setting-group.ts';
-import { tcpPortSettings, timeLimit, webSocketSettings } from '../../config/settings/ports.ts';
+import {
+  ignoredProtocolKeys,
+  tcpPortSettings,
+  timeLimit,
+  toleratedProtocolValues,
+  webSocketSettings,
+} from '../../config/settings/ports.ts';
+import { EMPTY } from '../../config/unusable-values.ts';
 import { boolean, filledText, integer, oneOf, secret, text } from '../../config/values.ts';
 
 export const STOMP_PORTS = [61613, 61614] as const;
@@ -10,7 +20,7 @@ export const WEB_STOMP_PORTS = [15674, 15673] as const;
 /** The largest frame before the login. It has room for a token as the passcode. */
 export const STOMP_LOGIN_BYTES_MAX = 64 * 1024;
 
-const stomp = settingGroup('stomp', {
+export const stompSettings = {
   defaultUser: scalar({
     key: 'stomp.default_user',
     type: text,
@@ -80,10 +90,6 @@ const stomp = settingGroup('stomp', {
     unit: 'bytes',
     doc: 'Largest frame from a client. `max_message_size` also applies.',
   }),
-});
-
-/** The name of a group decides which plugin its settings enable. */
-const webStomp = settingGroup('web_stomp', {
   isHttpAuthUsed: scalar({
     key: 'web_stomp.use_http_auth',
     type: boolean,
@@ -96,19 +102,52 @@ const webStomp = settingGroup('web_stomp', {
     default: 'text' as const,
     doc: 'Type of the WebSocket messages that the node sends. A frame whose body is not UTF-8 is always binary.',
   }),
-});
+};
 
 export const stompPorts = tcpPortSettings('stomp', ...STOMP_PORTS);
 export const webStompPorts = webSocketSettings('web_stomp', ...WEB_STOMP_PORTS, ['web_stomp.port']);
-export const stompSettings = {
-  ...stompPorts.settings,
-  ...stomp.settings,
-  ...webStomp.settings,
-  ...webStompPorts.settings,
+
+export type StompSettings = ValuesOf<typeof stompSettings>;
+
+const rules = {
+  ...tcpPorts('stomp'),
+  ...values('stomp.', 'default_vhost', 'default_topic_exchange', 'default_nack_requeue', 'ssl_cert_login'),
+  ...values('stomp.', 'implicit_connect', 'hide_server_info', 'trailing_lf', 'login_timeout', 'max_frame_size'),
+  default_user: group({ login: value('stomp.default_user'), passcode: value('stomp.default_pass') }),
 };
 
-export function stompSettingsOf(values: Parameters<typeof stomp.read>[0] & Parameters<typeof webStomp.read>[0]) {
-  return { ...stomp.read(values), ...webStomp.read(values) };
-}
-
-export type StompSettings = ReturnType<typeof stompSettingsOf>;
+export const settings: PluginSettings = {
+  title: 'STOMP',
+  declared: [stompPorts, stompSettings, webStompPorts],
+  classic: {
+    rabbitmq_stomp: { rules },
+    rabbit_stomp: { rules },
+    rabbitmq_web_stomp: {
+      rules: { ...webSocketPorts('web_stomp'), ...values('web_stomp.', 'port', 'use_http_auth', 'ws_frame') },
+    },
+  },
+  ignored: ignoredProtocolKeys('stomp'),
+  tolerated: [...toleratedProtocolValues('stomp'), [/^stomp\.default_(vhost|topic_exchange)$/, EMPTY]],
+  rabbitmqKeys: `
+stomp.: default_nack_requeue default_pass default_topic_exchange default_user default_vhost hide_server_info
+stomp.: implicit_connect login_timeout max_frame_size proxy_protocol ssl_cert_login tcp_listen_options
+stomp.listeners.: ssl tcp
+stomp.listeners.ssl.: *
+stomp.listeners.tcp.: *
+stomp.num_acceptors.: ssl tcp
+stomp.tcp_listen_options.: backlog buffer delay_send dontroute exit_on_close fd high_msgq_watermark high_watermark
+stomp.tcp_listen_options.: keepalive low_msgq_watermark low_watermark nodelay port priority recbuf send_timeout
+stomp.tcp_listen_options.: send_timeout_close sndbuf tos
+stomp.tcp_listen_options.linger.: on timeout
+web_stomp.: max_connections port proxy_protocol use_file_handle_cache use_http_auth ws_frame ws_path
+web_stomp.cowboy_opts.: idle_timeout max_empty_lines max_header_name_length max_header_value_length max_headers
+web_stomp.cowboy_opts.: max_keepalive max_request_line_length timeout
+web_stomp.num_acceptors.: ssl tcp
+web_stomp.ssl.: backlog cacertfile certfile client_renegotiation crl_check depth honor_cipher_order honor_ecc_order ip
+web_stomp.ssl.: keyfile listener password port reuse_sessions secure_renegotiate
+web_stomp.ssl.ciphers.: *
+web_stomp.ssl.versions.: *
+web_stomp.tcp.: backlog ip listener port
+web_stomp.ws_opts.: compress idle_timeout max_frame_size
+`,
+};

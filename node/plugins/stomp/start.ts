@@ -12,13 +12,13 @@ import type { FrontEndContext } from '../../network/front-end-context.ts';
 import type { ProtocolService } from '../../network/ports/service.ts';
 import { StompConnection } from './connection/connection.ts';
 import type { StompContext } from './context.ts';
-import { stompSettingsOf } from './settings.ts';
+import { stompSettings } from './settings.ts';
 
 export function startStomp(
   { config, metadata }: Pick<NodeParts, 'config' | 'metadata'>,
   node: FrontEndContext,
 ): ProtocolService {
-  const configured = stompSettingsOf(config.values);
+  const configured = config.read(stompSettings);
   const frameBytesMax = Math.min(configured.frameBytesMax, node.settings.maxMessageBytes + HEAD_BYTES_MAX);
   const context: StompContext = {
     node,

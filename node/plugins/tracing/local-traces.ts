@@ -10,6 +10,7 @@ import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import type { FirehoseTap, TracedMessage } from '../../broker/firehose.ts';
 import type { Topology } from '../../broker/topology.ts';
 import type { Vhost } from '../../broker/vhost.ts';
+import { traceSettings } from './settings.ts';
 import {
   checkTrace,
   type NodeTraces,
@@ -48,7 +49,8 @@ export class LocalTraces implements NodeTraces {
   /** @throws AdminRefusal invalid if the node has no place for files */
   constructor(parts: TraceParts) {
     const { config, plugins } = parts;
-    const { traceDirectory, traceBytesMax, dataDir, isEphemeral } = config.values;
+    const { traceDirectory, traceBytesMax } = config.read(traceSettings);
+    const { dataDir, isEphemeral } = config.values;
     if (traceDirectory === null && isEphemeral) {
       throw new AdminRefusal('invalid', 'this node has no data directory: set tracing.dir');
     }

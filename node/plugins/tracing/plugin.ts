@@ -1,11 +1,14 @@
 /** Trace files, as with RabbitMQ's tracing plugin. */
+
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
 import { ClusterTraces } from './cluster-traces.ts';
 import { traceMethods } from './methods.ts';
+import { settings } from './settings.ts';
 import { TRACING_PLUGIN } from './trace.ts';
 
 export const tracing: BuiltIn = {
   name: 'tracing',
+  settings,
   switches: {
     [TRACING_PLUGIN]: { description: 'Writes traced messages to files', requires: ['rabbitmq_management'] },
   },

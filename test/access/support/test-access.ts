@@ -4,9 +4,8 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AnswerCache } from '../../../node/access/answer-cache.ts';
 import { InternalPermissions } from '../../../node/access/internal-permissions.ts';
 import { NodeAccess } from '../../../node/access/node-access.ts';
-import { parseClassicConfig } from '../../../node/config/classic/classic-config.ts';
-import { resolveConfig } from '../../../node/config/config.ts';
 import { Layer } from '../../../node/config/setting.ts';
+import { parseClassicConfig, resolveConfig } from '../../support/config.ts';
 
 export interface TestAccess {
   readonly access: NodeAccess;
@@ -30,8 +29,8 @@ export async function openTestAccess(
   const onNote = (note: string): void => void notes.push(note);
   const changes = { count: 0 };
   const onRightsChanged = (): void => void changes.count++;
-  const config = resolveConfig(entries).values;
-  const answers = new AnswerCache(clock, config.authCacheTtlMs, onRightsChanged);
+  const config = resolveConfig(entries);
+  const answers = new AnswerCache(clock, config.values.authCacheTtlMs, onRightsChanged);
   const permissions = new InternalPermissions(view, onNote);
   const access = await NodeAccess.create({
     config,

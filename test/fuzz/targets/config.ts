@@ -2,15 +2,17 @@
  * Fuzzes the configuration: rabbitmq.conf, the classic file, single values and command lines. Every input yields
  * settings, or errors with their positions.
  */
+
 import assert from 'node:assert/strict';
 import { parseLine, UsageMistake } from '../../../node/cli/options.ts';
-import { parseClassicConfig } from '../../../node/config/classic/classic-config.ts';
 import { ErlangSyntaxError, parseErlangTerm } from '../../../node/config/classic/erlang-terms.ts';
-import { ConfigError, entriesOfEnvironment, entryOfSet, resolveConfig } from '../../../node/config/config.ts';
+import { ConfigError, entriesOfEnvironment, entryOfSet } from '../../../node/config/config.ts';
 import { configurationDoc } from '../../../node/config/configuration-doc.ts';
 import { parseRabbitmqConf } from '../../../node/config/rabbitmq-conf.ts';
 import type { Entry, Problem } from '../../../node/config/setting.ts';
 import { parseWarrenLine } from '../../../node/host/main-options.ts';
+import { pluginSettings } from '../../../node/wiring/built-in-plugins.ts';
+import { parseClassicConfig, resolveConfig } from '../../support/config.ts';
 import type { Random } from '../core/random.ts';
 import { REFUSED, refusedOr, type Target, words } from '../core/target.ts';
 
@@ -59,7 +61,9 @@ const VALUES: readonly string[] = [
   '$(x)',
 ];
 /** All keys, taken from the generated documentation. */
-const KEYS = [...configurationDoc().matchAll(/`([a-z_]+(?:\.[a-z_*]+)*)`/g)].map(([, key]) => key!.replace('*', '1'));
+const KEYS = [...configurationDoc(pluginSettings).matchAll(/`([a-z_]+(?:\.[a-z_*]+)*)`/g)].map(([, key]) =>
+  key!.replace('*', '1'),
+);
 const CONF = `## comment
 listeners.tcp.default = 127.0.0.1:5673
 heartbeat = 60 # seconds

@@ -1,13 +1,17 @@
 /** The management API and the Prometheus endpoints with TLS and behind a proxy. */
+
 import assert from 'node:assert/strict';
 import { get as getPlain, type IncomingMessage } from 'node:http';
 import { get as getSecure, type RequestOptions } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { entryOfSet, resolveConfig } from '../../../node/config/config.ts';
+import { entryOfSet } from '../../../node/config/config.ts';
 import { managementPorts } from '../../../node/plugins/management/plugin.ts';
+import { managementSettings } from '../../../node/plugins/management/settings.ts';
 import { prometheusPorts } from '../../../node/plugins/prometheus/plugin.ts';
+import { prometheusSettings } from '../../../node/plugins/prometheus/settings.ts';
 import { TestAuthority } from '../../support/certificates.ts';
+import { resolveConfig } from '../../support/config.ts';
 import { version1 } from '../../support/proxy-headers.ts';
 import { startRelay } from './support/relay.ts';
 import { authority, clientOptions, startTlsNode, tlsFiles } from './support/tls-node.ts';
@@ -38,9 +42,9 @@ test('the settings decide which ports are opened', () => {
     [prometheusPorts, ['prometheus.ssl.port=1'], 'http/prometheus 15692,https/prometheus 1'],
     [prometheusPorts, ['prometheus.ssl.certfile=c', 'prometheus.tcp.listener=none'], 'https/prometheus 15691'],
   ] as const) {
-    const { values } = resolveConfig(settings.map((setting) => entryOfSet(setting)!));
+    const { read } = resolveConfig(settings.map((setting) => entryOfSet(setting)!));
     assert.equal(
-      portsOf(values)
+      portsOf({ ...read(managementSettings), ...read(prometheusSettings) })
         .map(({ protocol, address }) => `${protocol} ${address.port}`)
         .join(),
       expected,

@@ -1,4 +1,5 @@
 /** Certificate files of a node: mistakes in them, renewal while the node runs, warnings before they expire. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { copyFileSync, writeFileSync } from 'node:fs';
@@ -8,13 +9,13 @@ import { after, test } from 'node:test';
 import { connect, createServer } from 'node:tls';
 import { Warnings } from '../../../node/alarms/warnings.ts';
 import { StartError } from '../../../node/base/start-error.ts';
-import { resolveConfig } from '../../../node/config/config.ts';
 import { Layer } from '../../../node/config/setting.ts';
 import type { TlsSettings } from '../../../node/config/settings/tls.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { CHECK_MS, NodeTls } from '../../../node/network/tls/node-tls.ts';
 import { FakeTimers } from '../../amqp091/support/fakes.ts';
 import { TestAuthority } from '../../support/certificates.ts';
+import { resolveConfig } from '../../support/config.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 const DAY_MS = 24 * 3600 * 1000;

@@ -1,19 +1,24 @@
 /** The settings of MQTT, in both formats, and the ports that follow from them. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { keysSet } from '../../../node/config/config.ts';
 import { portsOf } from '../../../node/plugins/mqtt/plugin.ts';
-import { mqttSettingsOf } from '../../../node/plugins/mqtt/settings.ts';
+import { mqttPorts, mqttSettings } from '../../../node/plugins/mqtt/settings.ts';
 import { catalogue, classic, configOf, portsText } from '../../config/plugin-settings.ts';
 
 test('a classic file is read without warnings and asks for the plugin', () => {
-  const { values, warnings, isSet } = classic(`[{rabbit, [{tcp_listeners, [5672]}]}, {rabbitmq_mqtt, [
+  const config = classic(`[{rabbit, [{tcp_listeners, [5672]}]}, {rabbitmq_mqtt, [
     {default_user, <<"guest">>}, {default_pass, <<"guest">>}, {allow_anonymous, true}, {vhost, <<"/">>},
     {exchange, <<"webos.topic">>}, {subscription_ttl, 1800000}, {prefetch, 10}, {ssl_listeners, []},
     {tcp_listeners, [1883]},
     {tcp_listen_options, [binary, {packet, raw}, {reuseaddr, true}, {backlog, 128}, {nodelay, true}]}]}].`);
-  const defaults = mqttSettingsOf(configOf().values);
-  assert.deepEqual(mqttSettingsOf(values), { ...defaults, exchange: 'webos.topic', sessionExpirySecondsMax: 1800 });
-  assert.deepEqual([values['mqtt.backlog'], warnings, catalogue.ofSettings(isSet)], [128, [], ['rabbitmq_mqtt']]);
+  const defaults = configOf().read(mqttSettings);
+  assert.deepEqual(config.read(mqttSettings), { ...defaults, exchange: 'webos.topic', sessionExpirySecondsMax: 1800 });
+  assert.deepEqual(
+    [config.read(mqttPorts).backlog, config.warnings, catalogue.ofSettings(keysSet(config))],
+    [128, [], ['rabbitmq_mqtt']],
+  );
 });
 
 test('the settings determine the ports', () => {
@@ -27,7 +32,7 @@ test('the settings determine the ports', () => {
       'mqtt *:1883, http/web-mqtt 127.0.0.1:1, https/web-mqtt *:2',
     ],
   ] as const) {
-    assert.equal(portsText(portsOf(config.values)), expected);
+    assert.equal(portsText(portsOf(config)), expected);
   }
 });
 
@@ -38,7 +43,7 @@ test('the session expiry is set in seconds or in milliseconds', () => {
     ['max_session_expiry_interval_seconds=0', 0],
     ['max_session_expiry_interval_seconds=infinity', Infinity],
   ] as const) {
-    assert.equal(configOf(`mqtt.${line}`).values['mqtt.sessionExpirySecondsMax'], seconds, line);
+    assert.equal(configOf(`mqtt.${line}`).read(mqttSettings).sessionExpirySecondsMax, seconds, line);
   }
 });
 

@@ -1,8 +1,9 @@
 /** The parameters and settings of the Prometheus endpoints, and invalid input. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClassicConfig } from '../../../node/config/classic/classic-config.ts';
-import { resolveConfig } from '../../../node/config/config.ts';
+import { prometheusSettings } from '../../../node/plugins/prometheus/settings.ts';
+import { parseClassicConfig, resolveConfig } from '../../support/config.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { doWork, startMetricsNode } from './support/metrics-node.ts';
 import { scrape, urlOf } from './support/scrape.ts';
@@ -95,9 +96,9 @@ test('a valid pattern leaves queues out of the aggregated gauges only', async (c
 
 test('the settings can be given in the classic format', () => {
   const terms = '{path, "/stats"}, {return_per_object_metrics, true}, {authentication, [{enabled, true}]}';
-  const { values } = resolveConfig(
+  const values = resolveConfig(
     parseClassicConfig(`[{rabbitmq_prometheus, [${terms}]}].`, 'advanced.config').entries,
-  );
+  ).read(prometheusSettings);
   assert.deepEqual(
     [values.prometheusPath, values.isPrometheusPerObject, values.isPrometheusLoginRequired],
     ['/stats', true, true],

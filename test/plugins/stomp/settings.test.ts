@@ -1,8 +1,10 @@
 /** The settings of STOMP, in both formats, and the ports that follow from them. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { keysSet } from '../../../node/config/config.ts';
 import { portsOf } from '../../../node/plugins/stomp/plugin.ts';
-import { stompPorts, stompSettingsOf, webStompPorts } from '../../../node/plugins/stomp/settings.ts';
+import { stompPorts, stompSettings, webStompPorts } from '../../../node/plugins/stomp/settings.ts';
 import { catalogue, classic, configOf, portsText } from '../../config/plugin-settings.ts';
 
 /** Each row has a key, a value that is not the default, and the same setting in the classic format. */
@@ -50,10 +52,10 @@ const WEB_STOMP = [
   ['ws_opts.max_frame_size', '8', '{cowboy_ws_opts, [{max_frame_size, 8}]}'],
 ] as const;
 
-function effectOf({ values, warnings }: ReturnType<typeof configOf>): unknown {
+function effectOf({ read, warnings }: ReturnType<typeof configOf>): unknown {
   assert.deepEqual(warnings, []);
-  const settings = stompSettingsOf(values);
-  return [settings, settings.defaultPass.expose(), stompPorts.read(values), webStompPorts.read(values)];
+  const settings = read(stompSettings);
+  return [settings, settings.defaultPass.expose(), read(stompPorts), read(webStompPorts)];
 }
 
 for (const [application, prefix, rows] of [
@@ -69,8 +71,8 @@ for (const [application, prefix, rows] of [
       ];
       assert.notDeepEqual(effectOf(config), effectOf(configOf()), key);
       assert.deepEqual(effectOf(classicConfig), effectOf(config), key);
-      for (const { isSet } of [config, classicConfig])
-        assert.deepEqual(catalogue.ofSettings(isSet), [`rabbitmq_${prefix}`], key);
+      for (const keys of [config, classicConfig].map(keysSet))
+        assert.deepEqual(catalogue.ofSettings(keys), [`rabbitmq_${prefix}`], key);
     }
   });
 }
@@ -89,7 +91,7 @@ test('the settings determine the ports', () => {
     ],
     [classic('[{rabbit_stomp, [{tcp_listeners, []}]}, {rabbitmq_web_stomp, [{tcp_config, []}]}].'), ''],
   ] as const) {
-    assert.equal(portsText(portsOf(config.values)), expected);
+    assert.equal(portsText(portsOf(config)), expected);
   }
 });
 

@@ -3,6 +3,7 @@
 import { attemptRows } from '../../../admin/login-operations.ts';
 import { hideCredentials } from '../../../config/secret.ts';
 import { json, NO_CONTENT, type Route } from '../../../http/route.ts';
+import { loginSettingsOf } from '../sessions/oauth-resources.ts';
 
 function attemptRoutes(path: string, by: 'protocol' | 'source'): readonly Route[] {
   return [
@@ -34,7 +35,7 @@ export const authRoutes: readonly Route[] = [
     tag: null,
     summary: 'Returns whether browsers log in with OAuth 2, and the public settings for it.',
     handle: (_request, { node }) => {
-      const { values } = node.config;
+      const values = loginSettingsOf(node.config);
       if (!values.oauthBrowserEnabled) return json({ oauth_enabled: false });
       return json({
         oauth_enabled: true,

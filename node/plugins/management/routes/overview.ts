@@ -9,6 +9,7 @@ import { type Answer, type ApiRequest, json, type Route } from '../../../http/ro
 import { counterFields, historyOf, historyParameters } from '../../../http/statistics-json.ts';
 import { shownStatistics } from '../objects/object-reader.ts';
 import { listedVhosts } from '../objects/requests.ts';
+import { managementSettings } from '../settings.ts';
 
 export const overviewRoutes: readonly Route[] = [
   {
@@ -58,7 +59,7 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
     erlang_full_version: runtime,
     release_series_support_status: 'supported',
     disable_stats: !hasStatistics,
-    is_op_policy_updating_enabled: !node.config.values.areOperatorPoliciesLocked,
+    is_op_policy_updating_enabled: !node.config.read(managementSettings).areOperatorPoliciesLocked,
     enable_queue_totals: hasQueueTotals,
     object_totals: { ...totals.objectTotals },
     statistics_db_event_queue: 0,

@@ -2,12 +2,12 @@
  * Serves RabbitMQ's web UI from the folder `priv/www` of an installed management plugin, in place of Warren's UI.
  * Besides its files, that UI needs a list of extensions and, in 3.13, a generated script with the OAuth 2 settings.
  */
+
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
-import type { NodeConfig } from '../../../config/config.ts';
 import { hideCredentials } from '../../../config/secret.ts';
 import { type Answer, ApiError, json, notFound, type Route } from '../../../http/route.ts';
-import { oauthResources } from '../sessions/oauth-resources.ts';
+import { type LoginSettings, oauthResources } from '../sessions/oauth-resources.ts';
 
 /** The UI has inline scripts and compiles its templates in the browser. */
 const POLICY = "script-src 'self' 'unsafe-eval' 'unsafe-inline'; object-src 'none'";
@@ -24,7 +24,7 @@ const TYPES = new Map([
 const SEGMENT = /^\w[\w.-]{0,100}$/;
 
 /** Returns `routes` with those of RabbitMQ's UI, which replace routes with the same path. */
-export function withRabbitmqUi(routes: readonly Route[], folder: string, config: NodeConfig): readonly Route[] {
+export function withRabbitmqUi(routes: readonly Route[], folder: string, config: LoginSettings): readonly Route[] {
   const get = (path: string, handle: Route['handle']): Route => ({
     method: 'GET',
     path,
@@ -65,7 +65,7 @@ function answerOf(contentType: string, pieces: string | Buffer): Answer {
 }
 
 /** Returns the script with the OAuth 2 settings. It needs no login, so it must not contain the client secret. */
-function bootstrapScript(config: NodeConfig): string {
+function bootstrapScript(config: LoginSettings): string {
   const servers = oauthResources(config)
     .filter(({ isIdpInitiated }) => !isIdpInitiated)
     .map(({ id, label, providerUrl, metadataUrl, clientId, scopes }) => ({

@@ -4,11 +4,13 @@
  * The names of the files are the same in every release, and browsers revalidate them by ETag. With a hash in the name,
  * a page from one node could ask for a script that another node behind the same load balancer does not have.
  */
+
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { acceptsGzip } from '../../../http/encoding.ts';
 import type { Answer, ApiRequest, Route } from '../../../http/route.ts';
+import { managementSettings } from '../settings.ts';
 
 const PAGE_POLICY = [
   "default-src 'none'",
@@ -26,7 +28,7 @@ const ASSET_TYPES = {
 
 export const uiRoutes: readonly Route[] = [
   ...['/', '/index.html'].map((path) =>
-    fileRoute(path, (_request, { node }) => page(node.config.values.managementPathPrefix)),
+    fileRoute(path, (_request, { node }) => page(node.config.read(managementSettings).managementPathPrefix)),
   ),
   ...Object.entries(ASSET_TYPES).map(([name, type]) => fileRoute(`/${name}`, (request) => asset(name, type, request))),
 ];

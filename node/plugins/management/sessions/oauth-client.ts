@@ -10,11 +10,10 @@ import type { Clock } from '../../../../proto/base/clock.ts';
 import { isObject, type JsonObject, type JsonValue, textOrNull } from '../../../../proto/base/json.ts';
 import { messageOf } from '../../../access/backends/backend.ts';
 import { HttpClient } from '../../../access/backends/http-client.ts';
-import type { NodeConfig } from '../../../config/config.ts';
 import { parseJson } from '../../../http/json-input.ts';
 import { ApiError, badRequest } from '../../../http/route.ts';
 import type { Log } from '../../../plugin-api/log.ts';
-import { type OauthResource, oauthResources } from './oauth-resources.ts';
+import { type LoginSettings, type OauthResource, oauthResources } from './oauth-resources.ts';
 import type { SessionSecrets } from './session-key.ts';
 
 /** The data that is needed to refresh a token and to log out at the provider. */
@@ -41,12 +40,12 @@ const REFRESH_FRACTION = 0.75;
 const DEFAULT_LIFETIME_SECONDS = 60;
 
 export class OauthClient {
-  private readonly config: NodeConfig;
+  private readonly config: LoginSettings;
   private readonly clock: Clock;
   private readonly log: Log;
   private providers: readonly Provider[] | null = null;
 
-  constructor(config: NodeConfig, clock: Clock, log: Log) {
+  constructor(config: LoginSettings, clock: Clock, log: Log) {
     this.config = config;
     this.clock = clock;
     this.log = log;

@@ -4,11 +4,18 @@
  */
 
 import type { JsonObject } from '../../../../proto/base/json.ts';
-import type { NodeConfig } from '../../../config/config.ts';
+import type { ResolvedConfig } from '../../../config/config.ts';
 import { hideCredentials, Secret } from '../../../config/secret.ts';
 import { groupsOf, type TextMap } from '../../../config/setting-collections.ts';
 import type { TlsClientOptions } from '../../../config/settings/tls-client.ts';
-import { providerOf } from '../../oauth2/providers.ts';
+import { oauth2Settings, providerOf } from '../../oauth2/plugin.ts';
+import { managementSettings } from '../settings.ts';
+
+export type LoginSettings = ReturnType<typeof loginSettingsOf>;
+
+export function loginSettingsOf({ values: { isBasicAuthDisabled }, read }: ResolvedConfig) {
+  return { isBasicAuthDisabled, ...read(managementSettings), ...read(oauth2Settings) };
+}
 
 export interface OauthResource {
   readonly id: string;
@@ -23,7 +30,7 @@ export interface OauthResource {
   readonly tls: TlsClientOptions;
 }
 
-export function oauthResources(config: NodeConfig): readonly OauthResource[] {
+export function oauthResources(config: LoginSettings): readonly OauthResource[] {
   if (!config.oauthBrowserEnabled) return [];
   const servers = byId(config.oauthResourceServers);
   const overrides = byId(config.oauthBrowserResources);
@@ -53,7 +60,7 @@ export function oauthResources(config: NodeConfig): readonly OauthResource[] {
 }
 
 /** Returns what the login page offers. Needs no login, so it must not contain secrets. */
-export function loginChoices(config: NodeConfig): JsonObject {
+export function loginChoices(config: LoginSettings): JsonObject {
   const resources = oauthResources(config);
   return {
     password: !config.isBasicAuthDisabled && (resources.length === 0 || !config.oauthBrowserHidesPassword),

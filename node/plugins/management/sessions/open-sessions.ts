@@ -1,10 +1,12 @@
 /** Creates the parts of the web UI's login. Loaded with the first request to the management port. */
+
 import { CLUSTER_KEY } from '../../../../cluster/metadata/keys.ts';
 import { AuditLog } from '../../../admin/audit.ts';
 import type { NodeParts } from '../../../admin/node-parts.ts';
 import type { Login } from '../../../http/login.ts';
 import type { Route } from '../../../http/route.ts';
 import { OauthClient } from './oauth-client.ts';
+import { loginSettingsOf } from './oauth-resources.ts';
 import { SessionCookie } from './session-cookie.ts';
 import { sessionRoutes } from './session-routes.ts';
 import { SessionStore } from './session-store.ts';
@@ -17,7 +19,7 @@ export interface OpenSessions {
 
 export function openSessions(node: NodeParts, login: Login): OpenSessions {
   const { clock, log, metadata } = node;
-  const config = node.config.values;
+  const config = loginSettingsOf(node.config);
   const store = new SessionStore(metadata, clock);
   node.access.onRevoked((user) => store.endLocal(user));
   const cookie = new SessionCookie(

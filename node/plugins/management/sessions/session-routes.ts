@@ -2,8 +2,8 @@
  * The routes with which a browser logs in and out. Programs send an `Authorization` header instead, so these routes
  * are not part of the API reference.
  */
+
 import type { AuditLog } from '../../../admin/audit.ts';
-import type { NodeConfig } from '../../../config/config.ts';
 import {
   type Answer,
   ApiError,
@@ -14,13 +14,13 @@ import {
   type Route,
 } from '../../../http/route.ts';
 import type { OauthClient } from './oauth-client.ts';
-import { loginChoices, oauthResources } from './oauth-resources.ts';
+import { type LoginSettings, loginChoices, oauthResources } from './oauth-resources.ts';
 import type { SessionCookie } from './session-cookie.ts';
 import type { SessionSecrets } from './session-key.ts';
 import type { Sessions } from './sessions.ts';
 
 export interface SessionRouteParts {
-  readonly config: NodeConfig;
+  readonly config: LoginSettings;
   readonly sessions: Sessions;
   readonly cookie: SessionCookie;
   readonly oauth: OauthClient;

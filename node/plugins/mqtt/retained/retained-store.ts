@@ -4,6 +4,7 @@
  * A change is a record that is published to the internal queue of the vhost. A read asks the leader of that queue for
  * one page at a time. The leader keeps no state for a reader, so a read continues after a failover.
  */
+
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { ANSWER_MS, RETRY_MS, unavailable } from '../../../admin/messages/waiting.ts';
@@ -15,6 +16,7 @@ import type { RetainedMessages, RetainedReader, RetainSink } from '../interfaces
 import { RETAINED_QUEUE } from '../interfaces/retained.ts';
 import { publicationOf } from '../mapping/from-message.ts';
 import { TopicMapping } from '../mapping/topic-mapping.ts';
+import { mqttSettings } from '../settings.ts';
 import { LeaderTable, type Page, type TableOwner } from './leader-table.ts';
 import type { RetainedTotals } from './operations.ts';
 import type { RetainedLimits } from './quota.ts';
@@ -42,11 +44,11 @@ export class RetainedStore implements RetainedMessages, TableOwner {
   private isStopped = false;
 
   constructor(parts: RetainedParts) {
-    const { values } = parts.config;
+    const values = parts.config.read(mqttSettings);
     this.parts = parts;
-    this.isEnabled = values['mqtt.isRetainedStored'];
-    this.limits = { countMax: values['mqtt.retainedCountMax'], bytesMax: values['mqtt.retainedBytesMax'] };
-    this.mapping = new TopicMapping(values['mqtt.isSparkplug']);
+    this.isEnabled = values.isRetainedStored;
+    this.limits = { countMax: values.retainedCountMax, bytesMax: values.retainedBytesMax };
+    this.mapping = new TopicMapping(values.isSparkplug);
     this.remote = new RemotePages(parts.questions, (queueId, filter, from) => this.ledPage(queueId, filter, from));
     parts.metadata.subscribe({
       onChanges: (changes) => {

@@ -29,7 +29,7 @@ export function globalMetrics({ broker, config }: MetricSources, totals: Totals)
     gauge('warren_throttled_publishers', 'Connections paused by flow control or by an alarm', throttled),
     gauge('warren_unavailable_queues', 'Queues without a reachable leader', totals.unavailableQueueCount),
     ...publishMetrics(broker.meters, totals),
-    ...deliveryMetrics(broker.meters, totals, config.values['mqtt.durableQueueType']),
+    ...deliveryMetrics(broker.meters, totals, config.values.sessionQueueType),
     ...DEATH_REASONS.map((reason) => deathMetric(broker.meters, reason)),
   ];
 }

@@ -1,12 +1,14 @@
 /** A TLS server with the checks of a listener, without a node. The test sets its clock and starts its checks of files. */
+
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import type { TestContext } from 'node:test';
 import { type ConnectionOptions, connect, createServer } from 'node:tls';
 import { Warnings } from '../../../../node/alarms/warnings.ts';
-import { entryOfSet, resolveConfig } from '../../../../node/config/config.ts';
+import { entryOfSet } from '../../../../node/config/config.ts';
 import { silentLog } from '../../../../node/logging/log.ts';
 import { ServerTls } from '../../../../node/network/tls/server-tls.ts';
+import { resolveConfig } from '../../../support/config.ts';
 
 /** @param values the keys of `ssl_options`, without that prefix */
 export async function startTlsServer(context: TestContext, values: Readonly<Record<string, string>>) {

@@ -1,9 +1,11 @@
 /** Routes for the users of the internal authentication backend. */
+
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { userJson } from '../../../../admin/records.ts';
 import { AdminRefusal } from '../../../../base/admin-refusal.ts';
 import { objectList } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, badRequest, json, NO_CONTENT, type Route } from '../../../../http/route.ts';
+import { managementSettings } from '../../settings.ts';
 import { existing, putAnswer, sortedByName } from './answers.ts';
 import { optionalTags, optionalText, requiredTexts } from './fields.ts';
 
@@ -14,7 +16,7 @@ export const userRoutes: readonly Route[] = [
     tag: 'management',
     summary: 'Returns the name and the tags of the user who is logged in.',
     handle: ({ user: { name, tags } }, { records, node }) => {
-      const { rabbitmqUiDir, loginSessionMinutes } = node.config.values;
+      const { rabbitmqUiDir, loginSessionMinutes } = node.config.read(managementSettings);
       const forRabbitmqUi = rabbitmqUiDir !== null && { login_session_timeout: loginSessionMinutes };
       return json({ name, tags, is_internal_user: records.get('users', name) !== null, ...forRabbitmqUi });
     },
