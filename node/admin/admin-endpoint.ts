@@ -7,11 +7,11 @@
  */
 import type { Socket } from 'node:net';
 import type { GuardedListener } from '../../cluster/drivers/peer/guarded-listener.ts';
+import { AdminRefusal, APP_MUST_RUN } from '../base/admin-refusal.ts';
 import type { Basics } from '../config/basics.ts';
 import type { NodeTls } from '../network/tls/node-tls.ts';
 import { AdminListener } from './admin-listener.ts';
-import { CurrentOperations } from './current-operations.ts';
-import type { BrokerOperations, ProcessOperations } from './operations.ts';
+import type { AdminOperations, BrokerOperations, ProcessOperations } from './operations.ts';
 
 /** What warrenctl needs to reach this process. */
 export interface AdminContact {
@@ -29,7 +29,9 @@ export interface AdminEndpointEvents {
 export class AdminEndpoint {
   /** The current name of the node. */
   nodeName = '';
-  readonly operations: CurrentOperations;
+  /** Forwards to the current broker, which stop_app and start_app replace. Without one, only `process` is available. */
+  readonly operations: AdminOperations;
+  private broker: BrokerOperations | null = null;
   private readonly options: Basics;
   private readonly events: AdminEndpointEvents;
   private listener: AdminListener | null = null;
@@ -41,7 +43,13 @@ export class AdminEndpoint {
 
   constructor(options: Basics, process: ProcessOperations, events: AdminEndpointEvents) {
     this.options = options;
-    this.operations = new CurrentOperations(process);
+    this.operations = new Proxy({} as AdminOperations, {
+      get: (_target, name: keyof AdminOperations) => {
+        if (name === 'process') return process;
+        if (this.broker === null) throw new AdminRefusal('app-stopped', APP_MUST_RUN);
+        return this.broker[name];
+      },
+    });
     this.events = events;
   }
 
@@ -110,7 +118,7 @@ export class AdminEndpoint {
 
   /** Sets the operations of the running broker, or null while it is stopped. */
   serve(operations: BrokerOperations | null): void {
-    this.operations.current = operations;
+    this.broker = operations;
   }
 
   async close(): Promise<void> {

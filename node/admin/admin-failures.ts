@@ -27,6 +27,7 @@ export class NotAdmitted extends Error {
 const codeByKind: Readonly<Record<AdminRefusal['kind'], status>> = {
   'no-user': status.NOT_FOUND,
   'no-trace': status.NOT_FOUND,
+  'no-operation': status.NOT_FOUND,
   'no-vhost': status.NOT_FOUND,
   'no-parameter': status.NOT_FOUND,
   'bad-policy': status.INVALID_ARGUMENT,

@@ -203,8 +203,11 @@ function handlerOf(name: string, method: AdminMethod, context: Context): Untyped
     case 'unary':
       return (call: ServerUnaryCall<Fields, Fields>, callback: sendUnaryData<Fields>) => {
         const run = (): Promise<Fields> | Fields => method.handle(context.operations, call.request);
-        const action = (): string => describeCall(name, call.request);
-        answer(callback, context.log, method.isChange ? () => audited(context.audit, call, action(), run) : run);
+        const { isChange, describe = () => describeCall(name, call.request) } = method;
+        answer(callback, context.log, () => {
+          const action = isChange ? describe(context.operations, call.request) : null;
+          return action === null ? run() : audited(context.audit, call, action, run);
+        });
       };
     case 'table':
       return (call: ServerWritableStream<Fields, Fields>) => {

@@ -1,58 +1,72 @@
-/** The methods of the admin service for parameters, features, password hashes, vhost metadata and imports. */
+/** The methods of the admin service for users, logins, virtual hosts, parameters, features and definitions. */
 
 import { sortedJson } from '../../proto/amqp091/plain-table.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
-import { type Fields, flagOf, textOf, textsOf } from './admin-codec.ts';
+import { type Fields, flagOf } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
+import { summaryLines } from './declared/methods.ts';
 import type { ImportOptions } from './definitions/definition-operations.ts';
 import type { DefinitionChange } from './definitions/preview.ts';
-import { action } from './method-kinds.ts';
-import type { Table } from './operations.ts';
-import type { GlobalParameter, ParameterKey } from './parameters/stored-parameters.ts';
-import { summaryLines } from './previews/previewable-methods.ts';
-import type { VhostChanges } from './vhost-operations.ts';
+import { attemptRows } from './login-operations.ts';
+import { change, list, type Named, question, type Texts, tableOf } from './method-kinds.ts';
+import type { GlobalParameter } from './parameters/stored-parameters.ts';
+import type { NewVhost } from './vhost-operations.ts';
 
 /** Maximum number of lines in the reply to a dry run. The reply is one gRPC message, whose size is limited. */
 const PREVIEW_LINES_MAX = 1000;
+const ATTEMPT_COLUMNS = ['protocol', 'auth_attempts', 'auth_attempts_failed', 'auth_attempts_succeeded'];
 const DEPRECATED_COLUMNS = ['name', 'deprecation_phase', 'desc', 'doc_url', 'provided_by'];
 
 export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
-  ClearPassword: action(({ users }, request) => users.clearPassword(textOf(request, 'name'))),
-  HashPassword: {
-    kind: 'unary',
-    isChange: false,
-    handle: ({ users }, request) => ({ passwordHash: users.hashPassword(textOf(request, 'password')) }),
-  },
-  UpdateVhost: action(({ vhosts }, request) => vhosts.update(textOf(request, 'name'), vhostChanges(request))),
-
-  SetParameter: action(({ parameters }, request) => parameters.set(keyOf(request), textOf(request, 'valueJson'))),
-  ClearParameter: action(({ parameters }, request) => parameters.clear(keyOf(request))),
-  ListParameters: {
-    kind: 'table',
-    handle: ({ parameters }, request) =>
-      tableOf(['component', 'name', 'value'], parameters.list(textOf(request, 'vhost')).map(withJsonValue)),
-  },
-  SetGlobalParameter: action(({ parameters }, request) =>
-    parameters.setGlobal(textOf(request, 'name'), textOf(request, 'valueJson')),
+  AddUser: change(({ users }, { name, password, passwordHash }: Texts<'name' | 'password' | 'passwordHash'>) =>
+    users.add(name, { password, passwordHash: passwordHash || null }),
   ),
-  ClearGlobalParameter: action(({ parameters }, request) => parameters.clearGlobal(textOf(request, 'name'))),
-  ListGlobalParameters: {
-    kind: 'table',
-    handle: ({ parameters }) => tableOf(['name', 'value'], parameters.listGlobal().map(withJsonValue)),
-  },
+  ChangePassword: change(({ users }, { name, password }: Texts<'name' | 'password'>) =>
+    users.changePassword(name, password),
+  ),
+  HashPassword: question(({ users }, { password }: Texts<'password'>) => ({
+    passwordHash: users.hashPassword(password),
+  })),
+  SetUserTags: change(({ users }, { name, tags }: Named & { tags: string[] }) => users.setTags(name, tags)),
+  ClearTopicPermissions: change(({ users }, request: Texts<'vhost' | 'user'> & { exchange?: string }) =>
+    users.clearTopicPermissions(request.vhost, request.user, request.exchange ?? null),
+  ),
 
-  ListDeprecatedFeatures: {
-    kind: 'table',
-    handle: ({ features }, request) => {
-      const columns = textsOf(request, 'columns');
-      const unknown = columns.filter((column) => !DEPRECATED_COLUMNS.includes(column));
-      if (unknown.length > 0)
-        throw new AdminRefusal('bad-columns', `Info key(s) ${unknown.join(',')} are not supported`);
-      const rows = features.deprecated(flagOf(request, 'onlyUsed') ? 'used' : 'all');
-      return tableOf(columns.length === 0 ? ['name', 'deprecation_phase'] : columns, rows);
-    },
-  },
+  RevokeLogin: change(({ logins }, { name }: Named) => logins.revoke(name)),
+  TrackLoginAttempts: change(({ logins }, { bySource }: { bySource: boolean }) => logins.trackSources(bySource)),
+  ListLoginAttempts: list(({ logins }, { bySource }: { bySource: boolean }) => {
+    const columns = bySource ? ['remote_address', 'username', ...ATTEMPT_COLUMNS] : ATTEMPT_COLUMNS;
+    return tableOf(columns, attemptRows(logins.attempts(), bySource ? 'source' : 'protocol'));
+  }),
 
+  AddVhost: change(({ vhosts }, vhost: NewVhost) =>
+    vhosts.add({ ...vhost, defaultQueueType: vhost.defaultQueueType || null }),
+  ),
+  UpdateVhost: change(({ vhosts }, { name, tags, ...changes }: Named & { tags?: string }) => {
+    const parsed = tags?.split(',').map((tag) => tag.trim());
+    return vhosts.update(
+      name,
+      parsed === undefined ? changes : { ...changes, tags: parsed.filter((tag) => tag !== '') },
+    );
+  }),
+  SetTracing: change(({ vhosts }, { vhost, isTracing }: { vhost: string; isTracing: boolean }) =>
+    vhosts.setTracing(vhost, isTracing),
+  ),
+
+  ListParameters: list(({ parameters }, { vhost }: Texts<'vhost'>) =>
+    tableOf(['component', 'name', 'value'], parameters.list(vhost).map(withJsonValue)),
+  ),
+  ListGlobalParameters: list(({ parameters }) =>
+    tableOf(['name', 'value'], parameters.listGlobal().map(withJsonValue)),
+  ),
+  ListDeprecatedFeatures: list(({ features }, { columns, onlyUsed }: { columns: string[]; onlyUsed: boolean }) => {
+    const unknown = columns.filter((column) => !DEPRECATED_COLUMNS.includes(column));
+    if (unknown.length > 0) throw new AdminRefusal('bad-columns', `Info key(s) ${unknown.join(',')} are not supported`);
+    const rows = features.deprecated(onlyUsed ? 'used' : 'all');
+    return tableOf(columns.length === 0 ? ['name', 'deprecation_phase'] : columns, rows);
+  }),
+
+  ExportDefinitions: { kind: 'export', handle: ({ definitions }) => definitions.export() },
   ImportDefinitions: {
     kind: 'import',
     handle: async ({ definitions }, json, firstPart) => {
@@ -74,27 +88,8 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
   },
 };
 
-function keyOf(request: Fields): ParameterKey {
-  return { component: textOf(request, 'component'), vhost: textOf(request, 'vhost'), name: textOf(request, 'name') };
-}
-
-function vhostChanges(request: Fields): VhostChanges {
-  const tags = textOf(request, 'tags')
-    .split(',')
-    .map((tag) => tag.trim());
-  return {
-    ...(Object.hasOwn(request, 'description') ? { description: textOf(request, 'description') } : {}),
-    ...(Object.hasOwn(request, 'tags') ? { tags: tags.filter((tag) => tag !== '') } : {}),
-    ...(Object.hasOwn(request, 'defaultQueueType') ? { defaultQueueType: textOf(request, 'defaultQueueType') } : {}),
-  };
-}
-
 function withJsonValue(parameter: GlobalParameter): Readonly<Record<string, string>> {
   return { ...parameter, value: sortedJson(parameter.value) };
-}
-
-function tableOf(columns: readonly string[], rows: readonly Readonly<Record<string, string>>[]): Table {
-  return { columns, rows: rows.map((row) => columns.map((column) => row[column] ?? null)), notes: [] };
 }
 
 function lineOf({ action, kind, name, vhost, fields }: DefinitionChange): string {

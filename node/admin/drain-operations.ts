@@ -18,7 +18,6 @@ import type { Clock } from '../../proto/base/clock.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Log } from '../plugin-api/log.ts';
 import { propose } from './metadata-proposer.ts';
-import type { DrainOperations, DrainRequest } from './operations.ts';
 import type { ClusterPeers } from './peers/cluster-operations.ts';
 import type { ReplicaStatusSource } from './replica-rows.ts';
 
@@ -45,13 +44,24 @@ export interface DrainParts {
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
 
-export class NodeDrain implements DrainOperations {
+export interface DrainRequest {
+  /** True if the node leaves the cluster permanently. Its replicas then move to other nodes too. */
+  readonly isLeaving: boolean;
+  /** Time after which the drain ends, even if it is incomplete. */
+  readonly patienceMs: number;
+  /** For the log. */
+  readonly reason: string;
+}
+
+/** Prepares a shutdown: moves the queue leaders to other nodes, and accepts no new ones until the next start. */
+export class DrainOperations {
   private readonly parts: DrainParts;
 
   constructor(parts: DrainParts) {
     this.parts = parts;
   }
 
+  /** Returns null, or the reason why this node cannot leave the cluster and remains a member. */
   async drain({ isLeaving, patienceMs, reason }: DrainRequest): Promise<string | null> {
     const { peers, log } = this.parts;
     log.info(`this node is drained before it ${isLeaving ? 'leaves the cluster for good' : 'stops'}: ${reason}`);

@@ -11,17 +11,6 @@ export type DeprecatedFeature = Readonly<
   Record<'name' | 'deprecation_phase' | 'desc' | 'doc_url' | 'provided_by', string>
 >;
 
-export interface FeatureOperations {
-  list(): readonly FeatureStatus[];
-  /**
-   * The cluster enables features automatically, so a request to enable one only has to check it.
-   * @param name a feature flag, or `all`
-   * @throws AdminRefusal invalid if the flag is unknown or disabled
-   */
-  checkEnabled(name: string): void;
-  deprecated(which: 'all' | 'used'): readonly DeprecatedFeature[];
-}
-
 const INTERNAL = 'A part of RabbitMQ that clients do not see; enabling it has no effect';
 
 /**
@@ -83,7 +72,7 @@ const DEPRECATED: readonly { name: string; desc: string; isUsed: ((view: Metadat
   },
 ];
 
-export class MetadataFeatureOperations implements FeatureOperations {
+export class FeatureOperations {
   private readonly view: MetadataView;
   private readonly nodeName: string;
 
@@ -96,6 +85,11 @@ export class MetadataFeatureOperations implements FeatureOperations {
     return featureFlags(this.view);
   }
 
+  /**
+   * The cluster enables features automatically, so a request to enable one only has to check it.
+   * @param name a feature flag, or `all`
+   * @throws AdminRefusal invalid if the flag is unknown or disabled
+   */
   checkEnabled(name: string): void {
     const flags = this.list().filter((flag) => name === 'all' || flag.name === name);
     if (flags.length === 0)

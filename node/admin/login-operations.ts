@@ -22,21 +22,6 @@ export interface Revocation {
   readonly silentNodes: readonly string[];
 }
 
-export interface LoginOperations {
-  /** Checks a login to the admin service. Returns null if the user is an administrator. */
-  refuse(name: string, password: string, peerAddress: string): Promise<RefusedLogin | null>;
-  /** Returns the counters of this node. */
-  attempts(): AttemptReport;
-  /** @throws AdminRefusal no-node, unavailable */
-  attemptsOf(nodeName: string): Promise<AttemptReport>;
-  /** @throws AdminRefusal no-node, unavailable */
-  resetAttempts(nodeName: string): Promise<void>;
-  /** Applies to this node, until it restarts. */
-  trackSources(isEnabled: boolean): void;
-  /** Removes the password of an internal user, drops cached logins, and ends the user's connections and sessions. */
-  revoke(user: string): Promise<Revocation>;
-}
-
 export interface LoginParts {
   readonly nodeId: string;
   readonly metadata: MetadataClient;
@@ -46,13 +31,14 @@ export interface LoginParts {
   readonly questions: PeerQuestions | null;
 }
 
-export class NodeLoginOperations implements LoginOperations {
+export class LoginOperations {
   private readonly parts: LoginParts;
 
   constructor(parts: LoginParts) {
     this.parts = parts;
   }
 
+  /** Checks a login to the admin service. Returns null if the user is an administrator. */
   async refuse(name: string, password: string, peerAddress: string): Promise<RefusedLogin | null> {
     const result = await this.parts.access.forProtocol('grpc').authenticate(name, password, peerAddress);
     if (result.type === 'refused') return result;
@@ -60,10 +46,12 @@ export class NodeLoginOperations implements LoginOperations {
     return { type: 'refused', reason: `user '${result.user}' is no administrator` };
   }
 
+  /** Returns the counters of this node. */
   attempts(): AttemptReport {
     return this.parts.access.attempts.report();
   }
 
+  /** @throws AdminRefusal no-node, unavailable */
   async attemptsOf(nodeName: string): Promise<AttemptReport> {
     const { byProtocol, bySource } = await this.askByName(nodeName, { action: 'attempts' });
     return {
@@ -72,14 +60,17 @@ export class NodeLoginOperations implements LoginOperations {
     };
   }
 
+  /** @throws AdminRefusal no-node, unavailable */
   async resetAttempts(nodeName: string): Promise<void> {
     await this.askByName(nodeName, { action: 'reset' });
   }
 
+  /** Applies to this node, until it restarts. */
   trackSources(isEnabled: boolean): void {
     this.parts.access.attempts.isTrackingSources = isEnabled;
   }
 
+  /** Removes the password of an internal user, drops cached logins, and ends the user's connections and sessions. */
   async revoke(user: string): Promise<Revocation> {
     const { metadata } = this.parts;
     const reply = await propose(metadata, { type: 'change-user', name: user, changes: { passwordHash: '' } });

@@ -12,7 +12,6 @@ import type { PlannedMove } from '../../cluster/replicas/leader-balance.ts';
 import type { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { propose } from './metadata-proposer.ts';
-import type { GrowRequest, MemberOperations, MemberOutcome, QuorumMember } from './operations.ts';
 import { type ClusterPeers, isRunning } from './peers/cluster-operations.ts';
 import type { Report } from './peers/peer-questions.ts';
 import { patternOf } from './replica-operations.ts';
@@ -37,7 +36,40 @@ interface Round {
   isMoreToCome: boolean;
 }
 
-export class NodeMemberOperations implements MemberOperations {
+/** A replica of a quorum queue, as the queue's leader sees it. */
+export interface QuorumMember {
+  readonly nodeName: string;
+  readonly role: 'leader' | 'follower' | 'nodedown';
+  /** The end of this replica's log. Like `committed`, it is -1 if unknown. */
+  readonly logEnd: number;
+  readonly committed: number;
+  readonly epoch: number;
+}
+
+export interface GrowRequest {
+  readonly nodeName: string;
+  /** `even`: only queues with an even number of members. */
+  readonly strategy: 'all' | 'even';
+  /** Regular expressions, matched anywhere; empty for all. */
+  readonly vhostPattern: string;
+  readonly queuePattern: string;
+}
+
+/** The result of `grow` or `shrink` for one queue. */
+export interface MemberOutcome {
+  readonly vhost: string;
+  readonly name: string;
+  /** The number of members after the operation. */
+  readonly size: number;
+  /** Empty on success. */
+  readonly error: string;
+}
+
+/**
+ * Operations on the members of quorum queues, as in rabbitmq-queues. Methods that take a queue name throw the
+ * AdminRefusal no-queue or unavailable.
+ */
+export class MemberOperations {
   private readonly metadata: MetadataClient;
   private readonly nodeId: string;
   /** Null if the node is not part of a cluster. */
@@ -77,6 +109,7 @@ export class NodeMemberOperations implements MemberOperations {
     return { committed: answer['committed'], ends: answer['ends'] as Report };
   }
 
+  /** Adds a member, which then fetches the messages in the background. */
   async add(vhost: string, name: string, nodeName: string): Promise<void> {
     const queue = this.quorum(vhost, name);
     const node = this.nodeOf(nodeName);
@@ -93,6 +126,7 @@ export class NodeMemberOperations implements MemberOperations {
     await this.changeOne(queue, { nodeId, isMember: false });
   }
 
+  /** @throws AdminRefusal invalid */
   async grow({ nodeName, strategy, vhostPattern, queuePattern }: GrowRequest): Promise<readonly MemberOutcome[]> {
     const [vhosts, queues] = [patternOf(vhostPattern), patternOf(queuePattern)];
     const node = this.nodeOf(nodeName);

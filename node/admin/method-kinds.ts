@@ -1,23 +1,45 @@
-/** Creates the entries of the admin service for methods with one request and one reply. */
+/**
+ * Creates the entries of the admin service. A handler gets the decoded request, in which absent fields have their
+ * defaults, and states its type as admin.proto defines it.
+ */
+import { isObject } from '../../proto/base/json.ts';
 import type { Fields } from './admin-codec.ts';
 import type { AdminMethod } from './admin-service.ts';
-import type { AdminOperations } from './operations.ts';
+import type { AdminOperations, Table } from './operations.ts';
 
-type Handler = (operations: AdminOperations, request: Fields) => Promise<Fields> | Fields;
+/** A request whose fields are strings. */
+export type Texts<Name extends string> = Readonly<Record<Name, string>>;
+export type Named = Texts<'name'>;
+export type InVhost = Texts<'vhost' | 'name'>;
 
-export function question(handle: Handler): AdminMethod {
-  return { kind: 'unary', isChange: false, handle };
+/** A result that is an object is the reply. Otherwise, the reply is empty. */
+type Handler<Request> = (operations: AdminOperations, request: Request) => unknown;
+
+export function question<Request = Fields>(handle: Handler<Request>): AdminMethod {
+  return unary(false, handle);
 }
 
 /** Returns a method that changes something. Its calls are recorded in the audit log. */
-export function change(handle: Handler): AdminMethod {
-  return { kind: 'unary', isChange: true, handle };
+export function change<Request = Fields>(handle: Handler<Request>): AdminMethod {
+  return unary(true, handle);
 }
 
-/** Like `change`, for a method with an empty reply. */
-export function action(handle: (operations: AdminOperations, request: Fields) => Promise<unknown>): AdminMethod {
-  return change(async (operations, request) => {
-    await handle(operations, request);
-    return {};
-  });
+/** Returns a method whose reply is a stream of pages. */
+export function list<Request = Fields>(handle: (operations: AdminOperations, request: Request) => Table): AdminMethod {
+  return { kind: 'table', handle: (operations, request) => handle(operations, request as Request) };
+}
+
+export function tableOf(columns: readonly string[], rows: readonly Readonly<Record<string, string | number>>[]): Table {
+  return { columns, rows: rows.map((row) => columns.map((column) => row[column] ?? null)), notes: [] };
+}
+
+function unary<Request>(isChange: boolean, handle: Handler<Request>): AdminMethod {
+  return {
+    kind: 'unary',
+    isChange,
+    handle: async (operations, request) => {
+      const reply = await handle(operations, request as Request);
+      return isObject(reply) ? reply : {};
+    },
+  };
 }

@@ -7,16 +7,27 @@ import { whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../base/admin-refusal.ts';
 import { propose } from './metadata-proposer.ts';
-import type { NewPolicy, PolicyOperations } from './operations.ts';
 import { parseOperatorJson } from './operator-json.ts';
 
-export class MetadataPolicyOperations implements PolicyOperations {
+export interface NewPolicy {
+  readonly vhost: string;
+  readonly name: string;
+  readonly pattern: string;
+  /** JSON. */
+  readonly definition: string;
+  readonly priority: number;
+  /** One of POLICY_SUBJECTS. */
+  readonly applyTo: string;
+}
+
+export class PolicyOperations {
   private readonly metadata: MetadataClient;
 
   constructor(metadata: MetadataClient) {
     this.metadata = metadata;
   }
 
+  /** Creates or replaces a policy. @throws AdminRefusal no-vhost, bad-policy (with RabbitMQ's text) */
   async set(
     { vhost, name, pattern, definition: json, priority, applyTo }: NewPolicy,
     isOperator: boolean,
@@ -31,6 +42,7 @@ export class MetadataPolicyOperations implements PolicyOperations {
     if (reply.type === 'not-found') throw noVhost(vhost);
   }
 
+  /** @throws AdminRefusal no-vhost, no-parameter */
   async clear(vhost: string, name: string, isOperator: boolean): Promise<void> {
     this.checkVhost(vhost);
     const reply = await propose(this.metadata, { type: 'delete-policy', vhost, name, isOperator });

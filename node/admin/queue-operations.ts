@@ -5,7 +5,6 @@
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../broker/queue/queue.ts';
 import type { Refusal } from '../broker/refusal.ts';
-import type { QueueOperations } from './operations.ts';
 
 /** Where live queues are found. */
 export interface QueueFinder {
@@ -18,18 +17,20 @@ const answerTimeoutMs = 30_000;
 const attemptsMax = 100;
 const retryMs = 50;
 
-export class LiveQueueOperations implements QueueOperations {
+export class QueueOperations {
   private readonly queues: QueueFinder;
 
   constructor(queues: QueueFinder) {
     this.queues = queues;
   }
 
+  /** Removes the ready messages and returns their number. */
   async purge(vhost: string, name: string): Promise<number> {
     const reply = await this.ask(vhost, name, 'not_found', (queue, sink) => queue.purge(sink, 0));
     return reply.type === 'purged' ? reply.count : 0;
   }
 
+  /** Returns the number of ready messages, or null if it is unknown because the queue was down. */
   async delete(
     vhost: string,
     name: string,

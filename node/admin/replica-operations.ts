@@ -11,7 +11,6 @@ import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { Refusal } from '../broker/refusal.ts';
 import type { MessageSource } from '../broker/republishing.ts';
-import type { LeaderCount, RebalanceRequest, ReplicaOperations } from './operations.ts';
 import { isMirrored, type ReplicaRows, type ReplicaStatusSource } from './replica-rows.ts';
 import type { PolicyNames } from './table-operations.ts';
 
@@ -37,7 +36,26 @@ export type Republish = (queueId: number, source: MessageSource) => Promise<numb
 
 export const REBALANCE_TYPES: readonly string[] = ['all', 'classic', 'quorum'];
 
-export class NodeReplicaOperations implements ReplicaOperations {
+export interface RebalanceRequest {
+  /** all, classic or quorum. */
+  readonly type: string;
+  /** Regular expressions, matched anywhere; empty for all. */
+  readonly vhostPattern: string;
+  readonly queuePattern: string;
+}
+
+/** The number of replicated queues that a node leads. */
+export interface LeaderCount {
+  readonly nodeName: string;
+  readonly quorum: number;
+  readonly classic: number;
+}
+
+/**
+ * Operations on replicated queues, whose leader may be on any node. Methods that take a queue name throw the
+ * AdminRefusal no-queue or unavailable.
+ */
+export class ReplicaOperations {
   private readonly view: MetadataView;
   private readonly policyNames: PolicyNames;
   /** `rows` and `control` are null if the node is not part of a cluster. */
@@ -61,6 +79,7 @@ export class NodeReplicaOperations implements ReplicaOperations {
     this.control = control;
   }
 
+  /** Tells the replicas that lack messages to fetch them. Does not wait for the result. */
   synchronise(vhost: string, name: string): void {
     const queue = this.classic(vhost, name);
     const { definition } = this.policyNames.namesOfQueue(queue);
@@ -70,6 +89,7 @@ export class NodeReplicaOperations implements ReplicaOperations {
     this.control?.synchronise(queue.id, true);
   }
 
+  /** Stops the synchronisation. Returns false if no replica was synchronising. */
   cancelSynchronisation(vhost: string, name: string): boolean {
     const queue = this.classic(vhost, name);
     if (!this.isSynchronising(vhost, name)) return false;
@@ -77,6 +97,7 @@ export class NodeReplicaOperations implements ReplicaOperations {
     return true;
   }
 
+  /** Returns true if a replica on a running node lacks messages and its synchronisation was not cancelled. */
   isSynchronising(vhost: string, name: string): boolean {
     const replicas = this.rows?.of(this.classic(vhost, name)) ?? null;
     if (replicas === null || replicas.isSyncStopped) return false;
@@ -91,6 +112,13 @@ export class NodeReplicaOperations implements ReplicaOperations {
     return queue;
   }
 
+  /**
+   * Resolves a dispute: the replica on this node has confirmed messages that the queue's leader lacks. Afterwards, the
+   * replica follows the leader again.
+   * @param isRecovered true to publish the messages to the queue again, false to delete them
+   * @returns the number of messages
+   * @throws AdminRefusal if there are no such messages, or the queue refuses them
+   */
   async resolveDispute(vhost: string, name: string, isRecovered: boolean): Promise<number> {
     const queue = this.view.get('queues', rowKey(vhost, name));
     if (queue === null) throw new AdminRefusal('no-queue', 'not_found');
@@ -112,6 +140,7 @@ export class NodeReplicaOperations implements ReplicaOperations {
     }
   }
 
+  /** Spreads the leaders over the nodes and returns the new distribution. @throws AdminRefusal invalid */
   async rebalance({ type, vhostPattern, queuePattern }: RebalanceRequest): Promise<readonly LeaderCount[]> {
     if (!REBALANCE_TYPES.includes(type)) {
       throw new AdminRefusal('invalid', `type ${type} is not supported. Try one of all, classic, quorum.`);

@@ -14,7 +14,6 @@ import {
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { givenUserLimits, parseUserLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
-import type { NewPassword, UserOperations } from './operations.ts';
 
 /** How this node hashes passwords and compiles patterns. */
 export interface AccessRules {
@@ -34,7 +33,13 @@ export interface UserSettings {
 
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
 
-export class MetadataUserOperations implements UserOperations {
+export interface NewPassword {
+  readonly password: string | null;
+  /** RabbitMQ's base64 form, instead of a password. */
+  readonly passwordHash: string | null;
+}
+
+export class UserOperations {
   private readonly metadata: MetadataClient;
   private readonly rules: AccessRules;
 
@@ -51,6 +56,7 @@ export class MetadataUserOperations implements UserOperations {
     if (reply.type === 'exists') throw new AdminRefusal('exists', `User "${name}" already exists`);
   }
 
+  /** Creates a user, or replaces its password and tags. @returns whether the user is new */
   async put(name: string, settings: UserSettings): Promise<boolean> {
     checkUserName(name);
     const changes = { ...this.hashOf(settings), tags: settings.tags };
@@ -64,6 +70,7 @@ export class MetadataUserOperations implements UserOperations {
     await this.change(name, { passwordHash: '' });
   }
 
+  /** Returns a salted hash, made with the configured algorithm. */
   hashPassword(password: string): string {
     return this.rules.hashPassword(password).passwordHash;
   }
@@ -103,18 +110,20 @@ export class MetadataUserOperations implements UserOperations {
     await propose(this.metadata, { type: 'put-topic-permission', permission });
   }
 
-  /** Also succeeds if the user has no topic permissions. */
+  /** Also succeeds if the user has no topic permissions. @param exchange null for all exchanges */
   async clearTopicPermissions(vhost: string, user: string, exchange: string | null): Promise<void> {
     this.checkUserAndVhost(user, vhost);
     await propose(this.metadata, { type: 'delete-topic-permission', user, vhost, exchange });
   }
 
+  /** Sets the limits in the JSON object and keeps the user's other limits. */
   async setLimits(name: string, json: string): Promise<void> {
     const given = parseUserLimits(json);
     listedUser(this.metadata.view, name);
     await this.change(name, givenUserLimits(given));
   }
 
+  /** Removes the named limit, or every limit for `all`. An unknown name is ignored. */
   async clearLimits(name: string, limit: string): Promise<void> {
     listedUser(this.metadata.view, name);
     const none = { 'max-connections': null, 'max-channels': null };

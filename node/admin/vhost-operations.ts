@@ -9,14 +9,20 @@ import { AdminRefusal, noVhost } from '../base/admin-refusal.ts';
 import type { VhostDefaults } from './defaults/vhost-defaults.ts';
 import { namedVhostLimits, parseVhostLimits, vhostLimits } from './limits.ts';
 import { propose } from './metadata-proposer.ts';
-import type { NewVhost, VhostOperations } from './operations.ts';
 import { checkVhostMax } from './vhost-max.ts';
 
 const ATTEMPTS_MAX = 10;
 
 export type VhostChanges = Partial<Omit<VhostDefinition, 'name'>>;
 
-export class MetadataVhostOperations implements VhostOperations {
+export interface NewVhost {
+  readonly name: string;
+  readonly description: string;
+  readonly tags: readonly string[];
+  readonly defaultQueueType: string | null;
+}
+
+export class VhostOperations {
   private readonly metadata: MetadataClient;
   private readonly vhostsMax: number;
   private readonly defaults: VhostDefaults | null;
@@ -27,6 +33,7 @@ export class MetadataVhostOperations implements VhostOperations {
     this.metadata = metadata;
   }
 
+  /** The queue type that this node uses in virtual hosts without their own default. */
   get defaultQueueType(): string {
     return this.defaults?.queueType ?? 'classic';
   }
@@ -42,16 +49,19 @@ export class MetadataVhostOperations implements VhostOperations {
     });
   }
 
+  /** Changes the given fields. @throws AdminRefusal no-vhost, invalid */
   async update(name: string, changes: VhostChanges): Promise<void> {
     checkQueueType(changes);
     const reply = await propose(this.metadata, { type: 'change-vhost', name, changes });
     if (reply.type === 'not-found') throw noVhost(name);
   }
 
+  /** Turns the firehose on or off. @throws AdminRefusal no-vhost */
   async setTracing(name: string, isTracing: boolean): Promise<void> {
     await this.update(name, { isTracing });
   }
 
+  /** Replaces all limits of the vhost with those in the JSON object. @throws AdminRefusal no-vhost, invalid */
   async setLimits(name: string, json: string): Promise<void> {
     await this.update(name, vhostLimits(parseVhostLimits(json)));
   }

@@ -3,6 +3,7 @@
 export type AdminRefusalKind =
   | 'no-user'
   | 'no-trace'
+  | 'no-operation'
   | 'no-vhost'
   | 'no-queue'
   | 'no-exchange'
@@ -38,3 +39,9 @@ export class AdminRefusal extends Error {
 export function noVhost(name: string): AdminRefusal {
   return new AdminRefusal('no-vhost', `Virtual host '${name}' does not exist`);
 }
+
+/** RabbitMQ's texts for `app-stopped` and `app-running`. rabbitmqctl prints them without the prefix "Error:". */
+export const APP_MUST_RUN =
+  "this command requires the 'rabbit' app to be running on the target node. Start it with 'warrenctl start_app'.";
+export const APP_MUST_BE_STOPPED =
+  "this command requires the 'rabbit' app to be stopped on the target node. Stop it with 'warrenctl stop_app'.";

@@ -20,6 +20,7 @@ import { connectionCommands } from './commands/protocol-connections.ts';
 import { replicaCommands } from './commands/replicas.ts';
 import { reportCommands } from './commands/report.ts';
 import { tlsCommands } from './commands/tls.ts';
+import { declaredCommands } from './declared-commands.ts';
 import { diagnosticsCommands } from './diagnostics/all.ts';
 import { maintenanceCommands } from './maintenance/all.ts';
 import { waitCommands } from './reach/wait-commands.ts';
@@ -47,6 +48,7 @@ export function allCommands(added: readonly CliCommand[]): readonly CliCommand[]
     ...reportCommands((name) => commands.find((command) => command.name === name) ?? null),
     ...limitCommands,
     ...changeCommands,
+    ...declaredCommands,
     ...administrationCommands,
     ...diagnosticsCommands,
     ...maintenanceCommands,

@@ -53,36 +53,45 @@ export interface CliCommand {
   /** The arguments after the command's name, for the usage line. */
   readonly usage: string;
   readonly summary: string;
+  /** Text for `help NAME`, after the summary. */
+  readonly details?: string;
   readonly argsMin: number;
   readonly argsMax: number;
   /** Names of the command's own options in `CliOptions.own`. */
   readonly ownOptions: readonly string[];
-  readonly hasVhost: boolean;
+  /** Own options that `options.ts` does not list, such as `--limit <count>`. */
+  readonly flags?: readonly string[];
   /** Returns the state that the broker must have: running (the default), stopped, or any ('nothing'). */
   needs?(options: CliOptions): 'running' | 'stopped' | 'nothing';
   /** Returns the text that is printed before the command does anything. */
   banner(args: readonly string[], options: CliOptions, nodeName: string): string | null;
   /** Checks everything that does not need the node. @throws CommandFailure, UsageMistake */
   check(args: readonly string[], options: CliOptions, world: CliWorld): void;
-  run(context: CommandContext): Promise<void>;
+  run(context: CommandContext): Promise<unknown>;
   /** Runs instead of `run` with `--offline`, or if the node of this machine is down. */
   runOffline?(context: OfflineContext): Promise<void>;
   /** True if `runOffline` always runs. No connection to a node is opened. */
   readonly isLocal?: true;
 }
 
-type Declaration = Partial<CliCommand> & Pick<CliCommand, 'name' | 'group' | 'usage' | 'summary' | 'run'>;
+export interface Declaration extends Partial<Omit<CliCommand, 'argsMin' | 'argsMax'>> {
+  readonly name: string;
+  readonly group: string;
+  readonly summary: string;
+  /** The number of arguments, or its range. */
+  readonly args?: number | readonly [min: number, max: number];
+  run(context: CommandContext): Promise<unknown>;
+}
 
-/** Creates a command, with defaults for everything that is not declared. */
-export function command(declaration: Declaration & { readonly args: number | readonly [number, number] }): CliCommand {
-  const { args, ...rest } = declaration;
+/** Creates a command. By default, it has no arguments, options or banner. */
+export function command({ args = 0, ...rest }: Declaration): CliCommand {
   const [argsMin, argsMax] = typeof args === 'number' ? [args, args] : args;
-  return { ownOptions: [], hasVhost: false, banner: () => null, check: () => {}, ...rest, argsMin, argsMax };
+  return { usage: '', ownOptions: [], banner: () => null, check: () => {}, ...rest, argsMin, argsMax };
 }
 
 /** Creates a command that needs no node. */
 export function localCommand(
-  declaration: Omit<Parameters<typeof command>[0], 'run'> & { run(context: OfflineContext): Promise<void> },
+  declaration: Omit<Declaration, 'run'> & { run(context: OfflineContext): Promise<void> },
 ): CliCommand {
   return command({ ...declaration, isLocal: true, runOffline: declaration.run });
 }

@@ -44,72 +44,95 @@ export class UsageMistake extends Error {
 /** The separator that joins the values of a repeated option. */
 export const VALUE_SEPARATOR = '\n';
 
-/** Options that only some commands have. Each entry is the flag (with its value, if any) and the option's name. */
-const ownOptions: readonly (readonly [flags: string, name: string])[] = [
-  ['--online', 'online'],
-  ['--offline', 'offline'],
-  ['-a, --all', 'all'],
-  ['-d, --duration <seconds>', 'duration'],
-  ['-P, --pid <pid>', 'pid'],
-  ['-v, --verbose', 'verbose'],
-  ['-m, --minimal', 'minimal'],
-  ['-E, --enabled', 'enabled'],
-  ['--implicitly-enabled', 'implicitlyEnabled'],
-  ['--local', 'local'],
-  ['--by-source', 'bySource'],
-  ['--global', 'global'],
-  ['--user <username>', 'user'],
-  ['-e, --if-empty', 'ifEmpty'],
-  ['-u, --if-unused', 'ifUnused'],
-  ['--pre-hashed-password', 'preHashedPassword'],
-  ['--description <text>', 'description'],
-  ['--tags <tags>', 'tags'],
-  ['--default-queue-type <type>', 'defaultQueueType'],
-  ['--format <format>', 'format'],
-  ['--priority <priority>', 'priority'],
-  ['--apply-to <apply-to>', 'applyTo'],
-  ['--vhost-pattern <pattern>', 'vhostPattern'],
-  ['--queue-pattern <pattern>', 'queuePattern'],
-  ['--errors-only', 'errorsOnly'],
-  ['--skip-if-unchanged', 'skipIfUnchanged'],
-  ['--skip-unsupported', 'skipUnsupported'],
-  ['--dry-run', 'dryRun'],
-  ['--used', 'used'],
-  ['--idempotent', 'idempotent'],
-  ['--within <period>', 'within'],
-  ['--unit <unit>', 'unit'],
-  ['--ids <ids>', 'ids'],
-  ['--exchange <exchange>', 'exchange'],
-  ['--routing-key <key>', 'routingKey'],
-  ['--body <text>', 'body'],
-  ['--count <count>', 'count'],
-  ['-N, --number <count>', 'number'],
-  ['--offset <count>', 'offset'],
-  ['--truncate <bytes>', 'truncate'],
-  ['--rate <count>', 'rate'],
-  ['--to-queue <queue>', 'toQueue'],
-  ['--to-exchange <exchange>', 'toExchange'],
-  ['--to-routing-key <key>', 'toRoutingKey'],
-  ['--to-origin', 'toOrigin'],
-  ['--address-family <family>', 'addressFamily'],
-  ['--listener-address <ip>', 'listenerAddress'],
-  ['--object-type <type>', 'objectType'],
-  ['--pattern <pattern>', 'pattern'],
-  ['--queue-timeout <timeout>', 'queueTimeout'],
-  ['--limit <count>', 'limit'],
-  ['--per-connection-delay <ms>', 'perConnectionDelay'],
-  ['--membership <membership>', 'membership'],
-  ['--experimental', 'experimental'],
-  ['--wait', 'wait'],
-  ['--skip-wait', 'skipWait'],
-  ['--json <key>', 'json'],
-  ['--pem <key>', 'pem'],
-  ['--pem-file <file>', 'pemFile'],
-  ['--list-commands', 'listCommands'],
-  ['--disc', 'disc'],
-  ['--ram', 'ram'],
-  ['--service-account <directory>', 'serviceAccount'],
-  ['--queue <queue>', 'queue'],
+const HEADER_FLAG = '--header <name=value>';
+
+/** Options that all commands have. */
+export const COMMON_FLAGS: readonly string[] = [
+  '-n, --node <node>',
+  '--address <address>',
+  '--cookie-file <file>',
+  '--erlang-cookie <cookie>',
+  '--data-dir <dir>',
+  '-p, --vhost <vhost>',
+  '-q, --quiet',
+  '-s, --silent',
+  '-l, --longnames',
+  '--script-name <name>',
+  '-t, --timeout <seconds>',
+  '--formatter <name>',
+  '--table-headers',
+  '--no-table-headers',
+  '-h, --help',
+  '--version',
+];
+
+/** Options that only some commands have. Their keys in `CliOptions.own` are the long flags in camel case. */
+const OWN_FLAGS: readonly string[] = [
+  '--online',
+  '--offline',
+  '-a, --all',
+  '-d, --duration <seconds>',
+  '-P, --pid <pid>',
+  '-v, --verbose',
+  '-m, --minimal',
+  '-E, --enabled',
+  '--implicitly-enabled',
+  '--local',
+  '--by-source',
+  '--global',
+  '--user <username>',
+  '-e, --if-empty',
+  '-u, --if-unused',
+  '--pre-hashed-password',
+  '--description <text>',
+  '--tags <tags>',
+  '--default-queue-type <type>',
+  '--format <format>',
+  '--priority <priority>',
+  '--apply-to <apply-to>',
+  '--vhost-pattern <pattern>',
+  '--queue-pattern <pattern>',
+  '--errors-only',
+  '--skip-if-unchanged',
+  '--skip-unsupported',
+  '--dry-run',
+  '--used',
+  '--idempotent',
+  '--within <period>',
+  '--unit <unit>',
+  '--ids <ids>',
+  '--exchange <exchange>',
+  '--routing-key <key>',
+  '--body <text>',
+  '--count <count>',
+  '-N, --number <count>',
+  '--offset <count>',
+  '--truncate <bytes>',
+  '--rate <count>',
+  '--to-queue <queue>',
+  '--to-exchange <exchange>',
+  '--to-routing-key <key>',
+  '--to-origin',
+  '--address-family <family>',
+  '--listener-address <ip>',
+  '--object-type <type>',
+  '--pattern <pattern>',
+  '--queue-timeout <timeout>',
+  '--limit <count>',
+  '--per-connection-delay <ms>',
+  '--membership <membership>',
+  '--experimental',
+  '--wait',
+  '--skip-wait',
+  '--json <key>',
+  '--pem <key>',
+  '--pem-file <file>',
+  '--list-commands',
+  '--disc',
+  '--ram',
+  '--service-account <directory>',
+  '--queue <queue>',
+  HEADER_FLAG,
 ];
 
 /** Commands whose time limit is not 60 s by default, as in RabbitMQ. */
@@ -127,31 +150,22 @@ export function flagOfOwnOption(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 
-function newProgram(): Command {
+/** Returns the options for a command that has the additional `flags`. They replace own options of the same name. */
+function ownOptionsOf(flags: readonly string[]): readonly Option[] {
+  const options = [...OWN_FLAGS, ...flags].map((flag) =>
+    flag === HEADER_FLAG ? new Option(flag).argParser(joined) : new Option(flag),
+  );
+  return [...new Map(options.map((option) => [option.long, option])).values()];
+}
+
+function newProgram(own: readonly Option[]): Command {
   const program = new Command('warrenctl')
     .argument('[words...]')
     .helpOption(false)
     .allowExcessArguments(true)
     .exitOverride()
-    .configureOutput({ writeErr: () => {}, writeOut: () => {} })
-    .addOption(new Option('-n, --node <node>'))
-    .addOption(new Option('--address <address>'))
-    .addOption(new Option('--cookie-file <file>'))
-    .addOption(new Option('--erlang-cookie <cookie>'))
-    .addOption(new Option('--data-dir <dir>'))
-    .addOption(new Option('-p, --vhost <vhost>').default('/'))
-    .addOption(new Option('-q, --quiet'))
-    .addOption(new Option('-s, --silent'))
-    .addOption(new Option('-l, --longnames'))
-    .addOption(new Option('--script-name <name>'))
-    .addOption(new Option('-t, --timeout <seconds>'))
-    .addOption(new Option('--formatter <name>'))
-    .addOption(new Option('--table-headers'))
-    .addOption(new Option('--no-table-headers'))
-    .addOption(new Option('-h, --help'))
-    .addOption(new Option('--version'));
-  for (const [flags] of ownOptions) program.addOption(new Option(flags));
-  program.addOption(new Option('--header <name=value>').argParser(joined));
+    .configureOutput({ writeErr: () => {}, writeOut: () => {} });
+  for (const option of [...COMMON_FLAGS.map((flag) => new Option(flag)), ...own]) program.addOption(option);
   return program;
 }
 
@@ -161,13 +175,19 @@ function joined(value: string, former: unknown): string {
 
 /** Returns the first word that is neither an option nor its value, or ''. The options may be invalid. */
 export function commandNameOf(words: readonly string[]): string {
-  const withValue = newProgram().options.flatMap(({ required, short, long }) => (required ? [short, long] : []));
+  const withValue = newProgram(ownOptionsOf([])).options.flatMap(({ required, short, long }) =>
+    required ? [short, long] : [],
+  );
   return words.find((word, index) => !word.startsWith('-') && !withValue.includes(words[index - 1] ?? '')) ?? '';
 }
 
-/** @throws UsageMistake */
-export function parseLine(words: readonly string[]): ParsedLine {
-  const program = newProgram();
+/**
+ * @param flags the additional options of the command. With null, only the common options are read and checked.
+ * @throws UsageMistake
+ */
+export function parseLine(words: readonly string[], flags: readonly string[] | null = []): ParsedLine {
+  const own = flags === null ? [] : ownOptionsOf(flags);
+  const program = newProgram(own).allowUnknownOption(flags === null);
   try {
     program.parse([...withLongFlags(commandNameOf(words), words)], { from: 'user' });
   } catch (error) {
@@ -177,7 +197,7 @@ export function parseLine(words: readonly string[]): ParsedLine {
   const given = program.opts<Record<string, unknown>>();
   const [command, ...args] = program.args;
   given['timeout'] ??= DEFAULT_TIMEOUTS.get(command ?? '') ?? '60';
-  return { command: command ?? null, args, options: optionsOf(given) };
+  return { command: command ?? null, args, options: optionsOf(given, own) };
 }
 
 function textOf(error: CommanderError): string {
@@ -186,9 +206,9 @@ function textOf(error: CommanderError): string {
   return error.message.replace(/^error: /, '');
 }
 
-function optionsOf(given: Readonly<Record<string, unknown>>): CliOptions {
+function optionsOf(given: Readonly<Record<string, unknown>>, ownOptions: readonly Option[]): CliOptions {
   const own: Record<string, string | true> = {};
-  for (const name of [...ownOptions.map(([, option]) => option), 'header']) {
+  for (const name of ownOptions.map((option) => option.attributeName())) {
     const value = given[name];
     if (typeof value === 'string' || value === true) own[name] = value;
   }

@@ -3,13 +3,14 @@
  * and converts every result into rabbitmqctl's exit codes. Files, output and transport are injected.
  */
 
-import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../admin/current-operations.ts';
+import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../base/admin-refusal.ts';
 import { rabbitmqVersion, warrenVersion } from '../base/version.ts';
 import { nearest } from '../config/did-you-mean.ts';
 import { withoutSecrets } from '../config/process-title.ts';
 import { LinkFault, NodeRefusal } from './admin-link.ts';
 import { allCommands } from './all-commands.ts';
 import type { CliCommand, CliWorld, CommandContext } from './command.ts';
+import { askForCommands } from './declared-commands.ts';
 import { CommandFailure, ExitCode } from './exit-code.ts';
 import { bold, createTableSink, escapeHighControls, isForPeople } from './formatters.ts';
 import {
@@ -26,18 +27,49 @@ import { whyUnavailable } from './unavailable.ts';
 
 const usageHead = 'warrenctl [--node <node>] [--address <host:port>] [--timeout <timeout>] [--quiet]';
 
+/** Words that `runCli` handles itself. */
+const OWN_WORDS: readonly string[] = ['help', 'version', 'start'];
+
+/** Returns whether warrenctl knows the name without asking a node. */
+export function isKnownName(name: string, commands: readonly CliCommand[]): boolean {
+  return OWN_WORDS.includes(name) || commandOf(commands, name) !== null || whyUnavailable(name) !== null;
+}
+
 export async function runCli(words: readonly string[], world: CliWorld, commands = allCommands([])): Promise<ExitCode> {
-  const advice = whyUnavailable(commandNameOf(words));
+  const first = commandNameOf(words);
+  const name = first === 'help' ? commandNameOf(words.slice(words.indexOf(first) + 1)) : first;
+  if (name === '' || isKnownName(name, commands)) return runLine(words, world, commands);
+  let added: readonly CliCommand[] = [];
+  let fault: Error | null = null;
+  try {
+    added = await askForCommands(parseLine(words, null).options, world);
+  } catch (error) {
+    if (error instanceof UsageMistake) return usageFailure(world, words, error.message, null);
+    if (!(error instanceof LinkFault || error instanceof NodeRefusal || error instanceof CommandFailure)) throw error;
+    fault = error;
+  }
+  if (commandOf(added, name) !== null) return runLine(words, world, added);
+  const code = unknownCommand(world, [...commands, ...added], name);
+  if (fault !== null)
+    world.writeErr(`The node could not be asked for the commands of its plugins: ${fault.message}
+`);
+  return code;
+}
+
+async function runLine(words: readonly string[], world: CliWorld, commands: readonly CliCommand[]): Promise<ExitCode> {
+  const first = commandNameOf(words);
+  const advice = whyUnavailable(first);
   if (advice !== null) {
-    world.writeErr(`${advice}\n`);
+    world.writeErr(`${advice}
+`);
     return ExitCode.unavailable;
   }
   let line: ParsedLine;
   try {
-    line = parseLine(words);
+    line = parseLine(words, commandOf(commands, first)?.flags);
   } catch (error) {
     if (!(error instanceof UsageMistake)) throw error;
-    return usageFailure(world, words, error.message, commandOf(commands, commandNameOf(words)));
+    return usageFailure(world, words, error.message, commandOf(commands, first));
   }
   const { command: name, args, options } = line;
   if (options.isVersion) {
@@ -254,7 +286,7 @@ async function help(
     if (command === null) return unknownCommand(world, commands, name);
     const { columnHelp } = await import('./column-help.ts');
     world.writeOut(
-      `\n${bold('Usage', world.isTerminal)}\n\n${usageOf(command)}\n\n${command.summary}\n${columnHelp(name)}`,
+      `\n${bold('Usage', world.isTerminal)}\n\n${usageOf(command)}\n\n${command.summary}\n${command.details ?? columnHelp(name)}`,
     );
     return ExitCode.ok;
   }

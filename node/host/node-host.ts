@@ -10,9 +10,8 @@
  */
 import { errorText } from '../../proto/base/error-text.ts';
 import { type AdminContact, AdminEndpoint } from '../admin/admin-endpoint.ts';
-import { APP_MUST_BE_STOPPED } from '../admin/current-operations.ts';
 import type { AppState, ProcessOperations } from '../admin/operations.ts';
-import { AdminRefusal } from '../base/admin-refusal.ts';
+import { AdminRefusal, APP_MUST_BE_STOPPED } from '../base/admin-refusal.ts';
 import type { NodeLog } from '../logging/node-log.ts';
 import { runNode } from '../wiring/node.ts';
 import type { NodeOptions, RunningNode } from '../wiring/node-options.ts';

@@ -9,6 +9,7 @@ import { type Answer, ApiError, json, notFound } from './route.ts';
 const STATUS_BY_KIND: Readonly<Record<AdminRefusalKind, number>> = {
   'no-user': 404,
   'no-trace': 404,
+  'no-operation': 404,
   'no-vhost': 404,
   'no-queue': 404,
   'no-parameter': 404,

@@ -9,9 +9,9 @@ import { noRights, type Rights } from '../access/access.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { TlsStatus } from '../broker/front-end.ts';
 import type { ConnectionEnds } from '../network/client-socket.ts';
+import type { UserTag } from '../plugin-api/operation.ts';
 
-/** Tags of users. An administrator may do everything; `monitoring` and `policymaker` include `management`. */
-export type UserTag = 'administrator' | 'monitoring' | 'policymaker' | 'management';
+export type { UserTag };
 
 /** The user of a request. */
 export interface ApiUser {

@@ -1,9 +1,11 @@
 /** The interface between Warren and a plugin, exported as `warren-mq/plugin`. This folder imports nothing else. */
 import type { Log } from './log.ts';
 import type { Metric } from './metric.ts';
+import type { Operation, OperationFields } from './operation.ts';
 
 export type * from './log.ts';
 export type * from './metric.ts';
+export type * from './operation.ts';
 
 export interface Plugin {
   /** The name in `enabled_plugins`. */
@@ -24,4 +26,6 @@ export interface Host {
   onStop(stop: () => Promise<void> | void): void;
   /** Adds metrics to the Prometheus endpoints. `read` is called for each scrape. */
   metrics(family: string, read: () => readonly Metric[]): void;
+  /** Adds a command of warrenctl and a route of the HTTP API. An invalid declaration fails the plugin. */
+  operation<const Fields extends OperationFields>(operation: Operation<Fields>): void;
 }

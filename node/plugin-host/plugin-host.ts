@@ -9,8 +9,9 @@ import { SystemTimers } from '../base/timers.ts';
 import { HttpServices } from '../http/http-services.ts';
 import { openPorts, type PortParts } from '../network/ports/protocol-ports.ts';
 import type { PortService } from '../network/ports/service.ts';
-import type { Host, Log } from '../plugin-api/index.ts';
+import type { Host, Log, Operation } from '../plugin-api/index.ts';
 import type { Additions, BuiltIn, BuiltInHost, ClientProtocol } from './built-in.ts';
+import { DeclaredOperations } from './declared-operations.ts';
 import { PluginRun, type RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
 import { Switches } from './switches.ts';
@@ -23,11 +24,13 @@ export class PluginHost {
   private readonly builtIns: readonly BuiltIn[];
   private readonly plugins: Plugins;
   private readonly log: Log;
+  private readonly declared: DeclaredOperations;
 
   constructor(builtIns: readonly BuiltIn[], plugins: Plugins, log: Log) {
     this.builtIns = builtIns;
     this.plugins = plugins;
     this.log = log;
+    this.declared = new DeclaredOperations(builtIns);
     this.ports = new Switches(plugins);
   }
 
@@ -40,11 +43,13 @@ export class PluginHost {
     for (const plugin of this.builtIns)
       await plugin.start?.(this.hostOf(stops.own(new PluginRun(plugin.name, context))));
     const thirdParties = stops.own(new ThirdParties(this.plugins, context, (run) => this.hostOf(run)));
-    stops.add(this.plugins.subscribe(() => thirdParties.follow()));
-    await thirdParties.follow();
+    const follow = (): Promise<void> => thirdParties.follow().then(() => this.declared.checked);
+    stops.add(this.plugins.subscribe(follow));
+    await follow();
   }
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
+    operations.pluginOperations = this.declared.byName;
     const http = new HttpServices(parts, operations);
     const node = { ...parts, operations, added: this.added };
     const host: BuiltInHost = {
@@ -71,6 +76,7 @@ export class PluginHost {
     return {
       log: this.log,
       onStop: (stop) => plugin.onStop(stop),
+      operation: (operation) => this.declared.add(operation as Operation, plugin), // the transports check the input
       metrics: (family, read) => {
         this.added.metrics.set(family, read);
         stops.add(() => void this.added.metrics.delete(family));

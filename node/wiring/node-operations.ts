@@ -4,31 +4,31 @@ import { rowKey } from '../../cluster/metadata/definitions.ts';
 import { type MetadataView, totalQueueCount } from '../../cluster/metadata-client.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { newPasswordHash, type PasswordHash } from '../access/password-hash.ts';
-import { NodeConnectionOperations } from '../admin/connection-operations.ts';
+import { ConnectionOperations } from '../admin/connection-operations.ts';
 import { VhostDefaults } from '../admin/defaults/vhost-defaults.ts';
 import { MetadataDefinitionOperations } from '../admin/definitions/definition-operations.ts';
-import { NodeDrain } from '../admin/drain-operations.ts';
+import { DrainOperations } from '../admin/drain-operations.ts';
 import { onDemandExplain } from '../admin/explain/on-demand.ts';
-import { MetadataFeatureOperations } from '../admin/feature-operations.ts';
+import { FeatureOperations } from '../admin/feature-operations.ts';
 import { startInspection } from '../admin/inspection/on-demand.ts';
-import { NodeLoginOperations } from '../admin/login-operations.ts';
-import { NodeMemberOperations, positionsOf } from '../admin/member-operations.ts';
+import { LoginOperations } from '../admin/login-operations.ts';
+import { MemberOperations, positionsOf } from '../admin/member-operations.ts';
 import { OnDemandMessages } from '../admin/messages/on-demand.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
-import { NodeObjectOperations } from '../admin/objects/object-operations.ts';
+import { ObjectOperations } from '../admin/objects/object-operations.ts';
 import type { BrokerOperations, NodeStatus } from '../admin/operations.ts';
-import { MetadataParameterOperations } from '../admin/parameters/parameter-operations.ts';
-import { type ClusterPeers, isRunning, NodeClusterOperations } from '../admin/peers/cluster-operations.ts';
+import { ParameterOperations } from '../admin/parameters/parameter-operations.ts';
+import { ClusterOperations, type ClusterPeers, isRunning } from '../admin/peers/cluster-operations.ts';
 import { ClusterTables } from '../admin/peers/cluster-tables.ts';
 import { reportAnswerer } from '../admin/peers/report-answers.ts';
-import { MetadataPolicyOperations } from '../admin/policy-operations.ts';
-import { LiveQueueOperations, type QueueFinder } from '../admin/queue-operations.ts';
-import { NodeReplicaOperations } from '../admin/replica-operations.ts';
+import { PolicyOperations } from '../admin/policy-operations.ts';
+import { type QueueFinder, QueueOperations } from '../admin/queue-operations.ts';
+import { ReplicaOperations } from '../admin/replica-operations.ts';
 import { ReplicaRows } from '../admin/replica-rows.ts';
 import { OnDemandStatistics } from '../admin/statistics/on-demand.ts';
 import { BrokerTableOperations } from '../admin/table-operations.ts';
-import { type AccessRules, MetadataUserOperations } from '../admin/user-operations.ts';
-import { MetadataVhostOperations } from '../admin/vhost-operations.ts';
+import { type AccessRules, UserOperations } from '../admin/user-operations.ts';
+import { VhostOperations } from '../admin/vhost-operations.ts';
 import { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
 import { rabbitmqVersion, warrenVersion } from '../base/version.ts';
@@ -68,7 +68,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   stops.own(messages);
   const replicas = peers === null ? null : replicaRows(metadata.view, nodeId, peers);
   const rows = new BrokerTableOperations(name, metadata.view, finder, broker.connections, parts.policies, replicas);
-  const logins = new NodeLoginOperations({
+  const logins = new LoginOperations({
     nodeId,
     metadata,
     access: parts.access,
@@ -104,8 +104,8 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
       return compiled.type === 'error' ? compiled.message : null;
     },
   };
-  const cluster = new NodeClusterOperations(nodeId, metadata.view, status, peers, config.values.clusterSizeHint ?? 1);
-  const objects = new NodeObjectOperations({
+  const cluster = new ClusterOperations(nodeId, metadata.view, status, peers, config.values.clusterSizeHint ?? 1);
+  const objects = new ObjectOperations({
     nodeId,
     metadata,
     broker,
@@ -139,32 +139,33 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     objects,
     tables: peers === null ? rows : new ClusterTables(rows, metadata.view, nodeId, finder, peers.questions),
     logins,
-    users: new MetadataUserOperations(metadata, rules),
-    vhosts: new MetadataVhostOperations(metadata, config.values.vhostsMax, vhostDefaults),
-    parameters: new MetadataParameterOperations(metadata),
-    features: new MetadataFeatureOperations(metadata.view, name),
+    users: new UserOperations(metadata, rules),
+    vhosts: new VhostOperations(metadata, config.values.vhostsMax, vhostDefaults),
+    parameters: new ParameterOperations(metadata),
+    features: new FeatureOperations(metadata.view, name),
     records: metadata.view,
-    policies: new MetadataPolicyOperations(metadata),
+    policies: new PolicyOperations(metadata),
     preview: async (change) => (await import('../admin/previews/dry-run.ts')).dryRun(change, objects, rules),
     messages: () => messages.load(),
-    queues: new LiveQueueOperations(finder),
-    connections: new NodeConnectionOperations(nodeId, metadata.view, broker.connections, questions),
-    replicas: new NodeReplicaOperations(
+    queues: new QueueOperations(finder),
+    connections: new ConnectionOperations(nodeId, metadata.view, broker.connections, questions),
+    replicas: new ReplicaOperations(
       metadata.view,
       parts.policies,
       replicas,
       peers?.replicas ?? null,
       (queueId, source) => broker.republish(queueId, source),
     ),
-    members: new NodeMemberOperations(metadata, nodeId, peers),
+    members: new MemberOperations(metadata, nodeId, peers),
     pluginMethods: new Map(),
+    pluginOperations: new Map(),
     inspection,
     maintenance: new OnDemand(async () => new (await import('../admin/maintenance/maintenance.ts')).Maintenance(parts))
       .get,
     diagnostics: new OnDemand(
       async () => new (await import('../admin/maintenance/diagnostics.ts')).Diagnostics(parts, objects),
     ).get,
-    drain: new NodeDrain({
+    drain: new DrainOperations({
       nodeId,
       incarnation: parts.incarnation,
       metadata,

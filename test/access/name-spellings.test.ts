@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { noRights, type Rights } from '../../node/access/access.ts';
 import type { OpenAccess } from '../../node/access/open-access.ts';
-import { NodeLoginOperations } from '../../node/admin/login-operations.ts';
+import { LoginOperations } from '../../node/admin/login-operations.ts';
 import { Churn } from '../../node/broker/churn.ts';
 import { BrokerConnectionRegistry } from '../../node/broker/connection-registry.ts';
 import type { ClientConnection } from '../../node/broker/front-end.ts';
@@ -42,7 +42,7 @@ test('revoking a login closes the connections of every spelling, except for user
     const connection = { identity: { user, rights, vhost: '/' }, close: () => closed.push(user) };
     connections.add(connection as unknown as ClientConnection);
   };
-  const logins = new NodeLoginOperations({
+  const logins = new LoginOperations({
     nodeId: 'a',
     metadata: { catchUp: () => null } as MetadataClient,
     access: { revoke: (_user) => {} } as OpenAccess,

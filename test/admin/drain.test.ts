@@ -6,7 +6,7 @@ import type { ReplicatedDefinition } from '../../cluster/metadata/election.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { MetadataUnavailable } from '../../cluster/metadata-client.ts';
 import { statusOf } from '../../cluster/replicas/replicas-status.ts';
-import { NodeDrain } from '../../node/admin/drain-operations.ts';
+import { DrainOperations } from '../../node/admin/drain-operations.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import { HeldMetadata } from '../cluster/replicas/support.ts';
 
@@ -17,12 +17,12 @@ class World {
   handedOver: string[] = [];
   nowMs = 0;
 
-  drainOf(nodeId: string): NodeDrain {
+  drainOf(nodeId: string): DrainOperations {
     const propose = async (command: Command) => {
       if (!this.hasMajority) throw new MetadataUnavailable('no majority');
       return this.metadata.apply(command);
     };
-    return new NodeDrain({
+    return new DrainOperations({
       nodeId,
       incarnation: 1,
       metadata: { view: this.metadata.view, propose } as unknown as MetadataClient,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LiveQueueOperations } from '../../node/admin/queue-operations.ts';
+import { QueueOperations } from '../../node/admin/queue-operations.ts';
 import type { Queue, QueueReplySink } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
 
@@ -18,7 +18,7 @@ test('a purge waits up to 5 s for a new leader', async (context) => {
         sink.onQueueReply(queue, token, nowMs < electedMs ? { type: 'moved' } : { type: 'purged', count: 3 });
       },
     } as Queue; // a purge uses nothing else
-    const outcome = new LiveQueueOperations({ find: () => queue }).purge('/', 'q').catch((error) => error.message);
+    const outcome = new QueueOperations({ find: () => queue }).purge('/', 'q').catch((error) => error.message);
     for (; nowMs < 7000; nowMs += 50) {
       await nextTurn();
       context.mock.timers.tick(50);
@@ -33,6 +33,6 @@ test('a deletion without a majority is reported as unavailable, not as an invali
       sink.onQueueReply(queue, token, { type: 'refused', refusal: new Refusal('unavailable', 'no majority') });
     },
   } as Queue; // a deletion uses nothing else
-  const deletion = new LiveQueueOperations({ find: () => queue }).delete('/', 'q', { ifEmpty: false, ifUnused: false });
+  const deletion = new QueueOperations({ find: () => queue }).delete('/', 'q', { ifEmpty: false, ifUnused: false });
   await assert.rejects(deletion, { kind: 'unavailable', message: 'no majority' });
 });

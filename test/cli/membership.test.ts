@@ -3,8 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../../node/admin/current-operations.ts';
-import { AdminRefusal } from '../../node/base/admin-refusal.ts';
+import { AdminRefusal, APP_MUST_BE_STOPPED, APP_MUST_RUN } from '../../node/base/admin-refusal.ts';
 import { createFakeOperations } from './support/fake-operations.ts';
 import { run } from './support/run-line.ts';
 

@@ -140,8 +140,8 @@ test('a node that can not leave stays a member, prints the reason, and the hook 
   api.answer = statefulSet(2);
   const reason = 'mq is to have 2 replicas, mq-2 is not one of them';
   const full = createFakeOperations();
-  const unmoved = { ...full, drain: { drain: async () => '3 of its queues could not be moved in time' } };
-  const first = await inPod(api, 'mq-2', { operations: unmoved });
+  full.drain.drain = async () => '3 of its queues could not be moved in time';
+  const first = await inPod(api, 'mq-2', { operations: full });
   const text = (why: string): string =>
     `Error:\nrabbit@fake was to leave the cluster (${reason}) and stays a member: ${why}\n`;
   assert.deepEqual([first.err, first.code, full.calls], [text('3 of its queues could not be moved in time'), 69, []]);

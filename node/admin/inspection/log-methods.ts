@@ -4,50 +4,31 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { severity } from '../../config/settings/log.ts';
 import { printable } from '../../logging/log.ts';
 import { LINES_MAX, type LogLine } from '../../logging/recent-log.ts';
-import { numberOf, textOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
+import { change, question, type Texts } from '../method-kinds.ts';
 
 export const logMethods: Readonly<Record<string, AdminMethod>> = {
-  TailLog: {
-    kind: 'unary',
-    isChange: false,
-    handle: async ({ inspection, node }, request) => {
-      const filter = { level: 'debug', text: '', count: numberOf(request, 'count') };
-      const lines = await (await inspection()).log(node.name, filter);
-      return { lines: lines.map(formatLine) };
-    },
-  },
-  FollowLog: {
-    kind: 'unary',
-    isChange: false,
-    handle: ({ process }, request) => {
-      const { recent } = process.log;
-      const fromId = numberOf(request, 'fromId') || recent.nextId;
-      const lines = recent.read({ level: 'debug', text: '', count: LINES_MAX }).filter(({ id }) => id >= fromId);
-      return { lines: lines.map(formatLine), nextId: recent.nextId };
-    },
-  },
-  LogLocations: { kind: 'unary', isChange: false, handle: ({ process }) => ({ locations: process.log.locations }) },
-  SetLogLevel: {
-    kind: 'unary',
-    isChange: true,
-    handle: ({ process }, request) => {
-      const level = severity.parse(textOf(request, 'level'));
-      if (level === null) throw new AdminRefusal('invalid', `level: expected ${severity.expected}`);
-      process.log.setLevel(level);
-      return {};
-    },
-  },
-  RotateLogs: {
-    kind: 'unary',
-    isChange: true,
-    handle: async ({ process }) => {
-      await process.log.rotate().catch((fault: Error) => {
-        throw new AdminRefusal('unavailable', `a log file cannot be rotated: ${fault.message}`);
-      });
-      return {};
-    },
-  },
+  TailLog: question(async ({ inspection, node }, { count }: { count: number }) => {
+    const lines = await (await inspection()).log(node.name, { level: 'debug', text: '', count });
+    return { lines: lines.map(formatLine) };
+  }),
+  FollowLog: question(({ process }, request: { fromId: number }) => {
+    const { recent } = process.log;
+    const fromId = request.fromId || recent.nextId;
+    const lines = recent.read({ level: 'debug', text: '', count: LINES_MAX }).filter(({ id }) => id >= fromId);
+    return { lines: lines.map(formatLine), nextId: recent.nextId };
+  }),
+  LogLocations: question(({ process }) => ({ locations: process.log.locations })),
+  SetLogLevel: change(({ process }, request: Texts<'level'>) => {
+    const level = severity.parse(request.level);
+    if (level === null) throw new AdminRefusal('invalid', `level: expected ${severity.expected}`);
+    process.log.setLevel(level);
+  }),
+  RotateLogs: change(({ process }) =>
+    process.log.rotate().catch((fault: Error) => {
+      throw new AdminRefusal('unavailable', `a log file cannot be rotated: ${fault.message}`);
+    }),
+  ),
 };
 
 function formatLine({ timestamp, level, text }: LogLine): string {

@@ -14,18 +14,6 @@ import { ClusterSurvey } from './cluster-survey.ts';
 import { byVhostAndName } from './order.ts';
 import { type ActingUser, UserDeclarations } from './user-declarations.ts';
 
-export interface ObjectOperations {
-  /** The definitions, which every node has. */
-  readonly declared: MetadataView;
-  /** Returns all queues, sorted by virtual host and name. */
-  sortedQueues(): Promise<readonly QueueDefinition[]>;
-  /** Returns the name of the policy that applies, or null. */
-  policyOf(exchange: ExchangeDefinition): string | null;
-  /** Begins to read the state of objects from their nodes. Use one survey for each request. */
-  survey(): ClusterSurvey;
-  asUser(user: ActingUser, vhost: string): UserDeclarations;
-}
-
 export interface ObjectParts {
   readonly nodeId: string;
   readonly metadata: MetadataClient;
@@ -37,7 +25,7 @@ export interface ObjectParts {
   readonly questions: PeerQuestions | null;
 }
 
-export class NodeObjectOperations implements ObjectOperations {
+export class ObjectOperations {
   private readonly parts: ObjectParts;
   /** The sorted queues, cached until a queue changes. Sorting 10,000 names costs more than the rest of a page. */
   private sorted: Promise<readonly QueueDefinition[]> | null = null;
@@ -51,19 +39,23 @@ export class NodeObjectOperations implements ObjectOperations {
     });
   }
 
+  /** The definitions, which every node has. */
   get declared(): MetadataView {
     return this.parts.metadata.view;
   }
 
+  /** Returns all queues, sorted by virtual host and name. */
   sortedQueues(): Promise<readonly QueueDefinition[]> {
     this.sorted ??= new Slices().sorted([...this.declared.rows('queues')], byVhostAndName);
     return this.sorted;
   }
 
+  /** Returns the name of the policy that applies, or null. */
   policyOf(exchange: ExchangeDefinition): string | null {
     return this.parts.policies.namesOfExchange(exchange).policy?.name ?? null;
   }
 
+  /** Begins to read the state of objects from their nodes. Use one survey for each request. */
   survey(): ClusterSurvey {
     return new ClusterSurvey(this.parts);
   }

@@ -8,7 +8,7 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { preconditionFailed, resourceText } from '../../broker/refusal.ts';
 import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../../broker/session.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
-import { LiveQueueOperations } from '../queue-operations.ts';
+import { QueueOperations } from '../queue-operations.ts';
 import type { ObjectParts } from './object-operations.ts';
 
 export interface ActingUser {
@@ -41,7 +41,7 @@ export class UserDeclarations {
   ): Promise<number | null> {
     await this.inSession((session) => session.queueForDeleting(name));
     try {
-      return await new LiveQueueOperations(this.parts.finder).delete(this.vhost, name, conditions);
+      return await new QueueOperations(this.parts.finder).delete(this.vhost, name, conditions);
     } catch (error) {
       if (!(error instanceof AdminRefusal) || (error.kind !== 'in-use' && error.kind !== 'not-empty')) throw error;
       throw preconditionFailed(`${resourceText('queue', name, this.vhost)} ${error.kind.replace('-', ' ')}`);
@@ -50,7 +50,7 @@ export class UserDeclarations {
 
   async purgeQueue(name: string): Promise<void> {
     await this.inSession((session) => session.queueForReading(name));
-    await new LiveQueueOperations(this.parts.finder).purge(this.vhost, name);
+    await new QueueOperations(this.parts.finder).purge(this.vhost, name);
   }
 
   declareExchange(exchange: Omit<DeclareExchange, 'isPassive'>): Promise<void> {

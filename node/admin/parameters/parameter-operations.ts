@@ -10,8 +10,8 @@ import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
 import { parseOperatorJson } from '../operator-json.ts';
-import { MetadataPolicyOperations, policyFromJson, validationFailed } from '../policy-operations.ts';
-import { MetadataVhostOperations } from '../vhost-operations.ts';
+import { PolicyOperations, policyFromJson, validationFailed } from '../policy-operations.ts';
+import { VhostOperations } from '../vhost-operations.ts';
 import {
   CLUSTER_ID,
   CLUSTER_NAME,
@@ -35,37 +35,24 @@ const CLUSTER_NAME_BYTES_MAX = 255;
  */
 const VALUE_DEPTH_MAX = 32;
 
-/** Lists never contain the credentials of URIs. */
-export interface ParameterOperations {
-  /** @param vhost null for all. @throws AdminRefusal no-vhost */
-  list(vhost: string | null): readonly Parameter[];
-  /** @throws AdminRefusal no-vhost, invalid, bad-policy */
-  set(key: ParameterKey, json: string): Promise<void>;
-  /** @throws AdminRefusal no-vhost, no-parameter */
-  clear(key: ParameterKey): Promise<void>;
-  listGlobal(): readonly GlobalParameter[];
-  /** `cluster_name` renames the cluster. @returns whether the parameter is new. @throws AdminRefusal invalid */
-  setGlobal(name: string, json: string): Promise<boolean>;
-  /** @throws AdminRefusal no-parameter, invalid */
-  clearGlobal(name: string): Promise<void>;
-}
-
 /** Returns whether the component restricts the users of a virtual host. These users may not change its parameters. */
 export function isOperatorComponent(component: string): boolean {
   return component === OPERATOR_POLICY || component === VHOST_LIMITS;
 }
 
-export class MetadataParameterOperations implements ParameterOperations {
+/** Lists never contain the credentials of URIs. */
+export class ParameterOperations {
   private readonly metadata: MetadataClient;
-  private readonly policies: MetadataPolicyOperations;
-  private readonly vhosts: MetadataVhostOperations;
+  private readonly policies: PolicyOperations;
+  private readonly vhosts: VhostOperations;
 
   constructor(metadata: MetadataClient) {
     this.metadata = metadata;
-    this.policies = new MetadataPolicyOperations(metadata);
-    this.vhosts = new MetadataVhostOperations(metadata);
+    this.policies = new PolicyOperations(metadata);
+    this.vhosts = new VhostOperations(metadata);
   }
 
+  /** @param vhost null for all. @throws AdminRefusal no-vhost */
   list(vhost: string | null): readonly Parameter[] {
     if (vhost !== null) this.checkVhost(vhost);
     return vhostParameters(this.metadata.view)
@@ -73,6 +60,7 @@ export class MetadataParameterOperations implements ParameterOperations {
       .map(withoutCredentials);
   }
 
+  /** @throws AdminRefusal no-vhost, invalid, bad-policy */
   async set({ component, vhost, name }: ParameterKey, json: string): Promise<void> {
     switch (component) {
       case OPERATOR_POLICY:
@@ -85,6 +73,7 @@ export class MetadataParameterOperations implements ParameterOperations {
     }
   }
 
+  /** @throws AdminRefusal no-vhost, no-parameter */
   async clear({ component, vhost, name }: ParameterKey): Promise<void> {
     this.checkVhost(vhost);
     if (component === OPERATOR_POLICY) await this.policies.clear(vhost, name, true);
@@ -100,6 +89,7 @@ export class MetadataParameterOperations implements ParameterOperations {
     return [...stored.map(withoutCredentials), id];
   }
 
+  /** `cluster_name` renames the cluster. @returns whether the parameter is new. @throws AdminRefusal invalid */
   async setGlobal(name: string, json: string): Promise<boolean> {
     if (name === '') throw new AdminRefusal('invalid', 'parameter name cannot be empty');
     if (name === CLUSTER_ID) throw new AdminRefusal('invalid', `${name} cannot be changed`);
@@ -116,6 +106,7 @@ export class MetadataParameterOperations implements ParameterOperations {
     return reply.type === 'created';
   }
 
+  /** @throws AdminRefusal no-parameter, invalid */
   async clearGlobal(name: string): Promise<void> {
     if (name === CLUSTER_ID || name === CLUSTER_NAME) throw new AdminRefusal('invalid', `${name} cannot be deleted`);
     await this.delete({ component: '', vhost: '', name });

@@ -10,7 +10,6 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 import { featureFlags } from '../feature-operations.ts';
 import type { MemberPlacement } from '../member-operations.ts';
-import type { ClusterOperations, ClusterStatus, MemberReport, MemberStatus } from '../operations.ts';
 import type { ReplicaControl } from '../replica-operations.ts';
 import type { PeerQuestions, Report } from './peer-questions.ts';
 
@@ -31,7 +30,37 @@ export interface ClusterPeers {
   listener(): ListenerStatus;
 }
 
-export class NodeClusterOperations implements ClusterOperations {
+/** The status that a member reports about itself. */
+export interface MemberReport {
+  readonly rabbitmqVersion: string;
+  readonly warrenVersion: string;
+  readonly runtime: string;
+  readonly alarms: readonly string[];
+  /** Sentences for the operator; see `alarms/warnings`. */
+  readonly warnings: readonly string[];
+  readonly listeners: readonly ListenerStatus[];
+}
+
+export interface MemberStatus {
+  readonly name: string;
+  readonly kind: 'disc' | 'ram';
+  /** True for this node, and for a connected member that is not considered dead. */
+  readonly isRunning: boolean;
+  /** A drained member does not become the leader of any queue until it is revived or restarts. */
+  readonly isDrained: boolean;
+  /** Null if the member did not answer. */
+  readonly report: MemberReport | null;
+}
+
+export interface ClusterStatus {
+  readonly clusterName: string;
+  /** In the order in which they joined. */
+  readonly members: readonly MemberStatus[];
+  /** Sorted by name. */
+  readonly featureFlags: readonly { readonly name: string; readonly isEnabled: boolean }[];
+}
+
+export class ClusterOperations {
   private readonly nodeId: string;
   private readonly view: MetadataView;
   private readonly own: () => MemberReport;
@@ -59,16 +88,19 @@ export class NodeClusterOperations implements ClusterOperations {
     return { clusterName: this.view.get('cluster', 'cluster')?.name ?? '', members, featureFlags: flags };
   }
 
+  /** Returns the names of the members that this node considers running. */
   runningNodes(): readonly string[] {
     return this.members()
       .filter((node) => this.isRunning(node))
       .map(({ name }) => name);
   }
 
+  /** Returns the number of members, running or not, and `cluster_formation.target_cluster_size_hint` (by default 1). */
   size(): { readonly members: number; readonly target: number } {
     return { members: this.view.size('nodes'), target: this.targetSize };
   }
 
+  /** Removes a stopped node from the cluster permanently. @throws AdminRefusal no-node, node-running, unavailable */
   forget(name: string): Promise<void> {
     const node = this.members().find((member) => member.name === name);
     if (node === undefined) {

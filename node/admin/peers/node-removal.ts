@@ -6,7 +6,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
-import type { ClusterOperations } from '../operations.ts';
+import type { ClusterOperations } from './cluster-operations.ts';
 
 export interface NodeHoldings {
   /** The number of queues that have a copy on the node. The next field counts the queues that the node leads. */

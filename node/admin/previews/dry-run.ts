@@ -9,9 +9,9 @@ import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { Slices } from '../../base/slices.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { BrokerOperations } from '../operations.ts';
-import { MetadataPolicyOperations } from '../policy-operations.ts';
-import { type AccessRules, MetadataUserOperations } from '../user-operations.ts';
-import { MetadataVhostOperations } from '../vhost-operations.ts';
+import { PolicyOperations } from '../policy-operations.ts';
+import { type AccessRules, UserOperations } from '../user-operations.ts';
+import { VhostOperations } from '../vhost-operations.ts';
 import { compareUserLimits, compareVhostLimits } from './limit-preview.ts';
 import { type Comparison, NO_CHANGE, type Outcome, previewOf } from './outcome.ts';
 import { comparePermissions } from './permission-preview.ts';
@@ -39,9 +39,9 @@ export async function dryRun(change: PreviewedChange, objects: ObjectOperations,
     }
   }
   await change({
-    policies: new MetadataPolicyOperations(copy),
-    users: new MetadataUserOperations(copy, rules),
-    vhosts: new MetadataVhostOperations(copy),
+    policies: new PolicyOperations(copy),
+    users: new UserOperations(copy, rules),
+    vhosts: new VhostOperations(copy),
   });
   const comparison = { before: objects.declared, after: copy.view, survey: objects.survey(), slices };
   return previewOf(copy.command === null ? NO_CHANGE : await compare(copy.command, comparison), comparison);

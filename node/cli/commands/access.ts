@@ -3,35 +3,12 @@
  * texts are those of rabbitmqctl.
  */
 import { type CliCommand, command } from '../command.ts';
-import { previewableCommand } from '../dry-run.ts';
 import { createTableSink } from '../formatters.ts';
 import { printWhole } from './list.ts';
 
 const group = 'Access Control';
 
 export const accessCommands: readonly CliCommand[] = [
-  previewableCommand({
-    name: 'set_permissions',
-    group,
-    usage: '[--vhost <vhost>] <username> <conf> <write> <read>',
-    summary: 'Sets user permissions for a vhost',
-    args: 4,
-    hasVhost: true,
-    banner: ([user], { vhost }) => `Setting permissions for user "${user}" in vhost "${vhost}" ...`,
-    method: 'SetPermissions',
-    request: ([user, configure, write, read], { vhost }) => ({ vhost, user, configure, write, read }),
-  }),
-  previewableCommand({
-    name: 'clear_permissions',
-    group,
-    usage: '[--vhost <vhost>] <username>',
-    summary: 'Revokes user permissions for a vhost',
-    args: 1,
-    hasVhost: true,
-    banner: ([user], { vhost }) => `Clearing permissions for user "${user}" in vhost "${vhost}" ...`,
-    method: 'ClearPermissions',
-    request: ([user], { vhost }) => ({ vhost, user }),
-  }),
   command({
     name: 'list_user_permissions',
     group,
@@ -42,26 +19,11 @@ export const accessCommands: readonly CliCommand[] = [
     run: (context) => printWhole(context, 'ListUserPermissions', { user: context.args[0] }),
   }),
   command({
-    name: 'set_topic_permissions',
-    group,
-    usage: '[--vhost <vhost>] <username> <exchange> <write> <read>',
-    summary: 'Sets user topic permissions for an exchange',
-    args: 4,
-    hasVhost: true,
-    banner: ([user, exchange], { vhost }) =>
-      `Setting topic permissions on "${exchange}" for user "${user}" in vhost "${vhost}" ...`,
-    run: async ({ link, args, options }) => {
-      const [user, exchange, write, read] = args;
-      await link.call('SetTopicPermissions', { vhost: options.vhost, user, exchange, write, read });
-    },
-  }),
-  command({
     name: 'clear_topic_permissions',
     group,
     usage: '[--vhost <vhost>] <username> [<exchange>]',
     summary: 'Clears user topic permissions for a vhost or exchange',
     args: [1, 2],
-    hasVhost: true,
     banner: ([user, exchange], { vhost }) => {
       const where = exchange === undefined ? '' : ` on "${exchange}"`;
       return `Clearing topic permissions${where} for user "${user}" in vhost "${vhost}" ...`;
@@ -77,8 +39,6 @@ export const accessCommands: readonly CliCommand[] = [
     group,
     usage: '[--vhost <vhost>] [--no-table-headers]',
     summary: 'Lists topic permissions in a virtual host',
-    args: 0,
-    hasVhost: true,
     banner: (_args, { vhost }) => `Listing topic permissions for vhost "${vhost}" ...`,
     run: (context) => printWhole(context, 'ListTopicPermissions', { vhost: context.options.vhost }),
   }),

@@ -11,15 +11,6 @@ import { printWhole } from './list.ts';
 
 export const administrationCommands: readonly CliCommand[] = [
   command({
-    name: 'clear_password',
-    group: 'Users',
-    usage: '<username>',
-    summary: 'Removes the password of a user, who then cannot log in with one',
-    args: 1,
-    banner: ([name]) => `Clearing password for user "${name}" ...`,
-    run: async ({ link, args: [name] }) => void (await link.call('ClearPassword', { name })),
-  }),
-  command({
     name: 'hash_password',
     group: 'Users',
     usage: '[<password>]',
@@ -44,66 +35,21 @@ export const administrationCommands: readonly CliCommand[] = [
         throw new UsageMistake('expected --description, --tags or --default-queue-type');
     },
     banner: ([name]) => `Updating metadata of vhost "${name}" ...`,
-    run: async ({ link, args: [name], options }) => void (await link.call('UpdateVhost', { name, ...options.own })),
-  }),
-  command({
-    name: 'set_parameter',
-    group: 'Parameters',
-    usage: '[--vhost <vhost>] <component_name> <name> <value>',
-    summary: 'Sets a parameter of the component vhost-limits or operator_policy',
-    args: 3,
-    hasVhost: true,
-    banner: ([component, name], { vhost }) =>
-      `Setting runtime parameter "${name}" for component "${component}" in vhost "${vhost}" ...`,
-    run: async ({ link, args: [component, name, valueJson], options: { vhost } }) =>
-      void (await link.call('SetParameter', { component, vhost, name, valueJson })),
-  }),
-  command({
-    name: 'clear_parameter',
-    group: 'Parameters',
-    usage: '[--vhost <vhost>] <component_name> <name>',
-    summary: 'Deletes a parameter',
-    args: 2,
-    hasVhost: true,
-    banner: ([component, name], { vhost }) =>
-      `Clearing runtime parameter "${name}" for component "${component}" on vhost "${vhost}" ...`,
-    run: async ({ link, args: [component, name], options: { vhost } }) =>
-      void (await link.call('ClearParameter', { component, vhost, name })),
+    run: ({ link, args: [name], options }) => link.call('UpdateVhost', { name, ...options.own }),
   }),
   command({
     name: 'list_parameters',
     group: 'Parameters',
     usage: '[--vhost <vhost>] [--no-table-headers]',
     summary: 'Lists the parameters of a virtual host',
-    args: 0,
-    hasVhost: true,
     banner: (_args, { vhost }) => `Listing runtime parameters for vhost "${vhost}" ...`,
     run: (context) => printWhole(context, 'ListParameters', { vhost: context.options.vhost }),
-  }),
-  command({
-    name: 'set_global_parameter',
-    group: 'Parameters',
-    usage: '<name> <value>',
-    summary: 'Sets a global parameter to a JSON value',
-    args: 2,
-    banner: ([name]) => `Setting global runtime parameter "${name}" ...`,
-    run: async ({ link, args: [name, valueJson] }) => void (await link.call('SetGlobalParameter', { name, valueJson })),
-  }),
-  command({
-    name: 'clear_global_parameter',
-    group: 'Parameters',
-    usage: '<name>',
-    summary: 'Deletes a global parameter',
-    args: 1,
-    banner: ([name]) => `Clearing global runtime parameter "${name}" ...`,
-    run: async ({ link, args: [name] }) => void (await link.call('ClearGlobalParameter', { name })),
   }),
   command({
     name: 'list_global_parameters',
     group: 'Parameters',
     usage: '[--no-table-headers]',
     summary: 'Lists the global parameters',
-    args: 0,
     banner: () => 'Listing global runtime parameters ...',
     run: (context) => printWhole(context, 'ListGlobalParameters', {}),
   }),
@@ -114,8 +60,8 @@ export const administrationCommands: readonly CliCommand[] = [
     summary: 'Renames the cluster',
     args: 1,
     banner: ([name]) => `Setting cluster name to ${name} ...`,
-    run: async ({ link, args: [name] }) =>
-      void (await link.call('SetGlobalParameter', { name: 'cluster_name', valueJson: JSON.stringify(name) })),
+    run: ({ link, args: [name] }) =>
+      link.call('SetGlobalParameter', { name: 'cluster_name', valueJson: JSON.stringify(name) }),
   }),
   command({
     name: 'list_deprecated_features',

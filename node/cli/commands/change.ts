@@ -1,11 +1,9 @@
 /**
- * warrenctl's commands that change something: users, vhosts, policies,
+ * warrenctl's commands that change something: users, vhosts,
  * queues, connections, definitions. Texts are rabbitmqctl's.
  */
 import { flagOf, numberOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
-import { previewableCommand } from '../dry-run.ts';
-import { CommandFailure, ExitCode } from '../exit-code.ts';
 import type { CliOptions } from '../options.ts';
 import { definitionCommands } from './definitions.ts';
 
@@ -20,15 +18,6 @@ const userCommands: readonly CliCommand[] = [
     ownOptions: ['preHashedPassword'],
     banner: ([name]) => `Adding user "${name}" ...`,
     run: addUser,
-  }),
-  command({
-    name: 'delete_user',
-    group: 'Users',
-    usage: '<username>',
-    summary: 'Removes a user from the internal database.',
-    args: 1,
-    banner: ([name]) => `Deleting user "${name}" ...`,
-    run: async ({ link, args }) => void (await link.call('DeleteUser', { name: args[0] })),
   }),
   command({
     name: 'change_password',
@@ -80,15 +69,6 @@ const vhostCommands: readonly CliCommand[] = [
       });
     },
   }),
-  command({
-    name: 'delete_vhost',
-    group: 'Virtual hosts',
-    usage: '<vhost>',
-    summary: 'Deletes a virtual host',
-    args: 1,
-    banner: ([name]) => `Deleting vhost "${name}" ...`,
-    run: async ({ link, args }) => void (await link.call('DeleteVhost', { name: args[0] })),
-  }),
   tracing('trace_on', 'Starting', 'enabled', true),
   tracing('trace_off', 'Stopping', 'disabled', false),
 ];
@@ -100,8 +80,6 @@ function tracing(name: string, verb: string, done: string, isTracing: boolean): 
     group: 'Virtual hosts',
     usage: '[--vhost <vhost>]',
     summary: `${verb} tracing: copies of all messages go to the exchange amq.rabbitmq.trace`,
-    args: 0,
-    hasVhost: true,
     banner: (_args, { vhost }) => `${verb} tracing for vhost "${vhost}" ...`,
     run: async ({ link, options, print }) => {
       await link.call('SetTracing', { vhost: options.vhost, isTracing });
@@ -110,81 +88,13 @@ function tracing(name: string, verb: string, done: string, isTracing: boolean): 
   });
 }
 
-const policyCommands: readonly CliCommand[] = [
-  setPolicy('set_policy', 'SetPolicy', 'policy', 'Sets or updates a policy'),
-  setPolicy(
-    'set_operator_policy',
-    'SetOperatorPolicy',
-    'operator policy override',
-    'Sets an operator policy that overrides a subset of arguments in user policies',
-  ),
-  clearPolicy('clear_policy', 'ClearPolicy', 'policy', 'Clears (removes) a policy'),
-  clearPolicy('clear_operator_policy', 'ClearOperatorPolicy', 'operator policy', 'Clears an operator policy'),
-];
-
-function setPolicy(name: string, method: string, what: string, summary: string): CliCommand {
-  return previewableCommand({
-    name,
-    group: 'Policies',
-    usage: '[--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>',
-    summary,
-    args: 3,
-    hasVhost: true,
-    ownOptions: ['priority', 'applyTo'],
-    check: (_args, options) => void priorityOf(options),
-    banner: ([policy, pattern, definition], options) => {
-      const value = `"${policy}" for pattern "${pattern}" to "${definition}"`;
-      return `Setting ${what} ${value} with priority "${priorityOf(options)}" for vhost "${options.vhost}" ...`;
-    },
-    method,
-    request: ([policy, pattern, definition], options) => {
-      const applyTo = textOption(options, 'applyTo');
-      return { vhost: options.vhost, name: policy, pattern, definition, priority: priorityOf(options), applyTo };
-    },
-  });
-}
-
-function clearPolicy(name: string, method: string, what: string, summary: string): CliCommand {
-  return previewableCommand({
-    name,
-    group: 'Policies',
-    usage: '[--vhost <vhost>] <name>',
-    summary,
-    args: 1,
-    hasVhost: true,
-    banner: ([policy], { vhost }) => `Clearing ${what} "${policy}" on vhost "${vhost}" ...`,
-    method,
-    request: ([policy], { vhost }) => ({ vhost, name: policy }),
-  });
-}
-
-function priorityOf(options: CliOptions): number {
-  const text = textOption(options, 'priority');
-  if (text === '') return 0;
-  if (!/^-?\d{1,9}$/.test(text))
-    throw new CommandFailure(ExitCode.usage, `--priority ${text}: expected a whole number`);
-  return Number(text);
-}
-
 const queueCommands: readonly CliCommand[] = [
-  command({
-    name: 'purge_queue',
-    group: 'Queues',
-    usage: '[--vhost <vhost>] <queue>',
-    summary: 'Purges a queue (removes all messages in it)',
-    args: 1,
-    hasVhost: true,
-    banner: ([name], { vhost }) => `Purging queue '${name}' in vhost '${vhost}' ...`,
-    run: async ({ link, args, options }) =>
-      void (await link.call('PurgeQueue', { vhost: options.vhost, name: args[0] })),
-  }),
   command({
     name: 'delete_queue',
     group: 'Queues',
     usage: '[--vhost <vhost>] <queue_name> [--if-empty|-e] [--if-unused|-u] [--timeout <timeout>]',
     summary: 'Deletes a queue',
     args: 1,
-    hasVhost: true,
     ownOptions: ['ifEmpty', 'ifUnused'],
     banner: ([name], options) => {
       const conditions = ['ifUnused', 'ifEmpty'].filter((option) => options.own[option] === true);
@@ -226,7 +136,6 @@ const connectionCommands: readonly CliCommand[] = [
 export const changeCommands: readonly CliCommand[] = [
   ...userCommands,
   ...vhostCommands,
-  ...policyCommands,
   ...queueCommands,
   ...connectionCommands,
   ...definitionCommands,

@@ -6,7 +6,7 @@
 import { votersMissingText } from '../../../cluster/drivers/missing-voters.ts';
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
-import type { CliCommand, CommandContext } from '../command.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { bold } from '../formatters.ts';
 
@@ -15,30 +15,22 @@ const OFFLINE_WITHOUT_FLAG =
   "{:offline_node_no_offline_flag, 'You are trying to remove a node from an offline node. That is dangerous, but can be done with the --offline flag. Please consult the manual for warrenctl for more information.'}";
 
 export const clusterCommands: readonly CliCommand[] = [
-  {
+  command({
     name: 'enable_feature_flag',
     group: 'Feature flags',
     usage: '<all | feature_flag>',
     summary: 'Checks that a feature flag is enabled; flags are enabled as soon as every member supports them',
-    argsMin: 1,
-    argsMax: 1,
+    args: 1,
     ownOptions: ['experimental'],
-    hasVhost: false,
     banner: ([name]) => (name === 'all' ? 'Enabling all feature flags ...' : `Enabling feature flag "${name}" ...`),
-    check: () => {},
     run: checkFeatureFlag,
-  },
-  {
+  }),
+  command({
     name: 'cluster_status',
     group: 'Cluster',
     usage: '[--timeout <timeout>]',
     summary: 'Displays all the nodes in the cluster grouped by node type, together with the currently running nodes',
-    argsMin: 0,
-    argsMax: 0,
-    ownOptions: [],
-    hasVhost: false,
     banner: (_args, _options, nodeName) => `Cluster status of node ${nodeName} ...`,
-    check: () => {},
     run: async ({ link, isJson, print, world }) => {
       const status = await link.call('ClusterStatus', {});
       const members = messagesOf(status, 'members').map(memberOf);
@@ -53,16 +45,13 @@ export const clusterCommands: readonly CliCommand[] = [
           : clusterText(clusterName, members, flags, world.isTerminal),
       );
     },
-  },
-  {
+  }),
+  command({
     name: 'await_online_nodes',
     group: 'Cluster',
     usage: '<count> [--timeout <timeout>]',
     summary: 'Waits for <count> nodes to join the cluster',
-    argsMin: 1,
-    argsMax: 1,
-    ownOptions: [],
-    hasVhost: false,
+    args: 1,
     banner: ([count], { timeoutSeconds }, nodeName) =>
       `Will wait for at least ${count} nodes to join the cluster of ${nodeName}. Timeout: ${Math.trunc(timeoutSeconds)} seconds.`,
     check: ([count]) => {
@@ -71,21 +60,18 @@ export const clusterCommands: readonly CliCommand[] = [
       }
     },
     run: awaitOnlineNodes,
-  },
-  {
+  }),
+  command({
     name: 'forget_cluster_node',
     group: 'Cluster',
     usage: '[--offline] <existing_cluster_member_node>',
     summary: 'Removes a node that is down from the cluster, with the queues that only it holds',
-    argsMin: 1,
-    argsMax: 1,
+    args: 1,
     ownOptions: ['offline'],
-    hasVhost: false,
     needs: (options) => (options.own['offline'] === true ? 'stopped' : 'nothing'),
     banner: ([name]) => `Removing node ${name} from the cluster`,
-    check: () => {},
     run: forgetClusterNode,
-  },
+  }),
 ];
 
 async function checkFeatureFlag({ link, args, nodeName }: CommandContext): Promise<void> {

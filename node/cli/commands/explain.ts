@@ -72,7 +72,6 @@ export const explainCommands = [
     summary: 'Says what is wrong with the cluster, one of its objects or a route, why, and what to do',
     args: [1, 3],
     ownOptions: ['user', 'queue', 'header'],
-    hasVhost: true,
     check: ([kind, ...args], options) => {
       const subject = subjects.get(kind!);
       if (subject === undefined) {

@@ -23,9 +23,7 @@ export const healthCommands = [
   command({
     name: 'check_running',
     group,
-    usage: '',
     summary: 'Health check that exits with a non-zero code if the RabbitMQ app on the target node is not running',
-    args: 0,
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Checking if RabbitMQ is running on node ${nodeName} ...`,
     run: async (context) => {
@@ -40,9 +38,7 @@ export const healthCommands = [
   command({
     name: 'check_local_alarms',
     group,
-    usage: '',
     summary: 'Health check that exits with a non-zero code if the target node reports any local alarms',
-    args: 0,
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any local resource alarms ...`,
     run: async (context) => {
       const { link, nodeName } = context;
@@ -59,7 +55,6 @@ export const healthCommands = [
     usage: '[--address <ip>]',
     ownOptions: ['listenerAddress'],
     summary: "Basic TCP connectivity health check for each listener's port on the target node",
-    args: 0,
     banner: (_args, _options, nodeName) => `Testing TCP connections to all active listeners on node ${nodeName} ...`,
     run: checkPorts,
   }),

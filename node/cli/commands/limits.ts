@@ -1,42 +1,17 @@
 /**
- * warrenctl commands for limits of vhosts and users. The texts are those of rabbitmqctl.
+ * warrenctl commands that list the limits of vhosts and users. The texts are those of rabbitmqctl.
  */
 import { cellFromMessage, messagesOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
-import { previewableCommand } from '../dry-run.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { printWhole } from './list.ts';
 
 export const limitCommands: readonly CliCommand[] = [
-  previewableCommand({
-    name: 'set_vhost_limits',
-    group: 'Virtual hosts',
-    usage: '[--vhost <vhost>] <definition>',
-    summary: 'Sets virtual host limits, and ends those that are not named',
-    args: 1,
-    hasVhost: true,
-    banner: ([limits], { vhost }) => `Setting vhost limits to "${limits}" for vhost "${vhost}" ...`,
-    method: 'SetVhostLimits',
-    request: ([limits], { vhost }) => ({ name: vhost, limits }),
-  }),
-  previewableCommand({
-    name: 'clear_vhost_limits',
-    group: 'Virtual hosts',
-    usage: '[--vhost <vhost>]',
-    summary: 'Clears virtual host limits',
-    args: 0,
-    hasVhost: true,
-    banner: (_args, { vhost }) => `Clearing vhost "${vhost}" limits ...`,
-    method: 'ClearVhostLimits',
-    request: (_args, { vhost }) => ({ name: vhost }),
-  }),
   command({
     name: 'list_vhost_limits',
     group: 'Virtual hosts',
     usage: '[--vhost <vhost>] [--global] [--no-table-headers]',
     summary: 'Displays configured virtual host limits',
-    args: 0,
-    hasVhost: true,
     ownOptions: ['global'],
     banner: (_args, options) =>
       isGlobal(options) ? 'Listing limits for all vhosts ...' : `Listing limits for vhost "${options.vhost}" ...`,
@@ -45,32 +20,11 @@ export const limitCommands: readonly CliCommand[] = [
         ? printWhole(context, 'ListVhostLimits', {})
         : printLimits(context, 'ListVhostLimits', { vhost: context.options.vhost }, context.isJson ? '{}' : ''),
   }),
-  previewableCommand({
-    name: 'set_user_limits',
-    group: 'Users',
-    usage: '<username> <definition>',
-    summary: 'Sets user limits; those that are not named stay',
-    args: 2,
-    banner: ([user, limits]) => `Setting user limits to "${limits}" for user "${user}" ...`,
-    method: 'SetUserLimits',
-    request: ([name, limits]) => ({ name, limits }),
-  }),
-  previewableCommand({
-    name: 'clear_user_limits',
-    group: 'Users',
-    usage: '<username> <limit_type> | all',
-    summary: 'Clears user connection/channel limits',
-    args: 2,
-    banner: ([user, limit]) => `Clearing ${limit === 'all' ? 'all limits' : `"${limit}" limit`} for user "${user}" ...`,
-    method: 'ClearUserLimits',
-    request: ([name, limit]) => ({ name, limit }),
-  }),
   command({
     name: 'list_user_limits',
     group: 'Users',
     usage: '[--user <username>] [--global]',
     summary: 'Displays configured user limits',
-    args: 0,
     ownOptions: ['user', 'global'],
     banner: (_args, options) =>
       isGlobal(options) ? 'Listing limits for all users ...' : `Listing limits for user "${userOf(options)}" ...`,

@@ -3,170 +3,113 @@
  */
 import { cellFromMessage, type Fields, messagesOf, textsOf } from '../../admin/admin-codec.ts';
 import type { Cell } from '../../admin/operations.ts';
-import type { CliCommand, CommandContext } from '../command.ts';
-import type { CliOptions } from '../options.ts';
-
-interface ListDeclaration {
-  readonly name: string;
-  readonly method: string;
-  readonly group: string;
-  readonly usage: string;
-  readonly summary: string;
-  readonly hasVhost: boolean;
-  readonly hasColumns: boolean;
-  readonly ownOptions?: readonly string[];
-  banner(options: CliOptions): string;
-}
+import { type CliCommand, type CommandContext, command, type Declaration } from '../command.ts';
 
 const monitoring = 'Monitoring, observability and health checks';
 
-const declarations: readonly ListDeclaration[] = [
-  {
+export const listCommands: readonly CliCommand[] = [
+  columnList('ListQueues', {
     name: 'list_queues',
-    method: 'ListQueues',
     group: monitoring,
     usage:
       '[--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...] [--timeout <timeout>]',
     summary: 'Lists queues and their properties',
-    hasVhost: true,
-    hasColumns: true,
     ownOptions: ['online', 'offline', 'local'],
-    banner: (options) =>
+    banner: (_args, options) =>
       `Timeout: ${options.timeoutSeconds.toFixed(1)} seconds ...\nListing queues for vhost ${options.vhost} ...`,
-  },
-  {
+  }),
+  columnList('ListExchanges', {
     name: 'list_exchanges',
-    method: 'ListExchanges',
     group: monitoring,
     usage: '[--vhost <vhost>] [--no-table-headers] [<column>, ...]',
     summary: 'Lists exchanges',
-    hasVhost: true,
-    hasColumns: true,
-    banner: (options) => `Listing exchanges for vhost ${options.vhost} ...`,
-  },
-  {
+    banner: (_args, options) => `Listing exchanges for vhost ${options.vhost} ...`,
+  }),
+  columnList('ListBindings', {
     name: 'list_bindings',
-    method: 'ListBindings',
     group: monitoring,
     usage: '[--vhost <vhost>] [--no-table-headers] [<column> ...]',
     summary: 'Lists all bindings on a vhost',
-    hasVhost: true,
-    hasColumns: true,
-    banner: (options) => `Listing bindings for vhost ${options.vhost}...`,
-  },
-  {
+    banner: (_args, options) => `Listing bindings for vhost ${options.vhost}...`,
+  }),
+  columnList('ListConnections', {
     name: 'list_connections',
-    method: 'ListConnections',
     group: monitoring,
     usage: '[--no-table-headers] [<column> ...]',
     summary: 'Lists client connections of all nodes',
-    hasVhost: false,
-    hasColumns: true,
     banner: () => 'Listing connections ...',
-  },
-  {
+  }),
+  columnList('ListChannels', {
     name: 'list_channels',
-    method: 'ListChannels',
     group: monitoring,
     usage: '[--no-table-headers] [<column> ...]',
     summary: 'Lists all channels of all nodes',
-    hasVhost: false,
-    hasColumns: true,
     banner: () => 'Listing channels ...',
-  },
-  {
+  }),
+  columnList('ListConsumers', {
     name: 'list_consumers',
-    method: 'ListConsumers',
     group: monitoring,
     usage: '[--vhost <vhost>] [--no-table-headers] [<column> ...]',
     summary: 'Lists all consumers for a vhost',
-    hasVhost: true,
-    hasColumns: true,
-    banner: (options) => `Listing consumers in vhost ${options.vhost} ...`,
-  },
-  {
+    banner: (_args, options) => `Listing consumers in vhost ${options.vhost} ...`,
+  }),
+  wholeList('ListUsers', {
     name: 'list_users',
-    method: 'ListUsers',
     group: 'Users',
     usage: '[--no-table-headers]',
     summary: 'List user names and tags',
-    hasVhost: false,
-    hasColumns: false,
     banner: () => 'Listing users ...',
-  },
-  {
+  }),
+  columnList('ListVhosts', {
     name: 'list_vhosts',
-    method: 'ListVhosts',
     group: 'Access Control',
     usage: '[--no-table-headers] [<column> ...]',
     summary: 'Lists virtual hosts',
-    hasVhost: false,
-    hasColumns: true,
     banner: () => 'Listing vhosts ...',
-  },
-  {
+  }),
+  wholeList('ListPermissions', {
     name: 'list_permissions',
-    method: 'ListPermissions',
     group: 'Access Control',
     usage: '[--vhost <vhost>] [--no-table-headers]',
     summary: 'Lists user permissions in a virtual host',
-    hasVhost: true,
-    hasColumns: false,
-    banner: (options) => `Listing permissions for vhost "${options.vhost}" ...`,
-  },
-  {
+    banner: (_args, options) => `Listing permissions for vhost "${options.vhost}" ...`,
+  }),
+  columnList('ListFeatureFlags', {
     name: 'list_feature_flags',
-    method: 'ListFeatureFlags',
     group: 'Feature flags',
     usage: '[<column> ...]',
     summary: 'Lists features that need every member of the cluster, and whether they are enabled',
-    hasVhost: false,
-    hasColumns: true,
     banner: () => 'Listing feature flags ...',
-  },
-  {
+  }),
+  wholeList('ListPolicies', {
     name: 'list_policies',
-    method: 'ListPolicies',
     group: 'Policies',
     usage: '[--vhost <vhost>] [--no-table-headers]',
     summary: 'Lists all policies in a virtual host',
-    hasVhost: true,
-    hasColumns: false,
-    banner: (options) => `Listing policies for vhost "${options.vhost}" ...`,
-  },
-  {
+    banner: (_args, options) => `Listing policies for vhost "${options.vhost}" ...`,
+  }),
+  wholeList('ListOperatorPolicies', {
     name: 'list_operator_policies',
-    method: 'ListOperatorPolicies',
     group: 'Policies',
     usage: '[--vhost <vhost>] [--no-table-headers]',
     summary: 'Lists operator policy overrides for a virtual host',
-    hasVhost: true,
-    hasColumns: false,
-    banner: (options) => `Listing operator policy overrides for vhost "${options.vhost}" ...`,
-  },
+    banner: (_args, options) => `Listing operator policy overrides for vhost "${options.vhost}" ...`,
+  }),
 ];
 
-export const listCommands: readonly CliCommand[] = declarations.map((declaration) => ({
-  name: declaration.name,
-  group: declaration.group,
-  usage: declaration.usage,
-  summary: declaration.summary,
-  argsMin: 0,
-  argsMax: declaration.hasColumns ? Number.POSITIVE_INFINITY : 0,
-  ownOptions: declaration.ownOptions ?? [],
-  hasVhost: declaration.hasVhost,
-  banner: (_args, options) => declaration.banner(options),
-  check: () => {},
-  run: (context) => list(declaration, context),
-}));
+/** Creates the command for a list whose arguments select the columns. */
+function columnList(method: string, declaration: Omit<Declaration, 'run'>): CliCommand {
+  const run = (context: CommandContext): Promise<number> => {
+    const { vhost, own } = context.options;
+    const columns = context.args.flatMap((word) => word.split(',')).filter((word) => word !== '');
+    const scope = { onlyOnline: own['online'], onlyOffline: own['offline'], onlyLocal: own['local'] };
+    return printList(context, method, { vhost, columns, ...scope });
+  };
+  return command({ ...declaration, args: [0, Infinity], run });
+}
 
-async function list(declaration: ListDeclaration, context: CommandContext): Promise<void> {
-  const columns = context.args.flatMap((word) => word.split(',')).filter((word) => word !== '');
-  const { online, offline, local } = context.options.own;
-  const scope = { onlyOnline: online === true, onlyOffline: offline === true, onlyLocal: local === true };
-  const request = { vhost: context.options.vhost, columns, ...scope };
-  if (declaration.hasColumns) await printList(context, declaration.method, request);
-  else await printWhole(context, declaration.method, request);
+function wholeList(method: string, declaration: Omit<Declaration, 'run'>): CliCommand {
+  return command({ ...declaration, run: (context) => printWhole(context, method, { vhost: context.options.vhost }) });
 }
 
 /** @returns the number of rows */

@@ -19,23 +19,20 @@ export const logCommands: readonly CliCommand[] = [
       if (severity.parse(level) === null) throw new UsageMistake(`${level}: expected ${severity.expected}`);
     },
     banner: ([level]) => `Setting log level to "${level}" ...`,
-    run: async ({ link, args: [level] }) => void (await link.call('SetLogLevel', { level })),
+    run: ({ link, args: [level] }) => link.call('SetLogLevel', { level }),
   }),
   command({
     ...common,
     name: 'rotate_logs',
-    usage: '',
     summary: 'Reopens the log files, and rotates those that keep archives',
-    args: 0,
     banner: (_args, _options, nodeName) => `Rotating logs for node ${nodeName} ...`,
-    run: async ({ link }) => void (await link.call('RotateLogs', {})),
+    run: ({ link }) => link.call('RotateLogs', {}),
   }),
   command({
     ...common,
     name: 'log_location',
     usage: '[--all]',
     summary: 'Prints the path of the main log file, or all outputs of the log',
-    args: 0,
     ownOptions: ['all'],
     banner: (_args, _options, nodeName) => `Log file location(s) on node ${nodeName} ...`,
     run: async ({ link, options, print, isJson, nodeName }) => {
@@ -49,7 +46,6 @@ export const logCommands: readonly CliCommand[] = [
     name: 'log_tail_stream',
     usage: '[--duration <seconds>]',
     summary: 'Prints new lines of the log of the node as they are written',
-    args: 0,
     ownOptions: ['duration'],
     check: (_args, { own: { duration = '0' } }) => {
       if (!/^\d{1,9}$/.test(String(duration))) throw new UsageMistake(`${duration}: expected a number of seconds`);

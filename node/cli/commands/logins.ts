@@ -13,11 +13,9 @@ function sourceTracking(verb: 'enable' | 'disable'): CliCommand {
   return command({
     name: `${verb}_auth_attempt_source_tracking`,
     group,
-    usage: '',
     summary: `${bySource ? 'Starts' : 'Stops'} counting login attempts by address and user, until the node restarts`,
-    args: 0,
     banner: () => `${bySource ? 'Enabling' : 'Disabling'} authentication attempt source tracking ...`,
-    run: async ({ link }) => void (await link.call('TrackLoginAttempts', { bySource })),
+    run: ({ link }) => link.call('TrackLoginAttempts', { bySource }),
   });
 }
 
@@ -47,19 +45,9 @@ export const loginCommands: readonly CliCommand[] = [
     group,
     usage: '[--by-source]',
     summary: 'Lists the login attempts on the node',
-    args: 0,
     ownOptions: ['bySource'],
     banner: (_args, _options, nodeName) => `Listing authentication attempts for node "${nodeName}" ...`,
     run: (context) => printWhole(context, 'ListLoginAttempts', { bySource: context.options.own['bySource'] === true }),
-  }),
-  command({
-    name: 'reset_node_auth_attempt_metrics',
-    group,
-    usage: '',
-    summary: 'Resets the counters of login attempts on the node',
-    args: 0,
-    banner: (_args, _options, nodeName) => `Reset auth attempt metrics on node ${nodeName} ...`,
-    run: async ({ link }) => void (await link.call('ResetLoginAttempts', {})),
   }),
   sourceTracking('enable'),
   sourceTracking('disable'),

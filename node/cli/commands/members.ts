@@ -4,7 +4,7 @@
  * Source: output of rabbitmq-queues 3.10.8 for a cluster of three.
  */
 import { type Fields, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
-import type { CliCommand, CommandContext } from '../command.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { createTableSink } from '../formatters.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { choiceOption } from './command-parts.ts';
@@ -13,54 +13,33 @@ const group = 'Quorum queues';
 const patternOptions = ['vhostPattern', 'queuePattern', 'errorsOnly'];
 
 export const memberCommands: readonly CliCommand[] = [
-  {
+  command({
     name: 'quorum_status',
     group,
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Displays quorum status of a quorum queue',
-    argsMin: 1,
-    argsMax: 1,
-    ownOptions: [],
-    hasVhost: true,
+    args: 1,
     banner: ([name], _options, nodeName) => `Status of quorum queue ${name} on node ${nodeName} ...`,
-    check: () => {},
     run: quorumStatus,
-  },
-  {
+  }),
+  command({
     name: 'add_member',
     group,
     usage: '[--vhost <vhost>] <queue> <node> [--timeout <timeout>]',
     summary: 'Adds a quorum queue member (replica) on the given node.',
-    argsMin: 2,
-    argsMax: 2,
+    args: 2,
     ownOptions: ['membership'],
-    hasVhost: true,
     banner: ([name, node]) => `Adding a replica for queue ${name} on node ${node}...`,
     check: (_args, options) => checkMembership(options),
-    run: ({ link, args, options }) => call(link.call('AddMember', requestOf(args, options.vhost))),
-  },
-  {
-    name: 'delete_member',
-    group,
-    usage: '[--vhost <vhost>] <queue> <node>',
-    summary: 'Removes a quorum queue member (replica) on the given node.',
-    argsMin: 2,
-    argsMax: 2,
-    ownOptions: [],
-    hasVhost: true,
-    banner: ([name, node]) => `Removing a replica of queue ${name} on node ${node}...`,
-    check: () => {},
-    run: ({ link, args, options }) => call(link.call('DeleteMember', requestOf(args, options.vhost))),
-  },
-  {
+    run: ({ link, args: [name, node], options: { vhost } }) => link.call('AddMember', { vhost, name, node }),
+  }),
+  command({
     name: 'grow',
     group,
     usage: '<node> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
     summary: 'Grows quorum queue clusters by adding a member (replica) on the specified node for all matching queues',
-    argsMin: 2,
-    argsMax: 2,
+    args: 2,
     ownOptions: [...patternOptions, 'membership'],
-    hasVhost: false,
     banner: ([node, strategy]) => `Growing ${strategy} quorum queues on ${node}...`,
     check: ([, strategy], options) => {
       checkMembership(options);
@@ -74,29 +53,18 @@ export const memberCommands: readonly CliCommand[] = [
       const request = { node, isEven: strategy === 'even', vhostPattern, queuePattern };
       report(context, await context.link.call('Grow', request));
     },
-  },
-  {
+  }),
+  command({
     name: 'shrink',
     group,
     usage: '<node> [--errors-only]',
     summary: 'Shrinks quorum queue clusters by removing any members (replicas) on the given node.',
-    argsMin: 1,
-    argsMax: 1,
+    args: 1,
     ownOptions: ['errorsOnly'],
-    hasVhost: false,
     banner: ([node]) => `Shrinking quorum queues on ${node}...`,
-    check: () => {},
     run: async (context) => report(context, await context.link.call('Shrink', { node: context.args[0] })),
-  },
+  }),
 ];
-
-function requestOf([name, node]: readonly string[], vhost: string): Fields {
-  return { vhost, name, node };
-}
-
-async function call(answer: Promise<Fields>): Promise<void> {
-  await answer;
-}
 
 async function quorumStatus({ link, args, options, print, table }: CommandContext): Promise<void> {
   const reply = await link.call('QuorumStatus', { vhost: options.vhost, name: args[0] });

@@ -5,29 +5,20 @@
  * Source: output of rabbitmqctl 3.10.
  */
 import { flagOf } from '../../admin/admin-codec.ts';
-import type { CliCommand } from '../command.ts';
+import { type CliCommand, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 
 const WRONG_TYPE = 'Bad argument: The node type must be either disc or ram.';
 
-const stopped = {
-  group: 'Cluster',
-  argsMin: 0,
-  argsMax: 0,
-  ownOptions: [],
-  hasVhost: false,
-  needs: () => 'stopped' as const,
-  check: () => {},
-} as const;
+const stopped = { group: 'Cluster', needs: () => 'stopped' as const };
 
 export const membershipCommands: readonly CliCommand[] = [
-  {
+  command({
     ...stopped,
     name: 'join_cluster',
     usage: '[--disc|--ram] <existing_cluster_member>',
     summary: 'Deletes everything this node has, and has it join the cluster of that member when it starts',
-    argsMin: 1,
-    argsMax: 1,
+    args: 1,
     ownOptions: ['disc', 'ram'],
     banner: ([member], _options, nodeName) => `Clustering node ${nodeName} with ${member}`,
     check: (_args, { own }) => {
@@ -41,14 +32,13 @@ export const membershipCommands: readonly CliCommand[] = [
       const reply = await link.call('JoinCluster', { member, isRam: options.own['ram'] === true });
       if (!flagOf(reply, 'isChanged')) say('The node is already a member of this cluster');
     },
-  },
-  {
+  }),
+  command({
     ...stopped,
     name: 'change_cluster_node_type',
     usage: '<disc | ram>',
     summary: 'Has this node leave its cluster, delete everything it has, and join again as the other type',
-    argsMin: 1,
-    argsMax: 1,
+    args: 1,
     banner: ([type], _options, nodeName) => `Turning ${nodeName} into a ${type} node`,
     check: ([type]) => {
       if (!['disc', 'disk', 'ram'].includes(type ?? '')) throw new CommandFailure(ExitCode.data, WRONG_TYPE);
@@ -57,32 +47,28 @@ export const membershipCommands: readonly CliCommand[] = [
       const reply = await link.call('ChangeClusterNodeType', { isRam: args[0] === 'ram' });
       if (!flagOf(reply, 'isChanged')) say(`Node type is already ${args[0]}`);
     },
-  },
-  {
+  }),
+  command({
     ...stopped,
     name: 'reset',
-    usage: '',
     summary: 'Has this node leave its cluster, and deletes everything it has',
     banner: (_args, _options, nodeName) => `Resetting node ${nodeName} ...`,
-    run: async ({ link }) => void (await link.call('Reset', {})),
-  },
-  {
+    run: ({ link }) => link.call('Reset', {}),
+  }),
+  command({
     ...stopped,
     name: 'force_reset',
-    usage: '',
     summary: 'Deletes everything this node has, without a word to its cluster',
     banner: (_args, _options, nodeName) => `Forcefully resetting node ${nodeName} ...`,
-    run: async ({ link }) => void (await link.call('ForceReset', {})),
-  },
-  {
+    run: ({ link }) => link.call('ForceReset', {}),
+  }),
+  command({
     ...stopped,
     name: 'force_boot',
-    usage: '',
     summary: 'Has this node go on alone, when most of the disc nodes are lost for good',
-    banner: () => null,
     run: async ({ link, say }) => {
       await link.call('ForceBoot', {});
       say('This node goes on without the others when it starts. None of them can come back with the disk it had.');
     },
-  },
+  }),
 ];

@@ -35,7 +35,6 @@ export const messageCommands: readonly CliCommand[] = [
     summary: 'Shows ready messages of a queue without changing them',
     args: 1,
     ownOptions: [...SELECTION_OPTIONS, 'offset', 'truncate'],
-    hasVhost: true,
     check: (args, options) => void peekRequest(args, options),
     run: peek,
   }),
@@ -47,8 +46,6 @@ export const messageCommands: readonly CliCommand[] = [
     group,
     usage: '[--vhost <vhost>]',
     summary: 'Lists running and recent copies, moves and deletions of messages',
-    args: 0,
-    hasVhost: true,
     run: async (context) => printTransfers(context, TRANSFER_COLUMNS, await transfers(context)),
   }),
   command({
@@ -57,8 +54,7 @@ export const messageCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <id>',
     summary: 'Stops a copy, move or deletion of messages',
     args: 1,
-    hasVhost: true,
-    run: async ({ link, args: [id], options: { vhost } }) => void (await link.call('CancelTransfer', { vhost, id })),
+    run: ({ link, args: [id], options: { vhost } }) => link.call('CancelTransfer', { vhost, id }),
   }),
 ];
 
@@ -71,7 +67,6 @@ function transferCommand(action: TransferAction, summary: string): CliCommand {
     summary,
     args: 1,
     ownOptions: [...SELECTION_OPTIONS, 'rate', 'dryRun', ...(hasTarget ? [...TARGET_OPTIONS, 'toRoutingKey'] : [])],
-    hasVhost: true,
     check: (args, options) => void transferRequest(action, args, options),
     run: (context) => transfer(context, transferRequest(action, context.args, context.options)),
   });

@@ -1,23 +1,13 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
-import type { CliCommand, CommandContext } from '../command.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { bold } from '../formatters.ts';
 import { sizeFormat } from './command-parts.ts';
 
-const plain = {
-  argsMin: 0,
-  argsMax: 0,
-  ownOptions: [],
-  hasVhost: false,
-  check: () => {},
-} as const;
-
 export const nodeCommands: readonly CliCommand[] = [
-  {
-    ...plain,
+  command({
     name: 'ping',
     group: 'Monitoring, observability and health checks',
-    usage: '',
     summary: 'Checks that the node OS process is up and CLI tools can authenticate with it',
     banner: (_args, options, nodeName) =>
       `Will ping ${nodeName}. This only checks if the OS process is running and registered with epmd. Timeout: ${options.timeoutSeconds * 1000} ms.`,
@@ -26,9 +16,8 @@ export const nodeCommands: readonly CliCommand[] = [
       await link.call('Ping', {});
       print('Ping succeeded\n');
     },
-  },
-  {
-    ...plain,
+  }),
+  command({
     name: 'status',
     group: 'Monitoring, observability and health checks',
     usage: '[--unit <unit>] [--timeout <timeout>]',
@@ -39,21 +28,19 @@ export const nodeCommands: readonly CliCommand[] = [
       const status = await context.link.call('Status', {});
       context.print(context.isJson ? `${JSON.stringify(statusJson(status))}\n` : statusText(status, context));
     },
-  },
-  {
-    ...plain,
+  }),
+  command({
     name: 'stop',
     group: 'Nodes',
     usage: '[--idempotent] [<pidfile>]',
     summary: 'Stops the node: its process ends.',
-    argsMax: 1,
+    args: [0, 1],
     ownOptions: ['idempotent'],
     banner: (_args, _options, nodeName) => `Stopping and halting node ${nodeName} ...`,
     needs: () => 'nothing',
     run: stop,
-  },
-  {
-    ...plain,
+  }),
+  command({
     name: 'shutdown',
     group: 'Nodes',
     usage: '[--wait | --no-wait]',
@@ -62,27 +49,23 @@ export const nodeCommands: readonly CliCommand[] = [
     banner: (_args, _options, nodeName) => `Shutting down RabbitMQ node ${nodeName} ...`,
     needs: () => 'nothing',
     run: stop,
-  },
-  {
-    ...plain,
+  }),
+  command({
     name: 'stop_app',
     group: 'Nodes',
-    usage: '',
     summary: 'Stops the broker; the process goes on and takes commands',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Stopping rabbit application on node ${nodeName} ...`,
-    run: async ({ link }) => void (await link.call('StopApp', {})),
-  },
-  {
-    ...plain,
+    run: ({ link }) => link.call('StopApp', {}),
+  }),
+  command({
     name: 'start_app',
     group: 'Nodes',
-    usage: '',
     summary: 'Starts the broker in a process where it was stopped',
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Starting node ${nodeName} ...`,
-    run: async ({ link }) => void (await link.call('StartApp', {})),
-  },
+    run: ({ link }) => link.call('StartApp', {}),
+  }),
 ];
 
 /** Asks the process to stop, and waits until it stops answering. */

@@ -4,7 +4,7 @@
  * Source: output of rabbitmqctl and rabbitmq-queues 3.10.8.
  */
 import { type Fields, flagOf, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
-import type { CliCommand, CommandContext } from '../command.ts';
+import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { createTableSink } from '../formatters.ts';
 
@@ -14,35 +14,27 @@ const TYPES: readonly string[] = ['all', 'classic', 'quorum'];
 const group = 'Replication';
 
 export const replicaCommands: readonly CliCommand[] = [
-  {
+  command({
     name: 'sync_queue',
     group,
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Instructs a mirrored queue with unsynchronised mirrors (follower replicas) to synchronise them',
-    argsMin: 1,
-    argsMax: 1,
-    ownOptions: [],
-    hasVhost: true,
+    args: 1,
     banner: ([name], { vhost }) => `Synchronising queue '${name}' in vhost '${vhost}' ...`,
-    check: () => {},
     run: syncQueue,
-  },
-  {
+  }),
+  command({
     name: 'cancel_sync_queue',
     group,
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Instructs a synchronising mirrored queue to stop synchronising itself',
-    argsMin: 1,
-    argsMax: 1,
-    ownOptions: [],
-    hasVhost: true,
+    args: 1,
     banner: ([name], { vhost }) => `Stopping synchronising queue '${name}' in vhost '${vhost}' ...`,
-    check: () => {},
     run: async ({ link, args, options, print }) => {
       const reply = await link.call('CancelSyncQueue', { vhost: options.vhost, name: args[0] });
       if (!flagOf(reply, 'isChanged')) print('not_syncing\n');
     },
-  },
+  }),
   disputeCommand(
     'recover_messages',
     'RecoverMessages',
@@ -55,15 +47,13 @@ export const replicaCommands: readonly CliCommand[] = [
     'Deletes confirmed messages that this node has and the leader of their queue lacks',
     'Discarding',
   ),
-  {
+  command({
     name: 'rebalance',
     group,
     usage: '< all | classic | quorum > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]',
     summary: 'Re-balances leaders of replicated queues across up-and-running cluster nodes',
-    argsMin: 1,
-    argsMax: 1,
+    args: 1,
     ownOptions: ['vhostPattern', 'queuePattern'],
-    hasVhost: false,
     banner: ([type]) => `Re-balancing leaders of ${type} queues...`,
     check: ([type]) => {
       if (TYPES.includes(type!)) return;
@@ -71,7 +61,7 @@ export const replicaCommands: readonly CliCommand[] = [
       throw new CommandFailure(ExitCode.unavailable, text);
     },
     run: rebalance,
-  },
+  }),
 ];
 
 /**
@@ -102,20 +92,16 @@ function cellsOf(node: Fields): readonly (string | number)[] {
 }
 
 function disputeCommand(name: string, method: string, summary: string, verb: string): CliCommand {
-  return {
+  return command({
     name,
     group,
     usage: '[--vhost <vhost>] <queue>',
     summary,
-    argsMin: 1,
-    argsMax: 1,
-    ownOptions: [],
-    hasVhost: true,
+    args: 1,
     banner: ([queue], { vhost }) => `${verb} messages of queue '${queue}' in vhost '${vhost}' ...`,
-    check: () => {},
     run: async ({ link, args, options, print }) => {
       const reply = await link.call(method, { vhost: options.vhost, name: args[0] });
       print(`${numberOf(reply, 'count')} messages\n`);
     },
-  };
+  });
 }

@@ -41,9 +41,7 @@ export function reportCommands(find: CommandFinder): readonly CliCommand[] {
     command({
       name: 'environment',
       group,
-      usage: '',
       summary: 'Lists the value of every setting of the node, without secrets',
-      args: 0,
       banner: (_args, _options, nodeName) => `Application environment of node ${nodeName} ...`,
       run: (context) => printWhole(context, 'ListSettings', {}),
     }),
@@ -52,7 +50,6 @@ export function reportCommands(find: CommandFinder): readonly CliCommand[] {
       group,
       usage: '[--number <count>]',
       summary: 'Prints the latest lines of the log of the node, 50 by default',
-      args: 0,
       ownOptions: ['number'],
       check: (_args, { own: { number = '0' } }) => {
         if (!/^\d{1,9}$/.test(String(number))) throw new UsageMistake(`${number}: expected a number of lines`);
@@ -66,9 +63,7 @@ export function reportCommands(find: CommandFinder): readonly CliCommand[] {
     command({
       name: 'report',
       group,
-      usage: '',
       summary: 'Prints status, settings, clients and the objects of all virtual hosts, without secrets',
-      args: 0,
       banner: (_args, _options, nodeName) => `Reporting server status of node ${nodeName} ...`,
       run: async (context) => {
         for (const line of CLUSTER_SECTIONS) await printSection(context, find, line, null);

@@ -16,9 +16,7 @@ export const tlsCommands = [
   command({
     name: 'certificates',
     group,
-    usage: '',
     summary: 'Lists the certificates that the listeners of the node use',
-    args: 0,
     banner: (_args, _options, nodeName) => `Certificates of node ${nodeName} ...`,
     run: async (context) => printList(context, await certificatesOf(context, Infinity), certificateLine),
   }),
@@ -27,7 +25,6 @@ export const tlsCommands = [
     group,
     usage: '[--within <period>] [--unit <unit>]',
     summary: 'Health check that fails if a certificate of a listener expires within the period (4 weeks)',
-    args: 0,
     ownOptions: ['within', 'unit'],
     check: (_args, options) => void periodOf(options),
     banner: (_args, _options, nodeName) => `Checking certificate expiration on node ${nodeName} ...`,
@@ -44,7 +41,6 @@ export const tlsCommands = [
     group,
     usage: '[--format openssl] [--all]',
     summary: 'Lists all cipher suites that Node.js on this machine supports',
-    args: 0,
     ownOptions: ['format', 'all'],
     check: (_args, { own: { format = 'openssl' } }) => {
       if (format !== 'openssl') throw new UsageMistake(`--format ${format}: expected openssl`);
@@ -56,9 +52,7 @@ export const tlsCommands = [
   command({
     name: 'tls_versions',
     group,
-    usage: '',
     summary: 'Lists the TLS versions that can be configured',
-    args: 0,
     banner: () => 'Listing all TLS versions supported by the runtime...',
     run: async (context) => printList(context, [...TLS_VERSIONS].reverse(), String),
   }),

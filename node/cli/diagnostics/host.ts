@@ -12,9 +12,7 @@ export const hostCommands: readonly CliCommand[] = [
   command({
     name: 'command_line_arguments',
     group,
-    usage: '',
     summary: 'Shows the command line of the node, without secrets',
-    args: 0,
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Command line arguments of node ${nodeName} ...`,
     run: (context) => printFacts(context, 'commandLine'),
@@ -22,9 +20,7 @@ export const hostCommands: readonly CliCommand[] = [
   command({
     name: 'os_env',
     group,
-    usage: '',
     summary: "Lists the node's environment variables for RabbitMQ and Warren, without secrets",
-    args: 0,
     banner: (_args, _options, nodeName) =>
       `Listing RabbitMQ-specific environment variables defined on node ${nodeName}...`,
     run: (context) => printFacts(context, 'variables'),
@@ -34,7 +30,6 @@ export const hostCommands: readonly CliCommand[] = [
     group,
     usage: '[--offline]',
     summary: "Lists the network interfaces of the node's machine",
-    args: 0,
     needs: () => 'nothing',
     ownOptions: ['offline'],
     runOffline: async (context) => printOwnFacts(context, 'interfaces'),
@@ -46,7 +41,6 @@ export const hostCommands: readonly CliCommand[] = [
     group,
     usage: '[--offline]',
     summary: 'Shows how the node resolves host names',
-    args: 0,
     needs: () => 'nothing',
     ownOptions: ['offline'],
     runOffline: async (context) => printOwnFacts(context, 'resolver'),

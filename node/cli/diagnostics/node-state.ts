@@ -12,9 +12,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'alarms',
     group,
-    usage: '',
     summary: 'Lists the memory and disk alarms of all nodes',
-    args: 0,
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any known resource alarms ...`,
     run: async (context) => {
       const { lines, json } = await readAlarms(context);
@@ -24,9 +22,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'check_alarms',
     group,
-    usage: '',
     summary: 'Health check that fails if any node has a memory or disk alarm',
-    args: 0,
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report any local resource alarms ...`,
     run: async (context) => {
       const { lines, json } = await readAlarms(context);
@@ -37,9 +33,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'listeners',
     group,
-    usage: '',
     summary: 'Lists the ports of the node',
-    args: 0,
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} to report its protocol listeners ...`,
     run: async (context) => {
       const { link, nodeName: node } = context;
@@ -51,9 +45,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'is_running',
     group,
-    usage: '',
     summary: 'Says whether the broker is running; succeeds in both cases',
-    args: 0,
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its status ...`,
     run: (context) =>
@@ -65,9 +57,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'is_booting',
     group,
-    usage: '',
     summary: 'Says whether the broker is starting; succeeds in both cases',
-    args: 0,
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its boot status ...`,
     run: (context) =>
@@ -79,9 +69,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'server_version',
     group,
-    usage: '',
     summary: 'Prints the RabbitMQ version that the node is compatible with',
-    args: 0,
     needs: () => 'nothing',
     banner: (_args, _options, nodeName) => `Asking node ${nodeName} for its RabbitMQ version...`,
     run: async (context) => {
@@ -92,9 +80,7 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'check_if_any_deprecated_features_are_used',
     group,
-    usage: '',
     summary: 'Health check that fails if a feature is in use that RabbitMQ 3.13 has deprecated',
-    args: 0,
     banner: () => 'Checking if any deprecated features are used ...',
     run: async (context) => {
       const rows = await readRows(context, 'ListDeprecatedFeatures', { onlyUsed: true });
@@ -108,7 +94,6 @@ export const nodeStateCommands: readonly CliCommand[] = [
     group,
     usage: '[--unit <unit>]',
     summary: 'Shows what the memory of the node is used for',
-    args: 0,
     ownOptions: ['unit'],
     check: (_args, options) => void sizeFormat(options),
     banner: (_args, _options, nodeName) => `Reporting memory breakdown on node ${nodeName}...`,
@@ -117,18 +102,14 @@ export const nodeStateCommands: readonly CliCommand[] = [
   command({
     name: 'metadata_store_status',
     group,
-    usage: '',
     summary: "Shows the node's role and position in the metadata log",
-    args: 0,
     banner: (_args, _options, nodeName) => `Status of metadata store on node ${nodeName} ...`,
     run: printMetadataStore,
   }),
   command({
     name: 'discover_peers',
     group: 'Cluster',
-    usage: '',
     summary: 'Lists the nodes that the configured peer discovery finds',
-    args: 0,
     banner: () => 'Discovering peers nodes ...',
     run: async (context) => {
       const names = textsOf(await context.link.call('DiscoverPeers', {}), 'names');

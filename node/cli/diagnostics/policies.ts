@@ -19,7 +19,6 @@ export const policySearchCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] [--object-type <queue | exchange>] <name>',
     summary: 'Lists the policies that match a queue or exchange; the first one applies',
     args: 1,
-    hasVhost: true,
     ownOptions: ['objectType'],
     check: (_args, options) => void objectType(options),
     banner: ([name], options) =>
@@ -44,27 +43,21 @@ export const policySearchCommands: readonly CliCommand[] = [
   command({
     name: 'list_policies_with_classic_queue_mirroring',
     group,
-    usage: '',
     summary: 'Lists the policies of all virtual hosts that set ha-mode',
-    args: 0,
     banner: () => 'Listing policies with classic queue mirroring ...',
     run: async (context) => printRows(context, COLUMNS, await mirroring(context, 'ListPolicies')),
   }),
   command({
     name: 'list_operator_policies_with_classic_queue_mirroring',
     group,
-    usage: '',
     summary: 'Lists the operator policies of all virtual hosts that set ha-mode',
-    args: 0,
     banner: () => 'Listing operator policies with classic queue mirroring ...',
     run: async (context) => printRows(context, COLUMNS, await mirroring(context, 'ListOperatorPolicies')),
   }),
   command({
     name: 'check_if_cluster_has_classic_queue_mirroring_policy',
     group,
-    usage: '',
     summary: 'Health check that fails if a policy or operator policy sets ha-mode',
-    args: 0,
     banner: () => 'Checking if cluster has any classic queue mirroring policy ...',
     run: async (context) => {
       const policies = (await Promise.all(METHODS.map(({ list }) => mirroring(context, list)))).flat();
@@ -76,10 +69,8 @@ export const policySearchCommands: readonly CliCommand[] = [
   command({
     name: 'remove_classic_queue_mirroring_from_policies',
     group,
-    usage: '',
     summary:
       'Removes the ha- keys from all policies, and policies without other keys. Classic queues lose their mirrors',
-    args: 0,
     banner: () => 'Will remove keys that enable classic queue mirroring from all regular and operator policies',
     run: removeMirroring,
   }),

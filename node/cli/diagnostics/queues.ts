@@ -17,7 +17,6 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] [--local] [--queue-timeout <timeout>] [<column> ...]',
     summary: 'Lists the queues that are down or whose node does not answer. --queue-timeout has no effect',
     args: [0, Number.POSITIVE_INFINITY],
-    hasVhost: true,
     ownOptions: ['local', 'queueTimeout'],
     banner: (_args, options) => `Listing unresponsive queues for vhost ${options.vhost} ...`,
     run: async (context) => {
@@ -42,7 +41,6 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <queue> <position>',
     summary: 'Shows the ready message at a position of a quorum queue, counted from 1',
     args: 2,
-    hasVhost: true,
     check: ([, position = '']) => {
       if (!/^[1-9]\d{0,8}$/.test(position)) throw new UsageMistake('position must be a positive integer');
     },
@@ -56,7 +54,6 @@ export const queueDiagnosisCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <queue>',
     summary: 'Collects garbage on the node; a quorum queue has no separate memory',
     args: 1,
-    hasVhost: true,
     banner: (args) => `Will flush Raft WAL of quorum queue ${args[0]} ...`,
     run: async (context) => {
       await requireQuorumQueue(context, 'Cannot reclaim memory of a classic queue');

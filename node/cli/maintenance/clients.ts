@@ -30,22 +30,18 @@ export const clientCommands: readonly CliCommand[] = [
   command({
     name: 'suspend_listeners',
     group,
-    usage: '',
     summary: "Closes the node's ports for AMQP, MQTT, STOMP and HTTP publishing. Connections stay open",
-    args: 0,
     banner: (_args, _options, nodeName) =>
       `Will suspend client connection listeners on node ${nodeName}. The node will no longer accept client connections!`,
-    run: async ({ link }) => void (await link.call('SetListening', { isOn: false })),
+    run: ({ link }) => link.call('SetListening', { isOn: false }),
   }),
   command({
     name: 'resume_listeners',
     group,
-    usage: '',
     summary: 'Opens suspended ports again',
-    args: 0,
     banner: (_args, _options, nodeName) =>
       `Will resume client connection listeners on node ${nodeName}. The node will now accept client connections`,
-    run: async ({ link }) => void (await link.call('SetListening', { isOn: true })),
+    run: ({ link }) => link.call('SetListening', { isOn: true }),
   }),
   command({
     name: 'close_all_connections',
@@ -53,7 +49,6 @@ export const clientCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost> | --global] [--limit <limit>] [--per-connection-delay <ms>] <explanation>',
     summary: 'Closes the connections of a virtual host on all nodes, or with --global all connections of this node',
     args: 1,
-    hasVhost: true,
     ownOptions: ['global', 'limit', 'perConnectionDelay'],
     check: (_args, options) => void paceOf(options),
     banner: ([reason], { own, vhost }, nodeName) => {

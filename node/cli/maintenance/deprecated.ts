@@ -36,9 +36,7 @@ export const deprecatedCommands: readonly CliCommand[] = [
   command({
     name: 'node_health_check',
     group,
-    usage: '',
     summary: 'Passes if the broker runs, as in RabbitMQ 3.13',
-    args: 0,
     banner: () => 'This command is DEPRECATED and is a no-op. Use check_running and check_local_alarms',
     run: async (context) => pass(context, 'Health check passed', {}),
   }),

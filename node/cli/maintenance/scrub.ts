@@ -11,9 +11,7 @@ export const scrubCommands: readonly CliCommand[] = [
   command({
     name: 'scrub',
     group,
-    usage: '',
     summary: 'Checks all stored data of the node and waits for the result. Fails if data is damaged',
-    args: 0,
     banner: (_args, _options, nodeName) => `Checking the stored data of node ${nodeName} ...`,
     run: async (context) => {
       let status = await context.link.call('StartScrub', {});
@@ -29,9 +27,7 @@ export const scrubCommands: readonly CliCommand[] = [
   command({
     name: 'scrub_status',
     group,
-    usage: '',
     summary: 'Shows the progress of the scrub, its schedule, and the damage that it has found',
-    args: 0,
     run: async (context) => {
       const { lines, json } = reportOf(await context.link.call('ScrubStatus', {}));
       printResult(context, lines, json);

@@ -29,38 +29,30 @@ export const upgradeCommands: readonly CliCommand[] = [
   command({
     name: 'drain',
     group,
-    usage: '',
     summary: "Starts maintenance mode: closes the node's client ports and connections, and moves its queue leaders",
-    args: 0,
     banner: (_args, _options, nodeName) =>
       `Will put node ${nodeName} into maintenance mode. The node will no longer serve any client traffic!`,
-    run: async ({ link }) => void (await link.call('SetMaintenanceMode', { isOn: true })),
+    run: ({ link }) => link.call('SetMaintenanceMode', { isOn: true }),
   }),
   command({
     name: 'revive',
     group,
-    usage: '',
     summary: 'Ends maintenance mode',
-    args: 0,
     banner: (_args, _options, nodeName) =>
       `Will put node ${nodeName} back into regular operating mode. The node will again serve client traffic and host primary queue replicas.`,
-    run: async ({ link }) => void (await link.call('SetMaintenanceMode', { isOn: false })),
+    run: ({ link }) => link.call('SetMaintenanceMode', { isOn: false }),
   }),
   command({
     name: 'post_upgrade',
     group,
-    usage: '',
     summary: 'Distributes the leaders of all queues evenly',
-    args: 0,
     banner: () => 'Executing post upgrade tasks...\nRebalancing queue masters...',
-    run: async ({ link }) => void (await link.call('Rebalance', { type: 'all' })),
+    run: ({ link }) => link.call('Rebalance', { type: 'all' }),
   }),
   command({
     name: 'check_if_node_is_quorum_critical',
     group,
-    usage: '',
     summary: 'Health check that fails if a quorum queue has no majority without the node',
-    args: 0,
     banner: (_args, _options, nodeName) =>
       `Checking if node ${nodeName} is critical for quorum of any queues/streams ...`,
     run: (context) => checkQueues(context, 'quorum'),
@@ -68,9 +60,7 @@ export const upgradeCommands: readonly CliCommand[] = [
   command({
     name: 'check_if_node_is_mirror_sync_critical',
     group,
-    usage: '',
     summary: 'Health check that fails if the node leads a mirrored queue without a synchronised mirror',
-    args: 0,
     banner: (_args, _options, nodeName) =>
       `Checking if node ${nodeName} is critical for data safety of any classic mirrored queues ...`,
     run: (context) => checkQueues(context, 'mirror'),
@@ -78,9 +68,7 @@ export const upgradeCommands: readonly CliCommand[] = [
   command({
     name: 'check_if_new_quorum_queue_replicas_have_finished_initial_sync',
     group,
-    usage: '',
     summary: 'Health check that fails if a replica of a quorum queue on the node is not in sync',
-    args: 0,
     banner: (_args, _options, nodeName) => `Checking if node ${nodeName} runs promotable replicas of any queues ...`,
     run: (context) => checkQueues(context, 'sync'),
   }),
@@ -89,7 +77,6 @@ export const upgradeCommands: readonly CliCommand[] = [
     group,
     usage: '[--timeout <timeout>]',
     summary: 'Waits until all quorum queues have a majority without the node',
-    args: 0,
     banner: (_args, options) =>
       `Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for ${options.timeoutSeconds} seconds...`,
     run: (context) =>
@@ -104,7 +91,6 @@ export const upgradeCommands: readonly CliCommand[] = [
     group,
     usage: '[--timeout <timeout>]',
     summary: 'Waits until the mirrored queues that the node leads have a synchronised mirror',
-    args: 0,
     banner: (_args, options) =>
       `Will wait for a synchronised mirror be online for all classic mirrored queues for ${options.timeoutSeconds} seconds...`,
     run: (context) =>

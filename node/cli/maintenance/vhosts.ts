@@ -14,7 +14,7 @@ export const vhostCommands: readonly CliCommand[] = [
     summary: 'Replaces the tags of a virtual host',
     args: [1, Number.POSITIVE_INFINITY],
     banner: ([name, ...tags]) => `Setting tags for virtual host "${name}" to [${tags.join(', ')}] ...`,
-    run: async ({ link, args: [name, ...tags] }) => void (await link.call('UpdateVhost', { name, tags: tags.join() })),
+    run: ({ link, args: [name, ...tags] }) => link.call('UpdateVhost', { name, tags: tags.join() }),
   }),
   command({
     name: 'set_permissions_globally',
@@ -33,9 +33,7 @@ export const vhostCommands: readonly CliCommand[] = [
   command({
     name: 'check_virtual_hosts',
     group: MONITORING,
-    usage: '',
     summary: 'Health check that passes if the broker runs, because its virtual hosts cannot stop separately',
-    args: 0,
     banner: (_args, _options, nodeName) => `Checking if all vhosts are running on node ${nodeName} ...`,
     run: async (context) => pass(context, `Node ${context.nodeName} reported all vhosts as running`, {}),
   }),
@@ -44,8 +42,6 @@ export const vhostCommands: readonly CliCommand[] = [
     group,
     usage: '[--vhost <vhost>]',
     summary: 'Checks that a virtual host exists; it never needs a restart',
-    args: 0,
-    hasVhost: true,
     banner: (_args, options, nodeName) => `Trying to restart vhost '${options.vhost}' on node '${nodeName}' ...`,
     run: async (context) => {
       const { vhost } = context.options;
@@ -57,9 +53,7 @@ export const vhostCommands: readonly CliCommand[] = [
   command({
     name: 'reconcile_vhosts',
     group,
-    usage: '',
     summary: 'Changes nothing: every running node has all virtual hosts',
-    args: 0,
     banner: () => 'Will try to initiate virtual host reconciliation on all reachable cluster nodes...',
     run: async (context) => pass(context, 'Every running node has all virtual hosts', {}),
   }),

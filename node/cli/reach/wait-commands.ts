@@ -21,7 +21,6 @@ export const waitCommands = [
     group: 'Nodes',
     usage: '[--timeout <timeout>]',
     summary: 'Waits until the node serves clients',
-    args: 0,
     isLocal: true,
     run: awaitStartup,
     runOffline: awaitStartup,

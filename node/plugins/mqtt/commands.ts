@@ -12,7 +12,6 @@ export const retainedCommands: readonly CliCommand[] = [
     usage: '[<topic filter>]',
     summary: 'Lists the topics that have a retained MQTT message',
     args: [0, 1],
-    hasVhost: true,
     banner: (_args, { vhost }) => `Listing retained messages in vhost "${vhost}" ...`,
     run: (context) =>
       printWhole(context, 'ListRetainedMessages', { vhost: context.options.vhost, filter: context.args[0] ?? '' }),
@@ -23,7 +22,6 @@ export const retainedCommands: readonly CliCommand[] = [
     usage: '<topic filter>',
     summary: 'Deletes the retained MQTT messages that match a topic filter',
     args: 1,
-    hasVhost: true,
     banner: ([filter], { vhost }) => `Deleting retained messages that match "${filter}" in vhost "${vhost}" ...`,
     run: async ({ link, args, options, print }) => {
       const reply = await link.call('ClearRetainedMessages', { vhost: options.vhost, filter: args[0] });

@@ -18,7 +18,6 @@ function listCommand(
     group,
     usage: '[--no-table-headers]',
     summary,
-    args: 0,
     run: async ({ link, table }) => {
       const rows = messagesOf(await link.call('ListTraces', {}), field);
       table.begin([...texts, count]);
@@ -35,7 +34,6 @@ export const traceCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] [--format text|json] <name> [<pattern> [<max payload bytes>]]',
     summary: "Writes the messages of this node's clients to the file <name>.log",
     args: [1, 3],
-    hasVhost: true,
     ownOptions: ['format'],
     check: ([, , bytes = '0']) => {
       if (!/^\d{1,9}$/.test(bytes)) throw new UsageMistake(`${bytes}: expected a number of payload bytes`);
@@ -52,9 +50,8 @@ export const traceCommands: readonly CliCommand[] = [
     usage: '[--vhost <vhost>] <name>',
     summary: 'Stops a trace and keeps its file',
     args: 1,
-    hasVhost: true,
     banner: ([name], { vhost }) => `Stopping trace "${name}" in vhost "${vhost}" ...`,
-    run: async ({ link, args: [name], options: { vhost } }) => void (await link.call('StopTrace', { vhost, name })),
+    run: ({ link, args: [name], options: { vhost } }) => link.call('StopTrace', { vhost, name }),
   }),
   listCommand(
     'list_traces',
@@ -71,6 +68,6 @@ export const traceCommands: readonly CliCommand[] = [
     summary: 'Deletes a trace file',
     args: 1,
     banner: ([name]) => `Deleting trace file "${name}" ...`,
-    run: async ({ link, args: [name] }) => void (await link.call('DeleteTraceFile', { name })),
+    run: ({ link, args: [name] }) => link.call('DeleteTraceFile', { name }),
   }),
 ];

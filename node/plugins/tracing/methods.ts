@@ -1,15 +1,15 @@
 /** The methods of the admin service for the traces of this node. */
 import { textOf } from '../../admin/admin-codec.ts';
 import type { AdminMethod } from '../../admin/admin-service.ts';
-import { action, question } from '../../admin/method-kinds.ts';
+import { change, question } from '../../admin/method-kinds.ts';
 import type { TraceOperations } from './trace.ts';
 
 export function traceMethods(traces: TraceOperations): Readonly<Record<string, AdminMethod>> {
   const local = () => traces.of(null);
   return {
     ListTraces: question(async () => ({ files: await (await local()).files(), traces: await (await local()).list() })),
-    StartTrace: action(async (_, request) => (await local()).start({ ...request })),
-    StopTrace: action(async (_, request) => (await local()).stop(textOf(request, 'vhost'), textOf(request, 'name'))),
-    DeleteTraceFile: action(async (_, request) => (await local()).deleteFile(textOf(request, 'name'))),
+    StartTrace: change(async (_, request) => (await local()).start({ ...request })),
+    StopTrace: change(async (_, request) => (await local()).stop(textOf(request, 'vhost'), textOf(request, 'name'))),
+    DeleteTraceFile: change(async (_, request) => (await local()).deleteFile(textOf(request, 'name'))),
   };
 }

@@ -1,11 +1,13 @@
 /**
  * A link from warrenctl directly to the service's table of methods: the same messages, without gRPC.
  */
-import { cellToMessage, type Fields } from '../../../node/admin/admin-codec.ts';
+import { cellToMessage, type Fields, loadAdminMethods } from '../../../node/admin/admin-codec.ts';
 import { adminMethods } from '../../../node/admin/admin-service.ts';
 import type { AdminOperations } from '../../../node/admin/operations.ts';
 import { AdminRefusal } from '../../../node/base/admin-refusal.ts';
 import { type AdminLink, NodeRefusal } from '../../../node/cli/admin-link.ts';
+
+const definitions = loadAdminMethods();
 
 export function createFakeLink(operations: AdminOperations): AdminLink {
   return {
@@ -13,7 +15,9 @@ export function createFakeLink(operations: AdminOperations): AdminLink {
       translated(async () => {
         const entry = adminMethods[method];
         if (entry?.kind !== 'unary') throw new Error(`${method} is not a unary method`);
-        return entry.handle(operations, withDefaults(request));
+        const { responseSerialize, responseDeserialize } = definitions.get(method)!;
+        const reply = await entry.handle(operations, received(method, request));
+        return responseDeserialize(responseSerialize(reply));
       }),
     stream: (method, request) => stream(operations, method, request),
     send: (method, requests) =>
@@ -33,15 +37,16 @@ async function* stream(operations: AdminOperations, method: string, request: Fie
   const entry = adminMethods[method];
   if (entry?.kind === 'export') for (const piece of entry.handle(operations)) yield { json: Buffer.from(piece) };
   if (entry?.kind !== 'table') return;
-  const table = await translated(async () => entry.handle(operations, withDefaults(request)));
+  const table = await translated(async () => entry.handle(operations, received(method, request)));
   const rows: Fields[] = [];
   for await (const row of table.rows) rows.push({ cells: row.map(cellToMessage) });
   yield { columns: table.columns, rows, notes: table.notes };
 }
 
-/** Drops undefined fields, because gRPC sends an absent field as its default. */
-function withDefaults(request: Fields): Fields {
-  return Object.fromEntries(Object.entries(request).filter(([, value]) => value !== undefined));
+/** Returns the request as the server decodes it. */
+function received(method: string, request: Fields): Fields {
+  const { requestSerialize, requestDeserialize } = definitions.get(method)!;
+  return requestDeserialize(requestSerialize(request));
 }
 
 async function translated<T>(run: () => Promise<T>): Promise<T> {

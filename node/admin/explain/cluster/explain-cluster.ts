@@ -11,7 +11,7 @@ import { Slices } from '../../../base/slices.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import type { Vhost } from '../../../broker/vhost.ts';
-import type { MemberStatus } from '../../operations.ts';
+import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import { holdingsOf } from '../../peers/node-removal.ts';
 import type { Report } from '../../peers/peer-questions.ts';
 import type { ExplainParts } from '../explain-operations.ts';

@@ -1,7 +1,7 @@
 /** Explains a node: whether it runs, what its failure means for the queues, and its alarms and warnings. Pure. */
 
 import { count, names } from '../../../base/words.ts';
-import type { MemberStatus } from '../../operations.ts';
+import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import type { NodeHoldings } from '../../peers/node-removal.ts';
 import { explainAlarms } from '../explain-alarms.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';

@@ -1,5 +1,6 @@
 /** The routes of the management API. Each resource has its own file. */
 
+import { operationRoutes } from '../../../http/operation-routes.ts';
 import type { Route } from '../../../http/route.ts';
 import { administrationRoutes } from './administration/all.ts';
 import { authRoutes } from './auth.ts';
@@ -26,6 +27,7 @@ export function apiRoutes(added: readonly Route[]): readonly Route[] {
     ...authRoutes,
     ...configRoutes,
     ...cliRoutes,
+    ...operationRoutes,
     ...added,
     ...messageRoutes,
     ...explainRoutes,

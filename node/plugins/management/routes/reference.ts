@@ -1,19 +1,24 @@
 /** Routes of the API reference: the OpenAPI document and its page. As in RabbitMQ, the reference needs no login. */
-import { type Answer, json, type Route } from '../../../http/route.ts';
+import type { BrokerOperations } from '../../../admin/operations.ts';
+import { genericRoutes } from '../../../http/operation-routes.ts';
+import { json, type Route } from '../../../http/route.ts';
 
 /** @param allRoutes returns the whole table, which includes the routes returned here */
 export function referenceRoutes(allRoutes: () => readonly Route[]): readonly Route[] {
-  const described = (): readonly Route[] => allRoutes().filter((route) => !own.includes(route));
-  const document = async (): Promise<Answer> => {
+  const described = (broker: BrokerOperations): readonly Route[] => [
+    ...allRoutes().filter((route) => !own.includes(route)),
+    ...genericRoutes(broker),
+  ];
+  const document: Route['handle'] = async (_request, broker) => {
     const { openApiDocument } = await import('../openapi/document.ts');
-    return json(openApiDocument(described()));
+    return json(openApiDocument(described(broker)));
   };
-  const page = async (): Promise<Answer> => {
+  const page: Route['handle'] = async (_request, broker) => {
     const { PAGE_POLICY, referencePage } = await import('../openapi/page.ts');
     return {
       status: 200,
       headers: { 'content-security-policy': PAGE_POLICY },
-      body: { type: 'text', contentType: 'text/html; charset=utf-8', pieces: referencePage(described()) },
+      body: { type: 'text', contentType: 'text/html; charset=utf-8', pieces: referencePage(described(broker)) },
     };
   };
   const common = { method: 'GET', tag: null, isShared: true } as const;

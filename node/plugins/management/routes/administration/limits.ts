@@ -87,16 +87,6 @@ export const limitRoutes: readonly Route[] = [
       return NO_CONTENT;
     },
   },
-  {
-    method: 'DELETE',
-    path: '/api/user-limits/:user/:name',
-    tag: 'administrator',
-    summary: 'Removes a limit of a user.',
-    handle: async ({ params: { user = '', name = '' } }, { users }) => {
-      await users.clearLimits(user, name);
-      return NO_CONTENT;
-    },
-  },
 ];
 
 function listVhostLimits(

@@ -71,16 +71,6 @@ export const parameterRoutes: readonly Route[] = [
       return putAnswer(await parameters.setGlobal(name, JSON.stringify(required(body, 'value'))));
     },
   },
-  {
-    method: 'DELETE',
-    path: '/api/global-parameters/:name',
-    tag: 'policymaker',
-    summary: 'Deletes a global parameter.',
-    handle: async ({ params: { name = '' } }, { parameters }) => {
-      await parameters.clearGlobal(name);
-      return NO_CONTENT;
-    },
-  },
 ];
 
 /** Applies the rules of the routes for limits and operator policies, which are parameters too. @throws ApiError */

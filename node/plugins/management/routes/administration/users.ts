@@ -60,16 +60,6 @@ export const userRoutes: readonly Route[] = [
     handle: putUser,
   },
   {
-    method: 'DELETE',
-    path: '/api/users/:user',
-    tag: 'administrator',
-    summary: 'Deletes a user and its permissions, and closes its connections.',
-    handle: async ({ params: { user = '' } }, { users }) => {
-      await users.delete(user);
-      return NO_CONTENT;
-    },
-  },
-  {
     method: 'POST',
     path: '/api/users/bulk-delete',
     tag: 'administrator',

@@ -60,16 +60,6 @@ export const vhostRoutes: readonly Route[] = [
     handle: putVhost,
   },
   {
-    method: 'DELETE',
-    path: '/api/vhosts/:vhost',
-    tag: 'administrator',
-    summary: 'Deletes a virtual host with all its objects and messages.',
-    handle: async ({ params: { vhost = '' } }, { vhosts }) => {
-      await vhosts.delete(vhost);
-      return NO_CONTENT;
-    },
-  },
-  {
     method: 'POST',
     path: '/api/vhosts/:vhost/start/:node',
     tag: 'administrator',

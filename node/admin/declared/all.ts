@@ -1,0 +1,29 @@
+/** All declared operations: those of the core, and those that plugins have added to a running broker. */
+import type { Operation } from '../../plugin-api/operation.ts';
+import type { BrokerOperations } from '../operations.ts';
+import { accessOperations } from './access.ts';
+import type { CoreOperation } from './declaration.ts';
+import { vhostOperations } from './vhosts.ts';
+
+/** warrenctl calls it to learn the commands of plugins. */
+export const listOperations: CoreOperation = {
+  name: 'list_operations',
+  group: 'Plugins',
+  summary: 'Lists the operations that plugins have added to the node. Each one is a command',
+  tag: 'management',
+  isChange: false,
+  fields: { verbose: { type: 'boolean', summary: 'Also shows the tag and the fields of each operation' } },
+  run: ({ verbose }, { pluginOperations }) =>
+    [...pluginOperations.values()].map(({ name, summary, tag, isChange, fields }) =>
+      verbose === true ? { name, summary, tag, isChange, fields } : { name, summary },
+    ),
+};
+
+export const coreOperations: readonly CoreOperation[] = [...accessOperations, ...vhostOperations, listOperations];
+
+/** Returns the operations that RunOperation and `/api/operations` offer. */
+export function genericOperations(broker: BrokerOperations): readonly Operation[] {
+  const core = coreOperations.filter(({ method }) => method === undefined);
+  const bound = core.map((operation): Operation => ({ ...operation, run: (input) => operation.run(input, broker) }));
+  return [...bound, ...broker.pluginOperations.values()];
+}

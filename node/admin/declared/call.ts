@@ -1,0 +1,55 @@
+/** Calls an operation with limits for its time and its result, so that a faulty plugin costs only that call. */
+import { errorText } from '../../../proto/base/error-text.ts';
+import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
+import { within } from '../../base/within.ts';
+import type { Operation, OperationInput } from '../../plugin-api/operation.ts';
+import type { StoredRecords } from '../records.ts';
+import { vhostField } from './input.ts';
+
+/** Shorter than the default time limit of warrenctl, so that the user learns the reason. */
+export const OPERATION_MS_MAX = 30_000;
+/** The result is one gRPC message, and clients accept 4 MiB by default. */
+export const RESULT_BYTES_MAX = 1024 * 1024;
+
+/**
+ * @returns the result as JSON; `null` if there is none
+ * @throws AdminRefusal no-vhost, invalid, unavailable; Error for a fault of the operation
+ */
+export async function callOperation(
+  operation: Operation,
+  input: OperationInput,
+  records: StoredRecords,
+): Promise<string> {
+  const { name, fields } = operation;
+  const field = vhostField(fields);
+  if (field !== null && records.get('vhosts', String(input[field])) === null) throw noVhost(String(input[field]));
+  const timeLimit = new AbortController();
+  const json = await within(OPERATION_MS_MAX, run(operation, input, timeLimit.signal));
+  if (json === null) {
+    timeLimit.abort();
+    throw new AdminRefusal(
+      'unavailable',
+      `${name} did not end within ${OPERATION_MS_MAX} ms, and may still be running`,
+    );
+  }
+  const bytes = Buffer.byteLength(json);
+  if (bytes <= RESULT_BYTES_MAX) return json;
+  throw new AdminRefusal(
+    'unavailable',
+    `the result of ${name} has ${bytes} bytes, expected at most ${RESULT_BYTES_MAX}`,
+  );
+}
+
+async function run(operation: Operation, input: OperationInput, signal: AbortSignal): Promise<string> {
+  try {
+    return JSON.stringify(await operation.run(input, { signal, refuse })) ?? 'null';
+  } catch (error) {
+    if (error instanceof AdminRefusal) throw error;
+    // A fault. It is wrapped, so that no transport takes a field such as `statusCode` for its own.
+    throw new Error(`the operation ${operation.name} failed: ${errorText(error)}`, { cause: error });
+  }
+}
+
+function refuse(reason: string): never {
+  throw new AdminRefusal('invalid', String(reason).slice(0, 1000));
+}

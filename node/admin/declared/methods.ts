@@ -1,0 +1,76 @@
+/** Derives the methods of the admin service from the declared operations. */
+import { isObject, type JsonObject } from '../../../proto/base/json.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import type { Operation, OperationInput } from '../../plugin-api/operation.ts';
+import { describeCall } from '../admin-audit.ts';
+import { type Fields, textOf } from '../admin-codec.ts';
+import type { AdminMethod } from '../admin-service.ts';
+import { change, question } from '../method-kinds.ts';
+import type { BrokerOperations } from '../operations.ts';
+import type { Preview, PreviewedObject } from '../previews/preview.ts';
+import { coreOperations, genericOperations } from './all.ts';
+import { callOperation } from './call.ts';
+import type { CoreOperation } from './declaration.ts';
+import { checkedInput, jsonOf, vhostField } from './input.ts';
+
+export const declaredMethods: Readonly<Record<string, AdminMethod>> = {
+  ...Object.fromEntries(coreOperations.flatMap(ownMethods)),
+  RunOperation: {
+    kind: 'unary',
+    isChange: true,
+    // As in the HTTP API, the other fields are not recorded, because any of them may be a secret.
+    describe: (broker, request) => {
+      const { name, isChange, fields } = operationOf(broker, request);
+      const field = vhostField(fields);
+      const vhost = field === null ? '' : (givenOf(request)[field] ?? '');
+      return isChange ? describeCall(name, { vhost }) : null;
+    },
+    handle: async (broker, request) => {
+      const operation = operationOf(broker, request);
+      const input = checkedInput(operation.fields ?? {}, givenOf(request));
+      return { resultJson: await callOperation(operation, input, broker.records) };
+    },
+  },
+};
+
+/** A preview has its own method. A flag in the request would be unsafe: an older node would ignore it. */
+function ownMethods({ method, fields = {}, isChange, run, preview }: CoreOperation): [string, AdminMethod][] {
+  if (method === undefined) return [];
+  // Several methods share a message, which may therefore have more fields. protobuf has checked the types.
+  const inputOf = (request: Fields) =>
+    Object.fromEntries(Object.keys(fields).map((name) => [name, request[name]])) as OperationInput;
+  const own = (isChange ? change : question)((broker, request) => run(inputOf(request), broker));
+  if (preview === undefined) return [[method, own]];
+  const dryRun = question(async (broker, request) => previewReply(await preview(inputOf(request), broker)));
+  return [
+    [method, own],
+    [`Preview${method}`, dryRun],
+  ];
+}
+
+function operationOf(broker: BrokerOperations, request: Fields): Operation {
+  const wanted = textOf(request, 'name');
+  const operation = genericOperations(broker).find(({ name }) => name === wanted);
+  if (operation !== undefined) return operation;
+  throw new AdminRefusal('no-operation', `this node has no operation '${wanted.slice(0, 100)}'`);
+}
+
+function givenOf(request: Fields): JsonObject {
+  const given = jsonOf('input_json', textOf(request, 'inputJson') || '{}');
+  if (isObject(given)) return given;
+  throw new AdminRefusal('invalid', 'input_json: expected a JSON object');
+}
+
+export function summaryLines({ summary, effects }: Preview): readonly string[] {
+  return [summary, ...effects.map(({ severity, sentence }) => `${severity}: ${sentence}`)];
+}
+
+function previewReply(preview: Preview): Fields {
+  return { changes: preview.objects.map(lineOf), effects: summaryLines(preview), changeCount: preview.object_count };
+}
+
+function lineOf({ kind, name, changes, effects }: PreviewedObject): string {
+  const values = changes.map(({ setting, from, to }) => `${setting} ${from ?? '(none)'} -> ${to ?? '(none)'}`);
+  const sentences = [`${values.join(', ') || 'unchanged'}.`, ...effects.map(({ sentence }) => sentence)];
+  return `${kind} "${name}": ${sentences.join(' ')}`;
+}

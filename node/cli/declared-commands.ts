@@ -1,0 +1,131 @@
+/**
+ * Derives commands from declared operations. warrenctl contains the declarations of the core. It cannot load the code
+ * of plugins, so it asks the node for theirs.
+ */
+import { isObject } from '../../proto/base/json.ts';
+import { type Fields, numberOf, textOf, textsOf } from '../admin/admin-codec.ts';
+import { coreOperations, listOperations } from '../admin/declared/all.ts';
+import type { CoreOperation, Description } from '../admin/declared/declaration.ts';
+import { expected, inputOfTexts } from '../admin/declared/input.ts';
+import { AdminRefusal } from '../base/admin-refusal.ts';
+import type { Json, OperationField, OperationInput } from '../plugin-api/operation.ts';
+import type { AdminLink } from './admin-link.ts';
+import { type CliCommand, type CliWorld, type CommandContext, command } from './command.ts';
+import { printRows, type Row } from './commands/command-parts.ts';
+import { tableCell } from './formatters.ts';
+import { type CliOptions, flagOfOwnOption, UsageMistake } from './options.ts';
+import { connect } from './reach/connect.ts';
+
+/** Maximum wait for the declarations. A mistyped command waits too, if its node does not answer. */
+const ASKING_SECONDS_MAX = 10;
+
+type NamedField = OperationField & { readonly name: string };
+
+export const declaredCommands: readonly CliCommand[] = coreOperations.map(commandOf);
+
+/** Returns the commands of the node's plugins. @throws LinkFault, NodeRefusal, CommandFailure, UsageMistake */
+export async function askForCommands(options: CliOptions, world: CliWorld): Promise<readonly CliCommand[]> {
+  const timeoutSeconds = Math.min(options.timeoutSeconds, ASKING_SECONDS_MAX);
+  const { link } = await connect({ ...options, timeoutSeconds }, world);
+  try {
+    const descriptions: readonly Description[] = JSON.parse(await call(link, listOperations.name, { verbose: true }));
+    return descriptions.map(commandOf);
+  } finally {
+    link.close();
+  }
+}
+
+function commandOf(operation: Description & Partial<CoreOperation>): CliCommand {
+  const { name, summary, method, banner, group = listOperations.group } = operation;
+  const fields = Object.entries(operation.fields ?? {}).map(([key, field]) => ({ ...field, name: key }));
+  const positional = fields.filter(isArgument);
+  const flags = fields.filter((field) => field.type !== 'vhost' && !isArgument(field)).map(usageOf);
+  const hasPreview = operation.preview !== undefined;
+  const usage = operation.usage ?? fields.map((field) => bracketed(field)).join(' ');
+  const inputOf = (args: readonly string[], options: CliOptions): OperationInput => {
+    const texts = fields.flatMap((field) => {
+      const own = isArgument(field) ? args[positional.indexOf(field)] : options.own[optionOf(field)];
+      const text = field.type === 'vhost' ? options.vhost : own;
+      return typeof text === 'string' || text === true ? [[field.name, String(text)] as const] : [];
+    });
+    try {
+      return inputOfTexts(operation.fields ?? {}, texts);
+    } catch (error) {
+      throw error instanceof AdminRefusal ? new UsageMistake(error.message) : error;
+    }
+  };
+  const isDryRun = ({ own }: CliOptions): boolean => hasPreview && own['dryRun'] === true;
+  return command({
+    name,
+    group,
+    summary,
+    usage: hasPreview ? `${usage} [--dry-run]` : usage,
+    details: method === undefined ? fields.map(helpOf).join('') : '',
+    args: positional.length,
+    flags,
+    ownOptions: [
+      ...fields.filter((field) => flags.includes(usageOf(field))).map(optionOf),
+      ...(hasPreview ? ['dryRun'] : []),
+    ],
+    check: (args, options) => void inputOf(args, options),
+    banner: (args, options, node) => (isDryRun(options) ? null : (banner?.(inputOf(args, options), node) ?? null)),
+    run: async (context) => {
+      const { link, args, options } = context;
+      const input = inputOf(args, options);
+      if (method === undefined) printResult(context, JSON.parse(await call(link, name, input)));
+      else if (isDryRun(options)) printPreview(context, await link.call(`Preview${method}`, input));
+      else await link.call(method, input);
+    },
+  });
+}
+
+async function call(link: AdminLink, name: string, input: OperationInput): Promise<string> {
+  return textOf(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson');
+}
+
+function isArgument({ type, isRequired }: OperationField): boolean {
+  return isRequired === true && type !== 'vhost';
+}
+
+/** Returns the key in `CliOptions.own`, which is in camel case. */
+function optionOf({ name }: NamedField): string {
+  return name.replace(/_(.)/g, (_match, letter: string) => letter.toUpperCase());
+}
+
+function usageOf(field: NamedField): string {
+  if (field.type === 'vhost') return '--vhost <vhost>';
+  if (isArgument(field)) return `<${field.name}>`;
+  const flag = flagOfOwnOption(optionOf(field));
+  // A flag without a value could not turn off a default of true.
+  return field.type === 'boolean' && field.default !== true ? flag : `${flag} <${field.type}>`;
+}
+
+function bracketed(field: NamedField): string {
+  return isArgument(field) ? usageOf(field) : `[${usageOf(field)}]`;
+}
+
+function helpOf(field: NamedField): string {
+  const preset = field.default === undefined ? '' : `\tdefault: ${JSON.stringify(field.default)}\n`;
+  return `\n${usageOf(field)}\n\t${field.summary ?? expected(field)}\n${preset}`;
+}
+
+/** Prints objects as the rows of a table, and other values as lines. */
+function printResult(context: CommandContext, result: Json): void {
+  const items: readonly Json[] = Array.isArray(result) ? result : [result];
+  const rows: readonly Row[] = items.filter((item) => isObject(item));
+  if (context.isJson) context.print(`${JSON.stringify(result)}\n`);
+  else if (rows.length === items.length) printRows(context, [...new Set(rows.flatMap(Object.keys))], rows);
+  else if (result !== null) context.print(items.map((item) => `${tableCell(item)}\n`).join(''));
+}
+
+function printPreview({ print, say, isJson }: CommandContext, reply: Fields): void {
+  const [effects, changes] = [textsOf(reply, 'effects'), textsOf(reply, 'changes')];
+  const more = numberOf(reply, 'changeCount') - changes.length;
+  if (isJson) {
+    print(`${JSON.stringify({ effects, changes, more }, null, 2)}\n`);
+    return;
+  }
+  // Names come from clients and can contain control characters.
+  for (const line of [...changes, ...(more > 0 ? [`and ${more} more`] : []), ...effects]) print(`${tableCell(line)}\n`);
+  say('This was a dry run. Nothing was changed.');
+}

@@ -1,0 +1,91 @@
+/**
+ * Derives routes from the declared operations. Plugins come and go while the server runs, so their operations share
+ * the routes `/api/operations/:operation`. These find the route of the operation for each request.
+ */
+import { coreOperations, genericOperations } from '../admin/declared/all.ts';
+import { callOperation } from '../admin/declared/call.ts';
+import type { CoreOperation } from '../admin/declared/declaration.ts';
+import { checkedInput, expected, inputOfTexts, vhostField } from '../admin/declared/input.ts';
+import type { BrokerOperations } from '../admin/operations.ts';
+import type { Operation, OperationField } from '../plugin-api/operation.ts';
+import { checkTag } from './login.ts';
+import { ApiError, type BodyField, NO_CONTENT, notFound, type Route, type UserTag } from './route.ts';
+
+const BASE = '/api/operations';
+
+export const operationRoutes: readonly Route[] = [
+  ...coreOperations.flatMap(ownRoute),
+  ...['', '/:vhost'].flatMap((suffix) => [sharedRoute('GET', suffix), sharedRoute('POST', suffix)]),
+];
+
+/** Returns the route of each operation that the shared routes serve at the moment. */
+export function genericRoutes(broker: BrokerOperations): readonly Route[] {
+  return genericOperations(broker).map(routeOf);
+}
+
+/** The parameters of the path are the fields in their order. They have the names that the other routes use. */
+function ownRoute({ route, fields = {}, tag, summary, run }: CoreOperation): readonly Route[] {
+  if (route === undefined) return [];
+  const path = route.slice('DELETE '.length);
+  const parameters = [...path.matchAll(/:(\w+)/g)].map(([, name = '']) => name);
+  const handle: Route['handle'] = async ({ params }, broker) => {
+    const texts = Object.keys(fields).map((name, index) => [name, params[parameters[index]!]!] as const);
+    await run(inputOfTexts(fields, texts), broker);
+    return NO_CONTENT;
+  };
+  return [{ method: 'DELETE', path, tag, summary: sentence(summary), handle }];
+}
+
+function sharedRoute(method: 'GET' | 'POST', suffix: string): Route {
+  return {
+    method,
+    path: `${BASE}/:operation${suffix}`,
+    tag: 'management',
+    summary: `Calls an operation that changes ${method === 'GET' ? 'nothing' : 'something'}. It may need a further tag.`,
+    handle: (request, broker) => {
+      const operation = genericOperations(broker).find(({ name }) => name === request.params['operation']);
+      if (operation === undefined) throw notFound();
+      const route = routeOf(operation);
+      checkTag(request.user, route.tag);
+      if (route.method === method && route.path === `${BASE}/${operation.name}${suffix}`) {
+        return route.handle(request, broker);
+      }
+      throw new ApiError(400, 'bad_request', `expected ${route.method} ${route.path}`);
+    },
+  };
+}
+
+function routeOf(operation: Operation): Route & { readonly tag: UserTag } {
+  const { name, summary, tag, isChange, fields = {} } = operation;
+  const inPath = vhostField(fields);
+  const others = Object.entries(fields).filter(([key]) => key !== inPath);
+  return {
+    method: isChange ? 'POST' : 'GET',
+    path: `${BASE}/${name}${inPath === null ? '' : '/:vhost'}`,
+    tag,
+    summary: sentence(summary),
+    ...(isChange
+      ? { body: Object.fromEntries(others.map(([key, field]) => [key, bodyField(field)])) }
+      : { query: Object.fromEntries(others.map(([key, field]) => [key, bodyField(field).text])) }),
+    handle: async ({ params: { vhost = '' }, query, body }, { records }) => {
+      // The server has checked the access to the virtual host of the path, so no other value may replace it.
+      const checked = inPath === null ? {} : { [inPath]: vhost };
+      const input = isChange
+        ? checkedInput(fields, { ...body, ...checked })
+        : inputOfTexts(fields, [...query, ...Object.entries<string>(checked)]);
+      const json = await callOperation(operation, input, records);
+      if (json === 'null') return NO_CONTENT;
+      return { status: 200, body: { type: 'text', contentType: 'application/json', pieces: json } };
+    },
+  };
+}
+
+function bodyField(field: OperationField): BodyField {
+  const type = field.type === 'integer' || field.type === 'boolean' ? field.type : 'string';
+  const text = sentence(field.summary ?? `Expects ${expected(field)}`);
+  return { type: field.type === 'json' ? 'object' : type, isRequired: field.isRequired === true, text };
+}
+
+function sentence(text: string): string {
+  return text.endsWith('.') ? text : `${text}.`;
+}
