@@ -6,4 +6,4 @@ const { runInThisContext } = require('node:vm');
 
 const { createRequire } = runInThisContext('process').getBuiltinModule('node:module');
 
-module.exports = createRequire(__filename)('../index.js');
+module.exports = createRequire(__filename)('./index.js');

@@ -11,7 +11,7 @@ const AGE_QUERY = { age: 'Seconds of history. Default: one day.' };
 export const inspectionRoutes: readonly Route[] = [
   {
     method: 'GET',
-    path: '/api/nodes/:node/logging/log',
+    path: '/api/nodes/:node/log',
     tag: 'administrator',
     summary: 'Returns the latest lines of the log of a node, oldest first.',
     query: {
