@@ -4,6 +4,7 @@
  */
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/host/warrenctl.ts';
+import { cliCommands } from '../../../node/wiring/commands.ts';
 
 /**
  * Returns the standard output of a command.
@@ -12,12 +13,9 @@ import { world } from '../../../node/host/warrenctl.ts';
 export async function warrenctl(words: readonly string[]): Promise<string> {
   let stdout = '';
   let stderr = '';
-  const code = await runCli(words, {
-    ...world,
-    isTerminal: false,
-    writeOut: (text) => void (stdout += text),
-    writeErr: (text) => void (stderr += text),
-  });
+  const writeOut = (text: string) => void (stdout += text);
+  const writeErr = (text: string) => void (stderr += text);
+  const code = await runCli(words, { ...world, isTerminal: false, writeOut, writeErr }, cliCommands);
   if (code === 0) return stdout;
   throw Object.assign(new Error(`warrenctl ${words.join(' ')}: exit code ${code}\n${stderr}`), {
     code,
