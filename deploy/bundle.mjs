@@ -10,6 +10,7 @@ import { build } from 'esbuild';
 const entryPoints = {
   index: 'dist/node/index.js',
   main: 'dist/node/main.js',
+  plugin: 'dist/node/plugin-api/index.js',
   warrenctl: 'dist/node/host/warrenctl.js',
 };
 /** Every node loads this module and its imports. */

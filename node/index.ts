@@ -12,7 +12,7 @@
 import { hostname } from 'node:os';
 import { SystemClock } from '../proto/base/clock.ts';
 import { StartError } from './base/start-error.ts';
-import { resolveConfig } from './config/config.ts';
+import { type ResolvedConfig, resolveConfig } from './config/config.ts';
 import { type Entry, Layer } from './config/setting.ts';
 import type { LogLevel } from './config/settings/log.ts';
 import { NodeHost } from './host/node-host.ts';
@@ -22,6 +22,8 @@ import { openLog } from './logging/open-log.ts';
 import type { Log, Plugin } from './plugin-api/index.ts';
 import { Catalogue } from './plugin-host/catalogue.ts';
 import type { Embedding } from './plugin-host/embedding.ts';
+import { Installed } from './plugin-host/installed.ts';
+import { PLUGIN_NAME } from './plugin-host/packages.ts';
 import { Plugins } from './plugin-host/plugins.ts';
 import { builtInPlugins, pluginSettings } from './wiring/built-in-plugins.ts';
 import type { NodePorts, NodeTesting, RunningNode } from './wiring/node-options.ts';
@@ -78,10 +80,7 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
   const { entries, enabled } = settingsOf(options);
   const config = resolveConfig(pluginSettings, entries);
   const clock = new SystemClock();
-  const catalogue = new Catalogue(
-    builtInPlugins,
-    options.plugins?.filter((plugin) => typeof plugin !== 'string'),
-  );
+  const plugins = pluginsOf(options, config, enabled);
   let started: RunningNode | null = null;
   const host: NodeHost = new NodeHost({
     config,
@@ -90,11 +89,7 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     hostName: hostname(),
     isAdminOn,
     configFiles: [],
-    plugins: new Plugins(catalogue, [
-      ...(options.plugins ?? []).map((plugin) => (typeof plugin === 'string' ? plugin : plugin.name)),
-      ...enabled,
-      ...catalogue.ofSettings(Object.keys(options.config ?? {})),
-    ]),
+    plugins,
     testing: options.testing ?? null,
     onAdminPort() {},
     onServing: (node) => {
@@ -113,6 +108,26 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
   }
   const { name, ports }: RunningNode = started;
   return { name, ports, stop: () => host.stop() };
+}
+
+/** @throws StartError for an object whose name cannot be listed. Other mistakes make the plugin fail */
+function pluginsOf(options: StartNodeOptions, config: ResolvedConfig, builtIn: readonly string[]): Plugins {
+  const catalogue = new Catalogue(builtInPlugins);
+  const given = options.plugins ?? [];
+  const objects = given.filter((plugin) => typeof plugin !== 'string');
+  const objectNames = objects.map((plugin) => plugin?.name);
+  for (const [index, name] of objectNames.entries()) {
+    if (typeof name !== 'string' || !PLUGIN_NAME.test(name)) {
+      throw new StartError(`a plugin has the name ${JSON.stringify(name)}, expected a name as for an npm package`);
+    }
+    if (catalogue.isBuiltIn(name) || objectNames.indexOf(name) < index) {
+      throw new StartError(`the name ${name} belongs to another plugin`);
+    }
+  }
+  const names = given.map((plugin) => (typeof plugin === 'string' ? plugin : plugin.name));
+  const implied = catalogue.ofSettings(Object.keys(options.config ?? {}));
+  const directories = config.isSet.has('pluginsDir') ? config.values.pluginsDir : '';
+  return new Plugins(catalogue, [...names, ...builtIn, ...implied], new Installed(directories, objects));
 }
 
 /** Returns the settings that the options stand for, and the built-in plugins that they enable. */

@@ -12,7 +12,7 @@ read_defaults() {
 $(grep -E "^($1)=" /etc/default/warren | tac)
 END
 }
-read_defaults 'WARREN_RABBITMQ_DIR|RABBITMQ_ENABLED_PLUGINS_FILE|RABBITMQ_CONF_ENV_FILE'
+read_defaults 'WARREN_RABBITMQ_DIR|RABBITMQ_ENABLED_PLUGINS_FILE|RABBITMQ_PLUGINS_DIR|RABBITMQ_CONF_ENV_FILE'
 
 # Ignore the files of an installed RabbitMQ, because they contain the ports and the cluster of that broker.
 if [ -e /usr/sbin/rabbitmq-server ]; then rabbitmq=; else rabbitmq=/etc/rabbitmq; fi

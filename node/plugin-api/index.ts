@@ -8,21 +8,23 @@ export type * from './metric.ts';
 export type * from './operation.ts';
 
 export interface Plugin {
-  /** The name in `enabled_plugins`. */
+  /** The name in `enabled_plugins`. It equals the name of the package, or that of the file without `.js`. */
   readonly name: string;
   /** The version of this interface. */
   readonly api: 1;
+  /** The version of a plugin that has no package.json. */
+  readonly version?: string;
   /** One line for `rabbitmq-plugins list --verbose`. */
   readonly description?: string;
-  /** Plugins that are enabled implicitly with this one. */
+  /** Plugins that are enabled implicitly with this one. Those of third parties start before it. */
   readonly requires?: readonly string[];
-  /** Registers what the plugin adds. The host removes all of it when the plugin stops. */
+  /** Registers what the plugin adds, within 10 s. The host removes all of it when the plugin stops. */
   start(host: Host): Promise<void> | void;
 }
 
 export interface Host {
   readonly log: Log;
-  /** Registers a function that is called when the plugin is disabled or the node stops. */
+  /** Registers a function that is called when the plugin is disabled or fails, or the node stops. */
   onStop(stop: () => Promise<void> | void): void;
   /** Adds metrics to the Prometheus endpoints. `read` is called for each scrape. */
   metrics(family: string, read: () => readonly Metric[]): void;

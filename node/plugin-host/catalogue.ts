@@ -3,7 +3,7 @@
  *
  * Source: `rabbitmq-plugins list` of RabbitMQ 3.13.7, and common community plugins.
  */
-import type { Plugin } from '../plugin-api/index.ts';
+import type { ThirdPartyPlugin } from '../admin/operations.ts';
 import type { BuiltIn, PluginEntry } from './built-in.ts';
 
 /** Describes a plugin whose feature works whether the plugin is enabled or not. */
@@ -50,20 +50,36 @@ const MISSING_PLUGINS = [
 ];
 
 export class Catalogue {
-  /** The plugins whose features Warren has. */
+  /** The plugins whose features Warren has, and those of third parties. */
   readonly available = new Map(Object.entries(CORE_PLUGINS));
+  readonly thirdParties = new Map<string, ThirdPartyPlugin>();
+  private readonly builtIns: readonly BuiltIn[];
 
-  /** The plugins that the embedding program has passed. */
-  readonly objects: readonly Plugin[];
-
-  constructor(builtIns: readonly BuiltIn[], objects: readonly Plugin[] = []) {
-    this.objects = objects;
-    for (const { name, description = '', requires = [] } of objects)
-      this.available.set(name, { description, requires });
+  constructor(builtIns: readonly BuiltIn[]) {
+    this.builtIns = builtIns;
     for (const { name, description, requires = [], switches = {} } of builtIns) {
       if (description !== undefined) this.available.set(name, alwaysOn(description, ...requires));
       for (const [switched, entry] of Object.entries(switches)) this.available.set(switched, entry);
     }
+  }
+
+  /** Returns a catalogue with the built-in plugins and these ones. A plugin that has a built-in name is left out. */
+  with(thirdParties: readonly ThirdPartyPlugin[]): Catalogue {
+    const catalogue = new Catalogue(this.builtIns);
+    for (const plugin of thirdParties.filter(({ name }) => !this.isBuiltIn(name))) {
+      catalogue.available.set(plugin.name, plugin);
+      catalogue.thirdParties.set(plugin.name, plugin);
+    }
+    return catalogue;
+  }
+
+  isBuiltIn(name: string): boolean {
+    return (this.available.has(name) && !this.thirdParties.has(name)) || this.builtIns.some((it) => it.name === name);
+  }
+
+  /** Also true for a plugin that is not installed, unless it has a name of RabbitMQ. */
+  isThirdParty(name: string): boolean {
+    return this.thirdParties.has(name) || !(this.isBuiltIn(name) || name.startsWith('rabbitmq_'));
   }
 
   /** Returns the plugins that are enabled if there is no plugins file, in addition to those of `ofSettings`. */

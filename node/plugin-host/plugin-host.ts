@@ -5,7 +5,7 @@ import type { BrokerOperations } from '../admin/operations.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
-import { SystemTimers } from '../base/timers.ts';
+import { SystemTimers, type Timers } from '../base/timers.ts';
 import { HttpServices } from '../http/http-services.ts';
 import { openPorts, type PortParts } from '../network/ports/protocol-ports.ts';
 import type { PortService } from '../network/ports/service.ts';
@@ -34,18 +34,28 @@ export class PluginHost {
     this.ports = new Switches(plugins);
   }
 
-  async start(warnings: Warnings, stops: Stops): Promise<void> {
+  async start(warnings: Warnings, stops: Stops, timers: Timers = new SystemTimers()): Promise<void> {
+    const { failures } = this.plugins;
     const context: RunContext = {
       log: this.log,
-      timers: new SystemTimers(),
-      onFailure: (name, reason) => warnings.raise(`plugin ${name}`, `plugin ${name} has failed: ${reason}`),
+      timers,
+      setFailure: (name, reason) => {
+        if (reason === null) {
+          failures.delete(name);
+          warnings.clear(`plugin ${name}`);
+        } else {
+          failures.set(name, reason);
+          warnings.raise(`plugin ${name}`, `plugin ${name} has failed: ${reason}`);
+        }
+      },
     };
+    stops.add(() => failures.clear());
     for (const plugin of this.builtIns)
       await plugin.start?.(this.hostOf(stops.own(new PluginRun(plugin.name, context))));
-    const thirdParties = stops.own(new ThirdParties(this.plugins, context, (run) => this.hostOf(run)));
-    const follow = (): Promise<void> => thirdParties.follow().then(() => this.declared.checked);
-    stops.add(this.plugins.subscribe(follow));
-    await follow();
+    await this.declared.checked;
+    const hosts = { of: (run: PluginRun) => this.hostOf(run), checked: () => this.declared.checked };
+    const thirdParties = stops.own(new ThirdParties(this.plugins, context, hosts));
+    await thirdParties.start();
   }
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {

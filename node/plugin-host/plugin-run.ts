@@ -1,4 +1,5 @@
 /** One run of a plugin, from its start until it is disabled, fails, or the node stops. */
+import { inspect } from 'node:util';
 import { errorText } from '../../proto/base/error-text.ts';
 import { type Stop, Stops } from '../base/stops.ts';
 import type { Timers } from '../base/timers.ts';
@@ -6,11 +7,13 @@ import type { Log } from '../plugin-api/index.ts';
 
 /** The time that a plugin gets for its import, for its start, and for all of its stop functions together. */
 const TIME_LIMIT_MS = 10_000;
+const REASON_CHARACTERS_MAX = 1000;
 
 export interface RunContext {
   readonly log: Log;
   readonly timers: Timers;
-  onFailure(name: string, reason: string): void;
+  /** Lists a plugin as failed, and raises a warning. Null ends both. */
+  setFailure(name: string, reason: string | null): void;
 }
 
 export class PluginRun {
@@ -39,11 +42,14 @@ export class PluginRun {
   /**
    * Stops the plugin and lists it as failed. Its registrations are undone after the current call has returned.
    * @param reason continues the sentence "plugin NAME has failed: "
+   * @param error logged with its stack, if it is the error of a `call` that threw
    */
-  fail(reason: string): void {
+  fail(reason: string, error: unknown = null): void {
     if (this.isOver) return;
     void this.stop();
-    this.context.onFailure(this.name, reason);
+    const cause = error instanceof Error ? error.cause : undefined;
+    if (cause !== undefined) this.context.log.error(`plugin ${this.name} has thrown an error`, { error: cause });
+    this.context.setFailure(this.name, reason.slice(0, REASON_CHARACTERS_MAX).replace(/\s+/g, ' '));
   }
 
   stop(): Promise<void> {
@@ -63,16 +69,21 @@ export class PluginRun {
       Promise.resolve()
         .then(code)
         .finally(() => timer.cancel())
-        .then(resolve, (cause: unknown) => reject(new Error(`${what} threw: ${errorText(cause)}`, { cause })));
+        .then(resolve, (cause: unknown) => reject(new Error(`${what} threw: ${thrownText(cause)}`, { cause })));
     });
   }
 
   private async callOwn(stops: readonly Stop[]): Promise<void> {
     if (stops.length === 0) return;
     const warn = (error: unknown): void =>
-      this.context.log.warn(`plugin ${this.name} did not stop cleanly: ${errorText(error)}`);
+      this.context.log.warn(`plugin ${this.name} did not stop cleanly: ${thrownText(error)}`);
     await this.call('a stop function', async () => {
       for (const stop of stops) await Promise.resolve().then(stop).catch(warn);
     }).catch(warn);
   }
+}
+
+/** A plugin can throw any value, even one that cannot be converted to a string. */
+function thrownText(thrown: unknown): string {
+  return typeof thrown === 'object' && !(thrown instanceof Error) ? inspect(thrown, { depth: 0 }) : errorText(thrown);
 }

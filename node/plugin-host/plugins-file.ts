@@ -21,7 +21,9 @@ import { dirname, join } from 'node:path';
 import { errorText } from '../../proto/base/error-text.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import { type ErlangTerm, parseErlangTerm } from '../config/classic/erlang-terms.ts';
+import type { NodeConfig } from '../config/config.ts';
 import type { Catalogue } from './catalogue.ts';
+import { Installed } from './installed.ts';
 import { type PluginStore, Plugins } from './plugins.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -34,7 +36,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 export function loadPlugins(
   catalogue: Catalogue,
   environment: Environment,
-  { dataDir, isEphemeral }: { readonly dataDir: string; readonly isEphemeral: boolean },
+  { dataDir, isEphemeral, pluginsDir }: Pick<NodeConfig, 'dataDir' | 'isEphemeral' | 'pluginsDir'>,
   warn: (text: string) => void,
   defaults = catalogue.defaults(),
 ): Plugins {
@@ -47,16 +49,17 @@ export function loadPlugins(
       return [];
     }
   };
+  const installed = new Installed(pluginsDir);
   if (isEphemeral) {
     const path = namedPath(environment);
-    return new Plugins(catalogue, path === null ? defaults : readOrWarn(() => readList(path, defaults)));
+    return new Plugins(catalogue, path === null ? defaults : readOrWarn(() => readList(path, defaults)), installed);
   }
   const file = new PluginsFile(environment, dataDir, defaults);
   const names = readOrWarn(() => {
     file.removeStaleOverride();
     return file.read();
   });
-  return new Plugins(catalogue, names, file);
+  return new Plugins(catalogue, names, installed, file);
 }
 
 export class PluginsFile implements PluginStore {

@@ -5,9 +5,10 @@
  * and exclude the plugins that Warren does not support.
  */
 import { errorText } from '../../proto/base/error-text.ts';
-import type { PluginAction, PluginOperations } from '../admin/operations.ts';
+import type { PluginAction, PluginOperations, ThirdPartyPlugin } from '../admin/operations.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Catalogue } from './catalogue.ts';
+import { Installed } from './installed.ts';
 
 /** Keeps the configured plugins. Both methods throw an AdminRefusal that names the file and the problem. */
 export interface PluginStore {
@@ -20,19 +21,43 @@ export interface PluginStore {
 /** Starts or stops a part of the node. A rejection cancels the change. */
 type PluginListener = () => Promise<void> | void;
 
+/** Runs the code of third parties. */
+export interface PluginRunner {
+  /** Starts and stops plugins to match `wantedThirdParties`. A failed plugin starts again only if it is in `retried`. */
+  follow(retried: readonly string[]): Promise<void>;
+  fail(name: string, reason: string): void;
+}
+
 export class Plugins implements PluginOperations {
-  readonly catalogue: Catalogue;
-  private names: readonly string[];
+  catalogue: Catalogue;
+  readonly installed: Installed;
+  readonly failures = new Map<string, string>();
+  /** Null while the broker is stopped, and in offline commands. */
+  runner: PluginRunner | null = null;
+  /** The configured names that are in effect. */
+  private applied: readonly string[];
+  private names: readonly string[] = [];
   private readonly store: PluginStore;
   private readonly listeners = new Set<PluginListener>();
   /** Changes run one after the other. */
   private changing: Promise<void> = Promise.resolve();
 
   /** @param store by default, changes last until the process ends */
-  constructor(catalogue: Catalogue, names: readonly string[], store: PluginStore = memoryStore(names)) {
+  constructor(
+    catalogue: Catalogue,
+    names: readonly string[],
+    installed = new Installed(),
+    store: PluginStore = memoryStore(names),
+  ) {
     this.catalogue = catalogue;
-    this.names = catalogue.effective(names);
+    this.applied = names;
+    this.installed = installed;
     this.store = store;
+    this.refresh();
+  }
+
+  get directories(): readonly string[] {
+    return this.installed.directories;
   }
 
   get file(): string | null {
@@ -44,7 +69,22 @@ export class Plugins implements PluginOperations {
   }
 
   enabled(): readonly string[] {
-    return this.names;
+    return this.names.filter((name) => !this.failures.has(name));
+  }
+
+  thirdParties(): readonly ThirdPartyPlugin[] {
+    return this.installed.list().filter(({ name }) => !this.catalogue.isBuiltIn(name));
+  }
+
+  /** Returns the plugins of third parties that should run, including missing ones. */
+  wantedThirdParties(): readonly string[] {
+    return this.catalogue.withDependencies(this.applied).filter((name) => this.catalogue.isThirdParty(name));
+  }
+
+  /** Takes note of the plugins that were installed or loaded since the last call. */
+  refresh(): void {
+    this.catalogue = this.catalogue.with(this.installed.list());
+    this.names = this.catalogue.effective(this.applied);
   }
 
   configured(): readonly string[] {
@@ -52,9 +92,14 @@ export class Plugins implements PluginOperations {
   }
 
   change(action: PluginAction, names: readonly string[]): Promise<void> {
-    const done = this.changing.then(() =>
-      this.configure(changedNames(this.catalogue, this.store.read(), action, names)),
-    );
+    const done = this.changing.then(async () => {
+      this.refresh();
+      const asked = action === 'disable' ? [] : names;
+      await this.configure(changedNames(this.catalogue, this.store.read(), action, names), asked);
+      const failed = [...this.failures].filter(([name]) => this.catalogue.withDependencies(asked).includes(name));
+      const lines = failed.map(([name, reason]) => `plugin ${name} is enabled, but has failed: ${reason}`);
+      if (lines.length > 0) throw new AdminRefusal('unavailable', lines.join('\n'));
+    });
     this.changing = done.catch(() => {}); // the caller gets the error
     return done;
   }
@@ -68,20 +113,22 @@ export class Plugins implements PluginOperations {
    * Applies the names, then stores them. In the other order, a plugin that can't start would prevent the next start of
    * the node.
    */
-  private async configure(names: readonly string[]): Promise<void> {
-    const before = this.names;
+  private async configure(names: readonly string[], asked: readonly string[]): Promise<void> {
+    const before = this.applied;
     try {
-      await this.apply(this.catalogue.effective(names));
+      await this.apply(names, this.catalogue.withDependencies(asked));
       this.store.write(names);
     } catch (error) {
       // A fault of a port or of the disk.
-      await this.apply(before);
+      await this.apply(before, []);
       throw new AdminRefusal('unavailable', errorText(error));
     }
   }
 
-  private async apply(names: readonly string[]): Promise<void> {
-    this.names = names;
+  private async apply(names: readonly string[], retried: readonly string[]): Promise<void> {
+    this.applied = names;
+    this.names = this.catalogue.effective(names);
+    await this.runner?.follow(retried); // first, because a plugin may require others
     for (const listener of [...this.listeners]) await listener();
   }
 }

@@ -1,46 +1,111 @@
 /**
  * Starts and stops the plugins of third parties as they are enabled and disabled. The fault of such a plugin never
- * stops the node: the plugin is listed as failed, and stays so until it is enabled again or the broker restarts.
+ * stops the node: the plugin is listed as failed until it is enabled again, it is disabled, or the broker restarts.
  */
 import { errorText } from '../../proto/base/error-text.ts';
-import type { Host, Plugin } from '../plugin-api/index.ts';
+import type { Host } from '../plugin-api/index.ts';
 import { PluginRun, type RunContext } from './plugin-run.ts';
-import type { Plugins } from './plugins.ts';
+import type { PluginRunner, Plugins } from './plugins.ts';
 
-export class ThirdParties {
+interface Hosts {
+  of(run: PluginRun): Host;
+  /** Resolves when all registrations so far are in effect, or have failed their plugins. */
+  checked(): Promise<void>;
+}
+
+export class ThirdParties implements PluginRunner {
   private readonly plugins: Plugins;
   private readonly context: RunContext;
-  private readonly hostOf: (run: PluginRun) => Host;
+  private readonly hosts: Hosts;
+  /** Running and failed plugins. Each comes after those that it requires. */
   private readonly runs = new Map<string, PluginRun>();
+  /** Changes run one after the other. They never reject. */
+  private changing: Promise<void> = Promise.resolve();
 
-  constructor(plugins: Plugins, context: RunContext, hostOf: (run: PluginRun) => Host) {
+  constructor(plugins: Plugins, context: RunContext, hosts: Hosts) {
     this.plugins = plugins;
     this.context = context;
-    this.hostOf = hostOf;
+    this.hosts = hosts;
   }
 
-  async follow(): Promise<void> {
-    for (const [name, run] of [...this.runs].reverse()) {
-      if (this.plugins.isEnabled(name)) continue;
-      this.runs.delete(name);
-      await run.stop();
-    }
-    for (const plugin of this.plugins.catalogue.objects) {
-      if (this.plugins.isEnabled(plugin.name) && !this.runs.has(plugin.name)) await this.start(plugin);
-    }
+  start(): Promise<void> {
+    this.plugins.runner = this;
+    this.plugins.refresh();
+    return this.follow([]);
   }
 
-  async stop(): Promise<void> {
-    for (const run of [...this.runs.values()].reverse()) await run.stop();
+  stop(): Promise<void> {
+    this.plugins.runner = null;
+    return this.follow([]);
   }
 
-  private async start(plugin: Plugin): Promise<void> {
-    const run = new PluginRun(plugin.name, this.context);
-    this.runs.set(plugin.name, run);
+  follow(retried: readonly string[]): Promise<void> {
+    this.changing = this.changing.then(async () => {
+      const wanted = this.plugins.runner === this ? this.plugins.wantedThirdParties() : [];
+      for (const [name, run] of [...this.runs].reverse()) {
+        if (wanted.includes(name) && !(run.isOver && retried.includes(name))) continue;
+        await run.stop();
+        this.runs.delete(name);
+        this.context.setFailure(name, null);
+      }
+      for (const name of wanted) await this.run(name, []);
+    });
+    return this.changing;
+  }
+
+  fail(name: string, reason: string): void {
+    this.runs.get(name)?.fail(reason);
+  }
+
+  /** Returns the names of the plugins that are disabled, missing or failed. */
+  idle(): readonly string[] {
+    const names = [...this.plugins.thirdParties().map(({ name }) => name), ...this.runs.keys()];
+    return names.filter((name) => this.runs.get(name)?.isOver !== false);
+  }
+
+  /**
+   * Starts a plugin unless it runs or has failed.
+   * @param waiting the plugins that are waiting for this one to start
+   */
+  private async run(name: string, waiting: readonly string[]): Promise<PluginRun> {
+    const existing = this.runs.get(name);
+    if (existing !== undefined) return existing;
+    const run = new PluginRun(name, this.context);
+    this.runs.set(name, run);
+    const { installed } = this.plugins;
+    const note = installed.imported.has(name) ? ' (changed code is loaded when the process restarts)' : '';
     try {
-      await run.call('start', () => plugin.start(this.hostOf(run)));
+      const plugin = await installed.load(name, (what, code) => run.call(what, code));
+      this.plugins.refresh(); // enables the plugins that it requires
+      for (const required of plugin.requires ?? []) await this.require(run, required, [...waiting, name]);
+      this.runs.delete(name);
+      this.runs.set(name, run);
+      // With `bind`, no function of the broker is in the stack of a promise that `start` rejects and does not return.
+      if (!run.isOver) await run.call('start', plugin.start.bind(plugin, guarded(this.hosts.of(run), run)));
+      await this.hosts.checked();
+      if (!run.isOver) this.context.log.info(`plugin ${name} has started`);
     } catch (error) {
-      run.fail(errorText(error));
+      run.fail(errorText(error) + note, error); // a fault of the plugin
     }
+    return run;
   }
+
+  private async require(run: PluginRun, name: string, waiting: readonly string[]): Promise<void> {
+    if (waiting.includes(name)) throw new Error(`its requirements form a circle: ${[...waiting, name].join(', ')}`);
+    if (this.plugins.catalogue.isThirdParty(name)) {
+      const required = await this.run(name, waiting);
+      const fail = (): void => run.fail(`it requires ${name}, which has failed`);
+      if (required.isOver) fail();
+      else required.stops.add(fail); // without a failure, the dependent plugin has stopped first
+    } else if (!this.plugins.isEnabled(name)) throw new Error(`it requires ${name}, which Warren does not have`);
+  }
+}
+
+/** Returns a host that ignores registrations after the end of the run, for example from a `start` that took too long. */
+function guarded(host: Host, run: PluginRun): Host {
+  const members = Object.entries(host).flatMap(([name, member]) => {
+    if (typeof member !== 'function' || name === 'onStop') return [];
+    return [[name, (...values: unknown[]) => (run.isOver ? undefined : member(...values))]];
+  });
+  return { ...host, ...Object.fromEntries(members) };
 }

@@ -6,6 +6,7 @@ import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
 import type { AdminEndpoint } from '../admin/admin-endpoint.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { AlarmSetter } from '../alarms/alarm-setter.ts';
+import type { Timers } from '../base/timers.ts';
 import type { QueueFactory } from '../broker/queue/registry.ts';
 import type { Basics } from '../config/basics.ts';
 import type { NodeLog } from '../logging/node-log.ts';
@@ -19,6 +20,8 @@ export interface NodeTesting {
   readonly createQueue?: QueueFactory;
   /** Wraps the database of the message store, to count calls or inject faults. */
   wrapDatabase?(database: KeyValueDatabase): KeyValueDatabase;
+  /** Replaces the timers that limit the start and the stop of plugins. */
+  readonly pluginTimers?: Timers;
   /** Called when the node accepts clients. Lets a test control the node without a connection. */
   onOperable?(operable: Operable): void;
 }

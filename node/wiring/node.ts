@@ -47,7 +47,7 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   const definitions = new BootDefinitions(basics, data.stores, data.warnings);
   await definitions.read();
   for (const text of readRules(config.values).warnings) log.warn(text);
-  await pluginHost.start(data.warnings, stops);
+  await pluginHost.start(data.warnings, stops, testing?.pluginTimers);
 
   const founding = foundingOf(config.values, data.name, randomBytes, definitions.users.length > 0);
   const member = { ...data, founding, options: { ...basics, adminEndpoint, giveUp, onFatal } };

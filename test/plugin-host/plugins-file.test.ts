@@ -23,7 +23,7 @@ function stoppedNode(content: string | null) {
     path,
     dataDir,
     load: (warn: (text: string) => void = assert.fail) =>
-      loadPlugins(catalogue, environment, { dataDir, isEphemeral: false }, warn),
+      loadPlugins(catalogue, environment, { dataDir, isEphemeral: false, pluginsDir: '' }, warn),
     cli: (line: string) => run(['--data-dir', dataDir, 'plugins', ...line.split(' ')], { environment, fault }),
   };
 }

@@ -26,7 +26,7 @@ export interface FiguresParts {
   readonly samples: TieredSamples;
   readonly ratesMode: string;
   readonly authMechanisms: readonly string[];
-  readonly plugins: Pick<PluginOperations, 'enabled' | 'isEnabled' | 'subscribe'>;
+  readonly plugins: Pick<PluginOperations, 'enabled' | 'failures' | 'isEnabled' | 'subscribe'>;
   status(): NodeStatus;
   /** Memory of all samples. */
   sampleBytes(): number;
@@ -79,6 +79,7 @@ export class NodeFigures implements AnsweringFigures {
       exchange_types: exchangeTypeObjects(),
       auth_mechanisms: this.parts.authMechanisms.map((name) => ({ name, description: `SASL ${name}`, enabled: true })),
       enabled_plugins: this.parts.plugins.enabled(),
+      failed_plugins: [...this.parts.plugins.failures].map(([name, reason]) => ({ name, reason })),
       contexts: contextObjects(status.nodeName, status.listeners),
       warnings: status.warnings,
       applications: [{ name: 'warren', description: 'Warren', version: status.warrenVersion }],

@@ -26,7 +26,7 @@ const advice: readonly (readonly [name: RegExp, text: string])[] = [
   [/COOKIE/, 'set RABBITMQ_ERLANG_COOKIE or warren.cookie_file'],
   [/^SSL_/, 'set ssl_options.* in rabbitmq.conf'],
   [/^MANAGEMENT_SSL_/, 'set management.ssl.* in rabbitmq.conf'],
-  [/PLUGINS/, 'plugins are built in; enable them with rabbitmq-plugins or RABBITMQ_ENABLED_PLUGINS_FILE'],
+  [/PLUGINS/, 'put plugins into RABBITMQ_PLUGINS_DIR, and enable them with rabbitmq-plugins'],
   [/ERL_|^(IO_THREAD|SCHEDULER|DISTRIBUTION|MAX_NUMBER_OF)_/, 'Warren does not use the Erlang runtime'],
 ];
 

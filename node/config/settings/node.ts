@@ -37,6 +37,13 @@ export const nodeSettings = {
     flag: '--data-dir',
     doc: 'Directory for all persistent data.',
   }),
+  pluginsDir: scalar({
+    key: 'warren.plugins_dir',
+    type: filledText,
+    default: '/opt/warren/plugins',
+    environment: 'RABBITMQ_PLUGINS_DIR',
+    doc: 'Directories with the plugins of third parties, separated as in PATH.',
+  }),
   pidFile: scalar({
     key: 'warren.pid_file',
     type: filledText,

@@ -3,6 +3,7 @@
  * file if the node is down or `--offline` is given. Output and exit codes are those of rabbitmq-plugins 3.13.
  */
 
+import { delimiter } from 'node:path';
 import type { PluginAction } from '../../admin/operations.ts';
 import { PLUGIN_ACTIONS } from '../../admin/plugin-methods.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -10,10 +11,12 @@ import { type CliCommand, command, type OfflineContext } from '../../cli/command
 import { printResult } from '../../cli/commands/command-parts.ts';
 import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 import { type CliOptions, UsageMistake } from '../../cli/options.ts';
+import { nodeSettings } from '../../config/settings/node.ts';
 import type { Catalogue } from '../catalogue.ts';
+import { Installed } from '../installed.ts';
 import { PluginsFile } from '../plugins-file.ts';
 import { checkEnabled, listPlugins } from './list-plugins.ts';
-import { fileTarget, nodeTarget, type PluginTarget } from './plugin-target.ts';
+import { fileTarget, nodeTarget, type PluginState, type PluginTarget } from './plugin-target.ts';
 
 const VERBS = ['list', 'is_enabled', 'directories', 'autocomplete', ...PLUGIN_ACTIONS];
 
@@ -51,10 +54,9 @@ async function runOffline(catalogue: Catalogue, context: OfflineContext): Promis
     throw new UsageMistake(`node ${nodeName} can't be reached; --offline reads its plugins file`);
   }
   try {
-    await runOn(
-      context,
-      fileTarget(catalogue, new PluginsFile(world.environment, options.dataDir, catalogue.defaults())),
-    );
+    const installed = new Installed(world.environment['RABBITMQ_PLUGINS_DIR'] || nodeSettings.pluginsDir.default);
+    const file = new PluginsFile(world.environment, options.dataDir, catalogue.defaults());
+    await runOn(context, fileTarget(catalogue, installed, file));
   } catch (error) {
     throw error instanceof AdminRefusal ? new CommandFailure(ExitCode.configuration, error.message) : error;
   }
@@ -73,14 +75,19 @@ async function runOn(context: OfflineContext, target: PluginTarget): Promise<voi
 }
 
 async function printDirectories(context: OfflineContext, target: PluginTarget): Promise<void> {
-  const { file } = await target.state();
+  const { file, directories } = await target.state();
+  const path = directories.join(delimiter);
   context.say(`Listing plugin directories used by node ${context.nodeName}`);
   const lines = [
-    'Plugin archives directory: (built in)',
-    'Plugin expansion directory: (built in)',
+    `Plugin archives directory: ${path || '(none)'}`,
+    'Plugin expansion directory: (none)',
     `Enabled plugins file: ${file || '(none)'}`,
   ];
-  printResult(context, lines, { plugins_dir: null, plugins_expand_dir: null, enabled_plugins_file: file || null });
+  printResult(context, lines, {
+    plugins_dir: path || null,
+    plugins_expand_dir: null,
+    enabled_plugins_file: file || null,
+  });
 }
 
 async function change(
@@ -90,22 +97,23 @@ async function change(
   given: readonly string[],
 ): Promise<void> {
   const before = await target.state();
-  const all = action === 'disable' ? before.configured : [...target.catalogue.available.keys()];
+  const all = action === 'disable' ? before.configured : [...before.catalogue.available.keys()];
   const names = options.own['all'] === true ? all : given;
   say([`${action === 'disable' ? 'Disabling' : 'Enabling'} plugins on node ${nodeName}:`, ...names].join('\n'));
-  const unknown = action === 'disable' ? [] : names.filter((name) => !target.catalogue.isKnown(name));
+  const unknown = action === 'disable' ? [] : names.filter((name) => !before.catalogue.isKnown(name));
   if (unknown.length > 0) {
     const code = action === 'set' ? ExitCode.data : ExitCode.software;
     throw new CommandFailure(code, `The following plugins were not found: ${unknown.join(', ')}`);
   }
   await target.change(action, names);
-  for (const warning of target.catalogue.warnings(names)) world.writeErr(`Warning: ${warning}\n`);
+  for (const warning of before.catalogue.warnings(names)) world.writeErr(`Warning: ${warning}\n`);
   const after = await target.state();
+  const namesOf = ({ enabled, failures }: PluginState) => [...enabled, ...failures.keys()].sort();
   const result: ChangeResult = {
     mode: after.isRunning ? 'online' : 'offline',
-    set: after.enabled,
+    set: namesOf(after),
     enabled: after.enabled.filter((name) => !before.enabled.includes(name)),
-    disabled: before.enabled.filter((name) => !after.enabled.includes(name)),
+    disabled: namesOf(before).filter((name) => !namesOf(after).includes(name)),
   };
   print(`${isJson ? resultJson(result) : resultLines(result, action, nodeName).join('\n')}\n`);
 }

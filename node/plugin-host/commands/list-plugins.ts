@@ -5,7 +5,6 @@ import type { OfflineContext } from '../../cli/command.ts';
 import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 import { UsageMistake } from '../../cli/options.ts';
 import type { PluginEntry } from '../built-in.ts';
-import type { Catalogue } from '../catalogue.ts';
 import type { PluginState, PluginTarget } from './plugin-target.ts';
 
 const MARKS = { enabled: 'E', implicit: 'e', not_enabled: ' ' } as const;
@@ -15,6 +14,8 @@ interface Row extends PluginEntry {
   readonly version: string;
   readonly enabled: keyof typeof MARKS;
   readonly running: boolean;
+  /** The reason, if the plugin has failed. */
+  readonly failure: string | null;
 }
 
 type Format = 'minimal' | 'normal' | 'verbose';
@@ -28,9 +29,7 @@ export async function listPlugins(context: OfflineContext, target: PluginTarget,
   const withImplicit = own['implicitlyEnabled'] === true || own['ifEmpty'] === true;
   const isShown = ({ enabled }: Row): boolean =>
     withImplicit ? enabled !== 'not_enabled' : own['enabled'] !== true || enabled === 'enabled';
-  const rows = rowsOf(target.catalogue, await target.state()).filter(
-    (row) => isShown(row) && pattern.test(row.name) === 'match',
-  );
+  const rows = rowsOf(await target.state()).filter((row) => isShown(row) && pattern.test(row.name) === 'match');
   const format =
     own['verbose'] === true ? 'verbose' : own['minimal'] === true || options.isSilent ? 'minimal' : 'normal';
   if (context.isJson) {
@@ -67,7 +66,9 @@ export async function checkEnabled(
   const missing = names.filter((name) => !enabled.includes(name));
   if (missing.length > 0) {
     const text = `${subjectOf(missing)} not enabled${place}. Enabled plugins and dependencies: ${enabled.join(', ')}`;
-    throw new CommandFailure(ExitCode.unavailable, text);
+    const failed = [...state.failures].filter(([name]) => missing.includes(name));
+    const reasons = failed.map(([name, reason]) => `plugin ${name} has failed: ${reason}`);
+    throw new CommandFailure(ExitCode.unavailable, [text, ...reasons].join('\n'));
   }
   const message = `${subjectOf(names)} enabled${place}`;
   print(`${context.isJson ? JSON.stringify({ result: 'ok', message }) : message}\n`);
@@ -78,35 +79,54 @@ function subjectOf(names: readonly string[]): string {
 }
 
 /** A configured plugin that Warren lacks is listed too. Otherwise, Ansible and Puppet would enable it at every run. */
-function rowsOf(catalogue: Catalogue, { configured, enabled, isRunning }: PluginState): readonly Row[] {
-  const effective = catalogue.effective(configured);
-  return [...new Set([...catalogue.available.keys(), ...configured])].sort().map((name) => ({
-    ...(catalogue.available.get(name) ?? { description: 'Warren does not have this function' }),
+function rowsOf({ catalogue, configured, enabled, failures, isRunning }: PluginState): readonly Row[] {
+  const effective = [...catalogue.effective(configured), ...failures.keys()];
+  const versionOf = (name: string): string => {
+    if (!catalogue.available.has(name)) return 'not available';
+    return (catalogue.thirdParties.get(name)?.version ?? rabbitmqVersion) || 'unversioned';
+  };
+  return [...new Set([...catalogue.available.keys(), ...configured, ...effective])].sort().map((name) => ({
+    ...(catalogue.available.get(name) ?? {
+      description: catalogue.isThirdParty(name) ? 'Not installed' : 'Warren does not have this function',
+    }),
     name,
-    version: catalogue.available.has(name) ? rabbitmqVersion : 'not available',
+    version: versionOf(name),
     enabled: configured.includes(name) ? 'enabled' : effective.includes(name) ? 'implicit' : 'not_enabled',
     running: isRunning && enabled.includes(name),
+    failure: failures.get(name) ?? null,
   }));
 }
 
 function rowText(
-  { name, version, enabled, running, requires = [], description }: Row,
+  { name, version, enabled, running, failure, requires = [], description }: Row,
   format: Format,
   width: number,
 ): string {
   if (format === 'minimal') return name;
   const marks = `[${MARKS[enabled]}${running ? '*' : ' '}]`;
-  if (format === 'normal') return `${marks} ${name.padEnd(width)} ${version}`;
+  if (format === 'normal')
+    return `${marks} ${name.padEnd(width)} ${version}${failure === null ? '' : ` (failed: ${failure})`}`;
   return [
     `${marks} ${name}`,
     `     Version:     \t${version}`,
     `     Dependencies:\t[${requires.join(',')}]`,
     `     Description: \t${description}`,
+    ...(failure === null ? [] : [`     Failed:      \t${failure}`]),
   ].join('\n');
 }
 
-function rowJson({ name, version, enabled, running, requires = [], description }: Row, format: Format): object {
+function rowJson(
+  { name, version, enabled, running, failure, requires = [], description }: Row,
+  format: Format,
+): object {
   if (format === 'minimal') return { name };
-  const normal = { enabled, name, running, version, running_version: running ? version : null };
+  const normal = {
+    enabled,
+    name,
+    running,
+    version,
+    running_version: running ? version : null,
+    ...(failure === null ? {} : { failure }),
+  };
   return format === 'normal' ? normal : { ...normal, dependencies: requires, description };
 }

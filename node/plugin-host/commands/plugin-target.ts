@@ -1,12 +1,17 @@
 /** The target of the plugin commands: a running node, or the plugins file of a node that is not contacted. */
-import { flagOf, textOf, textsOf } from '../../admin/admin-codec.ts';
+import { flagOf, messagesOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import type { PluginAction } from '../../admin/operations.ts';
 import type { AdminLink } from '../../cli/admin-link.ts';
 import type { Catalogue } from '../catalogue.ts';
+import type { Installed } from '../installed.ts';
 import { Plugins } from '../plugins.ts';
 import type { PluginsFile } from '../plugins-file.ts';
 
 export interface PluginState {
+  readonly catalogue: Catalogue;
+  readonly directories: readonly string[];
+  /** The reason for each plugin that has failed. */
+  readonly failures: ReadonlyMap<string, string>;
   /** Empty if the node has no plugins file. */
   readonly file: string;
   readonly configured: readonly string[];
@@ -16,7 +21,6 @@ export interface PluginState {
 }
 
 export interface PluginTarget {
-  readonly catalogue: Catalogue;
   readonly isOnline: boolean;
   state(): Promise<PluginState>;
   change(action: PluginAction, names: readonly string[]): Promise<void>;
@@ -24,11 +28,19 @@ export interface PluginTarget {
 
 export function nodeTarget(catalogue: Catalogue, link: AdminLink): PluginTarget {
   return {
-    catalogue,
     isOnline: true,
     state: async () => {
       const reply = await link.call('ListPlugins', {});
+      const thirdParties = messagesOf(reply, 'thirdParties').map((plugin) => ({
+        name: textOf(plugin, 'name'),
+        version: textOf(plugin, 'version'),
+        description: textOf(plugin, 'description'),
+        requires: textsOf(plugin, 'requires'),
+      }));
       return {
+        catalogue: catalogue.with(thirdParties),
+        directories: textsOf(reply, 'directories'),
+        failures: new Map(messagesOf(reply, 'failures').map((it) => [textOf(it, 'name'), textOf(it, 'reason')])),
         configured: textsOf(reply, 'configured'),
         enabled: textsOf(reply, 'enabled'),
         file: textOf(reply, 'file'),
@@ -40,12 +52,14 @@ export function nodeTarget(catalogue: Catalogue, link: AdminLink): PluginTarget 
 }
 
 /** @throws AdminRefusal if the file is invalid */
-export function fileTarget(catalogue: Catalogue, file: PluginsFile): PluginTarget {
-  const plugins = new Plugins(catalogue, file.read(), file);
+export function fileTarget(catalogue: Catalogue, installed: Installed, file: PluginsFile): PluginTarget {
+  const plugins = new Plugins(catalogue, file.read(), installed, file);
   return {
-    catalogue,
     isOnline: false,
     state: async () => ({
+      catalogue: plugins.catalogue,
+      directories: plugins.directories,
+      failures: plugins.failures,
       file: file.path,
       configured: plugins.configured(),
       enabled: plugins.enabled(),

@@ -1,0 +1,39 @@
+/**
+ * Finds the plugins that have caused an uncaught error, by its stack. If only their files and Node.js are in it, the
+ * error has interrupted no function of the broker, so the node can continue.
+ */
+import { sep } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { PluginPackage } from './packages.ts';
+
+/** The file of a frame. Frames with `async` are callers that wait for a promise, and were not interrupted. */
+const FRAME = /^ {4}at (?!async )(?:.*? \((.+):\d+:\d+\)|(.+):\d+:\d+)$/gm;
+
+/** Returns no plugin if the stack has any other file, or only those of Node.js. */
+export function suspectsOf(error: unknown, packages: readonly PluginPackage[]): readonly string[] {
+  const stack = error instanceof Error ? String(error.stack) : '';
+  const places = [...stack.matchAll(FRAME)].map(([, ofNamed, ofAnonymous]) => ofNamed ?? ofAnonymous ?? '');
+  const files = places.filter((place) => !place.startsWith('node:')).map(pathOf);
+  const ownerOf = (file: string) => packages.find(({ path }) => isWithin(file, path));
+  // If Warren is installed beside a plugin, a file of their common libraries may be working for the broker.
+  const usersOf = (file: string) =>
+    packages.filter(
+      ({ libraries }) =>
+        libraries !== null && isWithin(file, libraries) && !isWithin(pathOf(import.meta.url), libraries),
+    );
+  const [innermost] = files;
+  if (innermost === undefined || files.some((file) => ownerOf(file) === undefined && usersOf(file).length === 0)) {
+    return [];
+  }
+  // A plugin that has called the library is to blame. Without one, it can be any plugin that has this library.
+  const owner = files.map(ownerOf).find((found) => found !== undefined);
+  return (owner === undefined ? usersOf(innermost) : [owner]).map(({ name }) => name);
+}
+
+function pathOf(place: string): string {
+  return place.startsWith('file:///') ? fileURLToPath(place) : place;
+}
+
+function isWithin(file: string, path: string): boolean {
+  return file === path || file.startsWith(path + sep);
+}
