@@ -20,6 +20,9 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const ownProgram = fileURLToPath(new URL('../bin/warren', import.meta.url));
+// A build without the plugin refuses the settings of STOMP.
+const isBuilt = (setting) =>
+  !/^(web_)?stomp\./.test(setting) || existsSync(new URL('../node/plugins/stomp', import.meta.url));
 const nodesMax = 9;
 // Interval of the notes about a node that is still starting.
 const noteEveryMs = 20_000;
@@ -218,7 +221,12 @@ function start(node, plan, cookieFile, ports = {}) {
   ];
   const address = `127.0.0.1:${ports.amqp ?? 0}`;
   const flags = ['--node-name', node.name, '--data-dir', folder, '--cookie-file', cookieFile, '--port', address];
-  const words = [...flags, '--ready-file', join(folder, 'ready.json'), ...settings.flatMap((set) => ['--set', set])];
+  const words = [
+    ...flags,
+    '--ready-file',
+    join(folder, 'ready.json'),
+    ...settings.filter(isBuilt).flatMap((set) => ['--set', set]),
+  ];
   const child = spawn(process.execPath, [values.program, ...words], { stdio: ['ignore', 'ignore', 'inherit'] });
   children.set(node.name, child);
   child.once('exit', (code, signal) => {

@@ -47,6 +47,8 @@ const files = names.filter(isSelected).sort();
 
 if (names.length === 0) refuse('no built tests: run npm run build');
 for (const name of [...longFiles, ...sampledFiles, ...isolatedFiles]) {
+  const plugin = /^plugins\/[^/]+/.exec(name)?.[0];
+  if (plugin !== undefined && !existsSync(join(root, 'node', plugin))) continue; // a build without this plugin
   if (!names.includes(name)) refuse(`deploy/test-tiers.mjs lists test/${name}, which does not exist`);
 }
 if (files.length === 0) {

@@ -5,7 +5,7 @@ import { ProtocolLoad } from '../../dist/test/chaos/protocols/protocol-load.js';
 import { ConsumeClient } from '../../dist/test/plugins/http-consume/support/client.js';
 import { HttpPublisher, pathOf } from '../../dist/test/plugins/http-publish/support/client.js';
 import { RawMqttClient } from '../../dist/test/plugins/mqtt/support/client.js';
-import { RawStompClient } from '../../dist/test/plugins/stomp/support/client.js';
+import { RawStompClient } from '../../dist/test/support/stomp/client.js';
 
 const perSecond = 50;
 /** A queue keeps up to 100,000 keys. At this rate, their memory stops growing within the warm-up of half an hour's run. */

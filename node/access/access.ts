@@ -31,7 +31,7 @@ export type PermissionKind = 'configure' | 'write' | 'read';
 /** What a protocol knows at the login besides the credentials. Backends may base their answers on it. */
 export interface LoginTarget {
   readonly vhost?: string;
-  /** The client id of MQTT. */
+  /** The client id, if the protocol has one. */
   readonly clientId?: string;
 }
 

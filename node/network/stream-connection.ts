@@ -1,5 +1,5 @@
 /**
- * The parts of a connection that MQTT and STOMP have in common: input, output, the time limits, and the ways to close the
+ * The parts of a connection that protocol plugins have in common: input, output, the time limits, and the ways to close the
  * socket. A subclass handles the packets or frames.
  *
  *   new --> connecting --> running --> ended        (an error ends it in any state)

@@ -2,6 +2,7 @@
  * Rules for logins that must hold on every listener. All clients connect over loopback. A relay puts a PROXY header in
  * front of their bytes, so that the node sees them with the address that the test chooses.
  */
+
 import assert from 'node:assert/strict';
 import type { Duplex } from 'node:stream';
 import { after, type TestContext, test } from 'node:test';
@@ -12,9 +13,10 @@ import { HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
 import { webSocketStream } from '../plugins/mqtt/support/websocket.ts';
-import { RawStompClient } from '../plugins/stomp/support/client.ts';
-import { openWebSocket } from '../plugins/stomp/support/websocket.ts';
 import { version1 } from '../support/proxy-headers.ts';
+import { RawStompClient } from '../support/stomp/client.ts';
+import { HAS_STOMP, isBuilt } from '../support/stomp/presence.ts';
+import { openWebSocket } from '../support/stomp/websocket.ts';
 import { eventually, waitFor } from '../support/wait-for.ts';
 import { TestSigner } from './support/tokens.ts';
 
@@ -61,7 +63,7 @@ function overHttp(method: string, path: string): Login {
 
 const webSocketUrl = (port: number): string => `ws://${LOCAL}:${port}/ws`;
 
-const LISTENERS = [
+const ALL_LISTENERS = [
   ['amqp', 'proxy_protocol', overAmqp],
   ['mqtt', 'mqtt.proxy_protocol', overMqtt],
   ['webMqtt', 'web_mqtt.proxy_protocol', async (port, who) => overMqtt(await webSocketStream(webSocketUrl(port)), who)],
@@ -75,7 +77,8 @@ const LISTENERS = [
   ['management', 'management.tcp.proxy_protocol', overHttp('GET', '/api/whoami')],
   ['prometheus', 'prometheus.tcp.proxy_protocol', overHttp('GET', '/metrics/detailed')],
 ] as const satisfies readonly (readonly [port: string, proxySetting: string, login: Login])[];
-type ListenerName = (typeof LISTENERS)[number][0];
+type ListenerName = (typeof ALL_LISTENERS)[number][0];
+const LISTENERS = ALL_LISTENERS.filter(([listener]) => isBuilt(listener));
 
 const PROTOCOLS: StartNodeOptions = { mqtt: true, stomp: true, httpPublish: true };
 const signer = new TestSigner();
@@ -151,6 +154,7 @@ test('MQTT and STOMP clients without credentials are guest, and are accepted fro
     ['mqtt', overMqtt],
     ['stomp', overStomp],
   ] as const) {
+    if (!isBuilt(listener)) continue;
     assert.equal(await logIn(await portFrom(t, LOCAL, listener), null), ACCEPTED);
     assert.notEqual(await logIn(await portFrom(t, REMOTE, listener), null), ACCEPTED);
   }
@@ -160,7 +164,7 @@ test('connection_max counts the clients of all protocols together', async (t) =>
   const small = await startNode({ ...PROTOCOLS, config: { connection_max: 1 } });
   t.after(() => small.stop());
   const listeners = LISTENERS.filter(([listener]) => small.ports[listener] !== null);
-  assert.equal(listeners.length, 6);
+  assert.equal(listeners.length, HAS_STOMP ? 6 : 4);
   const isAccepted = ([listener, , logIn]: (typeof listeners)[number]) =>
     logIn(small.ports[listener]!, GUEST).then(
       (answer) => answer === ACCEPTED,
@@ -176,8 +180,8 @@ test('MQTT and STOMP connections are closed when their token expires', async (t)
   const exp = Math.floor(Date.now() / 1000) + 3600;
   const [login, passcode] = await token({ exp });
   const mqtt = await RawMqttClient.connect(await portFrom(t, LOCAL, 'mqtt'), mqttFields([login, passcode]));
-  const stomp = await RawStompClient.connect(await portFrom(t, LOCAL, 'stomp'), { login, passcode });
+  const stomp = HAS_STOMP ? await RawStompClient.connect(await portFrom(t, LOCAL, 'stomp'), { login, passcode }) : null;
   t.mock.method(Date, 'now', () => exp * 1000);
-  assert.match(await stomp.error(), /the token of user 'anna' has expired/);
-  await Promise.all([mqtt.closed(), stomp.closed()]);
+  if (stomp !== null) assert.match(await stomp.error(), /the token of user 'anna' has expired/);
+  await Promise.all([mqtt.closed(), stomp?.closed()]);
 });

@@ -4,49 +4,8 @@ import { after, test } from 'node:test';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { disconnectReason, startLoggedNode } from '../plugins/mqtt/support/logged-node.ts';
-import { type Headers, RawStompClient } from '../plugins/stomp/support/client.ts';
 
-const { api, node, connect } = await startLoggedNode({ after }, { stomp: true });
-
-async function stompError(command: string, headers: Headers): Promise<string> {
-  const client = await RawStompClient.connect(node.ports.stomp!);
-  client.send(command, headers);
-  return client.error();
-}
-
-test('a STOMP client cannot publish with the user-id of another user', async () => {
-  const client = await RawStompClient.connect(node.ports.stomp!);
-  await client.request('SEND', { destination: '/queue/signed', 'user-id': 'guest' });
-  assert.match(await stompError('SEND', { destination: '/queue/signed', 'user-id': 'admin' }), /user_id property/);
-  const { channel } = await amqpClient(node.ports.amqp, '/');
-  assert.equal((await channel.checkQueue('signed')).messageCount, 1);
-});
-
-test('a STOMP client cannot subscribe to the exclusive queue of another connection', async () => {
-  const { channel } = await amqpClient(node.ports.amqp, '/');
-  await channel.assertQueue('private', { exclusive: true });
-  for (const destination of ['/queue/private', '/amq/queue/private']) {
-    assert.match(await stompError('SUBSCRIBE', { destination, id: 0 }), /^resource_locked/);
-  }
-});
-
-test('a server that has seen a direct reply address cannot consume from it', async () => {
-  const { channel: requester } = await amqpClient(node.ports.amqp, '/');
-  await requester.assertQueue('requests');
-  await requester.consume('amq.rabbitmq.reply-to', () => {}, { noAck: true });
-  requester.sendToQueue('requests', Buffer.alloc(0), { replyTo: 'amq.rabbitmq.reply-to' });
-  await requester.waitForConfirms();
-  const { channel: server } = await amqpClient(node.ports.amqp, '/');
-  const request = await server.get('requests', { noAck: true });
-  assert.ok(request !== false);
-  const destination = `/amq/queue/${encodeURIComponent(request.properties.replyTo)}`;
-  assert.match(await stompError('SUBSCRIBE', { destination, id: 0 }), /^not_found/);
-  server.on('error', () => {});
-  await assert.rejects(
-    server.consume(request.properties.replyTo, () => {}, { noAck: true }),
-    /404/,
-  );
-});
+const { api, node, connect } = await startLoggedNode({ after });
 
 test('setting, deleting and reading a retained message need the permission for its topic', async () => {
   await api.ok('PUT', '/api/users/lamp', { password: 'secret', tags: '' });
@@ -67,4 +26,20 @@ test('setting, deleting and reading a retained message need the permission for i
   await reader.publish('lamp', 'on', { qos: 1, retain: true });
   assert.deepEqual([await reader.subscribe('door'), await reader.subscribe('lamp')], [ReasonCode.notAuthorized, 0]);
   assert.equal((await reader.receive()).topic, 'lamp');
+});
+
+test('a server that has seen a direct reply address cannot consume from it', async () => {
+  const { channel: requester } = await amqpClient(node.ports.amqp, '/');
+  await requester.assertQueue('requests');
+  await requester.consume('amq.rabbitmq.reply-to', () => {}, { noAck: true });
+  requester.sendToQueue('requests', Buffer.alloc(0), { replyTo: 'amq.rabbitmq.reply-to' });
+  await requester.waitForConfirms();
+  const { channel: server } = await amqpClient(node.ports.amqp, '/');
+  const request = await server.get('requests', { noAck: true });
+  assert.ok(request !== false);
+  server.on('error', () => {});
+  await assert.rejects(
+    server.consume(request.properties.replyTo, () => {}, { noAck: true }),
+    /404/,
+  );
 });

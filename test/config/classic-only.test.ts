@@ -6,6 +6,7 @@ import { entryOfSet } from '../../node/config/config.ts';
 import { readErlangArguments } from '../../node/config/environment/erlang-arguments.ts';
 import { managementSettings } from '../../node/plugins/management/settings.ts';
 import { parseClassicConfig, resolveConfig } from '../support/config.ts';
+import { isBuilt } from '../support/stomp/presence.ts';
 
 function load(terms: string, application = 'rabbit') {
   const { entries, problems, warnings } = parseClassicConfig(`[{${application}, [${terms}]}].`, 'f');
@@ -64,7 +65,7 @@ test('the warning about an ignored setting names its replacement', () => {
 });
 
 test('a socket option that restricts the address of listeners causes a warning that names the consequence', () => {
-  for (const application of ['rabbit', 'rabbitmq_mqtt', 'rabbitmq_stomp']) {
+  for (const application of ['rabbit', 'rabbitmq_mqtt', 'rabbitmq_stomp'].filter(isBuilt)) {
     const { warnings } = load('{tcp_listen_options, [{ip, {127,0,0,1}}]}', application);
     assert.match(warnings.join(), /ip has no effect here; a listener is open to all networks unless/);
   }

@@ -4,6 +4,7 @@
  * Method: messages wait for absent consumers, and a ballast file takes all free space. With a reserve, the node can
  * write again after it has deleted that file. A disk that is too small for a reserve accepts no write at all.
  */
+
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,17 +19,18 @@ import {
   subscriberOf,
   willOf,
 } from '../plugins/mqtt/support/sessions.ts';
-import { RawStompClient } from '../plugins/stomp/support/client.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { RawStompClient } from '../support/stomp/client.ts';
+import { builtSettings, HAS_STOMP } from '../support/stomp/presence.ts';
 import { waitFor } from '../support/wait-for.ts';
 import { mountDisk, reasonNotToMount, reserveMade } from './small-disk.ts';
 
 const TEXTS = Array.from({ length: 50 }, (_, i) => `message ${i}`);
-const SETTINGS = {
+const SETTINGS = builtSettings({
   'disk_free_limit.absolute': '1',
   'mqtt.listeners.tcp.default': '0',
   'stomp.listeners.tcp.default': '0',
-};
+});
 const DURABLE = { destination: '/topic/t', id: 's', durable: 'true', 'auto-delete': 'false', 'x-queue-name': 'stomp' };
 /** This will makes the record of a session too large for the rest of a page of the file system. */
 const LARGE_WILL = willOf('will', 'w'.repeat(10_000));
@@ -72,9 +74,11 @@ for (const { name, diskMib, hasReserve } of [
     }
     await declare('amqp');
     assert.equal((await take(channel, 'amqp', TEXTS.length)).length, TEXTS.length);
-    const stompClient = await RawStompClient.connect(stomp);
-    await stompClient.request('SUBSCRIBE', DURABLE);
-    assert.deepEqual(await stompClient.bodies(TEXTS.length), TEXTS);
+    if (HAS_STOMP) {
+      const stompClient = await RawStompClient.connect(stomp);
+      await stompClient.request('SUBSCRIBE', DURABLE);
+      assert.deepEqual(await stompClient.bodies(TEXTS.length), TEXTS);
+    }
     if (hasReserve) await channel.deleteQueue('amqp');
 
     rmSync(join(disk, 'ballast'));

@@ -12,6 +12,7 @@ import { parseWarrenLine } from '../../node/host/main-options.ts';
 import { cliCommands } from '../../node/wiring/commands.ts';
 import { resolveConfig } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { isBuilt } from '../support/stomp/presence.ts';
 import { readYaml } from './support/manifests.ts';
 
 interface ComposeService {
@@ -37,7 +38,7 @@ test('every node has the names of all nodes in its configuration', () => {
     const known = entriesOfEnvironment(environment);
     assert.equal(known.length, Object.keys(environment).length);
     const { values, warnings } = resolveConfig([
-      ...line.entries,
+      ...line.entries.filter(({ key }) => isBuilt(key)),
       ...known,
       ...entriesOfEnvironment({ WARREN_REMOTE_GUEST: 'true' }),
     ]);

@@ -15,6 +15,7 @@ import { parseRabbitmqConf } from '../../node/config/rabbitmq-conf.ts';
 import { brokenLinks } from '../support/broken-links.ts';
 import { resolveConfig } from '../support/config.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { isBuilt } from '../support/stomp/presence.ts';
 import { Machine } from './support/machine.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'warren-debian-test-'));
@@ -91,7 +92,13 @@ test('the included configuration is valid, and so are its commented examples', (
   assert.deepEqual(parseRabbitmqConf(text, 'warren.conf'), { entries: [], problems: [] });
   const examples = parseRabbitmqConf(text.replace(/^# (?=\S+ = )/gm, ''), 'warren.conf');
   assert.equal(examples.entries.length, 8);
-  assert.deepEqual(resolveConfig(examples.entries, examples.problems).warnings, []);
+  assert.deepEqual(
+    resolveConfig(
+      examples.entries.filter(({ key }) => isBuilt(key)),
+      examples.problems,
+    ).warnings,
+    [],
+  );
 });
 
 test('the installed package starts a node with its unit; removing the package keeps the data', {

@@ -8,17 +8,22 @@
  * an equal share of the remaining time. `--hex` replays one input. With `node --expose-gc`, it prints the memory in use
  * after each target. The last line has the totals.
  */
+
 import { parseArgs } from 'node:util';
 import { FuzzFailure, playInput, runTarget } from './core/run.ts';
 import type { Target } from './core/target.ts';
 import { targets } from './targets/all.ts';
 import { FuzzedNode } from './targets/fuzzed-node.ts';
 import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
+import { ofPlugins } from './targets/of-plugins.ts';
 import { sessionsOf } from './targets/sessions.ts';
-import { stompSessionsOf } from './targets/stomp-sessions.ts';
 
 const SLOW_MS = 50;
-const SESSION_TARGETS = ['sessions', 'mqtt-sessions', 'stomp-sessions'];
+const SESSION_TARGETS = [
+  'sessions',
+  'mqtt-sessions',
+  ...ofPlugins.map(({ protocol }) => `${protocol.toLowerCase()}-sessions`),
+];
 
 const { values } = parseArgs({
   options: {
@@ -32,7 +37,10 @@ const { values } = parseArgs({
   },
 });
 const node = SESSION_TARGETS.includes(values.target ?? '') ? await FuzzedNode.start() : null;
-const known = node === null ? targets : [sessionsOf(node), mqttSessionsOf(node), stompSessionsOf(node)];
+const known =
+  node === null
+    ? targets
+    : [sessionsOf(node), mqttSessionsOf(node), ...ofPlugins.map((plugin) => plugin.sessionsOf(node))];
 const chosen = known.filter(({ name }) => values.target === undefined || name === values.target);
 if (chosen.length === 0) {
   const names = [...targets.map(({ name }) => name), ...SESSION_TARGETS].join(', ');

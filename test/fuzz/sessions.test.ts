@@ -4,14 +4,15 @@
  * WARREN_FUZZ_SEED adds a seed, and WARREN_FUZZ_CASES sets the share of `casesInTests` that runs. Only the long run has
  * enough sessions to compare the memory in use.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { caseCount } from '../support/case-count.ts';
 import { runTarget } from './core/run.ts';
 import { FuzzedNode } from './targets/fuzzed-node.ts';
 import { mqttSessionsOf } from './targets/mqtt-sessions.ts';
+import { ofPlugins } from './targets/of-plugins.ts';
 import { sessionsOf } from './targets/sessions.ts';
-import { stompSessionsOf } from './targets/stomp-sessions.ts';
 
 const SEEDS: readonly number[] = [3];
 const GROWTH_BYTES_MAX = 24 * 2 ** 20;
@@ -21,7 +22,7 @@ const factor = Number(process.env['WARREN_FUZZ_CASES'] ?? caseCount({ short: 0.1
 for (const [protocol, targetOf] of [
   ['AMQP', sessionsOf],
   ['MQTT', mqttSessionsOf],
-  ['STOMP', stompSessionsOf],
+  ...ofPlugins.map((plugin) => [plugin.protocol, plugin.sessionsOf] as const),
 ] as const) {
   test(`malformed ${protocol} sessions end with an error code or a closed socket, disturb no other client and leak no memory`, async (context) => {
     const node = await FuzzedNode.start();

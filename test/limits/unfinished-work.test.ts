@@ -2,12 +2,13 @@
  * Goal: open transactions and partly received messages never block the publishers of a real process for good. Their
  * client is refused, at the limit or when they keep a memory alarm from ending.
  */
+
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { generate } from 'mqtt-packet';
 import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
-import { RawStompClient } from '../plugins/stomp/support/client.ts';
-import { startStompNode } from '../plugins/stomp/support/node.ts';
+import { RawStompClient } from '../support/stomp/client.ts';
+import { builtSettings, isBuilt, NEEDS_STOMP } from '../support/stomp/presence.ts';
 import { eventually } from '../support/wait-for.ts';
 import { LimitedWarren } from './support/limited-warren.ts';
 import { encodePublishes, publishAll } from './support/messages.ts';
@@ -19,14 +20,14 @@ const warren = await LimitedWarren.start(
   { after, diagnostic: console.log },
   {
     isEphemeral: true,
-    settings: {
+    settings: builtSettings({
       'vm_memory_high_watermark.absolute': '200MB',
       'mqtt.listeners.tcp.default': anyPort,
       'stomp.listeners.tcp.default': anyPort,
       max_message_size: String(250 * MIB),
       'mqtt.max_packet_size_authenticated': String(250 * MIB),
       'stomp.max_frame_size': String(250 * MIB),
-    },
+    }),
   },
 );
 const { ports } = warren.process.ready;
@@ -60,7 +61,7 @@ for (const [clients, count] of [
   });
 }
 
-test('a STOMP transaction of 200 MB ends in an error', async () => {
+test('a STOMP transaction of 200 MB ends in an error', NEEDS_STOMP, async () => {
   const client = await RawStompClient.connect(ports.stomp);
   client.send('BEGIN', { transaction: 't' });
   const body = Buffer.alloc(1_000_000, 'x');
@@ -92,7 +93,7 @@ const senders: Record<string, () => Promise<{ destroy(): void }>> = {
   },
 };
 
-for (const [protocol, send] of Object.entries(senders)) {
+for (const [protocol, send] of Object.entries(senders).filter(([name]) => isBuilt(name))) {
   test(`a partly received ${protocol} message that causes the memory alarm is refused, and the alarm ends`, async () => {
     const reason = 'bytes on this node, and keep the memory alarm from ending';
     const before = linesWith(reason);
@@ -102,14 +103,3 @@ for (const [protocol, send] of Object.entries(senders)) {
     client.destroy();
   });
 }
-
-test('a blocked STOMP client that dies with unread input is released during the alarm', async (t) => {
-  const { api, alarms, port } = await startStompNode(t);
-  const states = async () => (await api.ok('GET', '/api/connections')).map(({ state }: { state: string }) => state);
-  const client = await RawStompClient.connect(port);
-  alarms.set('disk', true);
-  for (let i = 0; i < 100; i++) client.send('SEND', { destination: '/topic/x' }, 'x'.repeat(100_000));
-  await eventually(['blocked'], states);
-  client.destroy();
-  await eventually([], states);
-});

@@ -1,4 +1,5 @@
 /** The log contains no body of a message, even at the level debug and if the message causes an error. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
@@ -6,7 +7,8 @@ import { HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
 import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
-import { RawStompClient } from '../plugins/stomp/support/client.ts';
+import { RawStompClient } from '../support/stomp/client.ts';
+import { HAS_STOMP, isBuilt } from '../support/stomp/presence.ts';
 import { waitFor } from '../support/wait-for.ts';
 
 const BODY = 'c0nfidential';
@@ -27,22 +29,24 @@ test('delivered, dropped and refused messages of all protocols leave no body in 
   await channel.assertQueue('cycle', { messageTtl: 0, deadLetterExchange: '' });
   channel.sendToQueue('cycle', Buffer.from(BODY));
   const mqtt = await RawMqttClient.connect(node.ports.mqtt!);
-  const stomp = await RawStompClient.connect(node.ports.stomp!);
+  const stomp = HAS_STOMP ? await RawStompClient.connect(node.ports.stomp!) : null;
   const http = new HttpPublisher(node.ports.httpPublish!);
   const refused = new Promise((resolve) => channel.on('error', resolve));
   for (const payload of [BODY, TOO_LARGE]) {
     channel.sendToQueue('q', Buffer.from(payload));
     await mqtt.publish('topic', payload, { retain: true });
-    stomp.send('SEND', { destination: '/amq/queue/q' }, payload);
+    stomp?.send('SEND', { destination: '/amq/queue/q' }, payload);
     await http.post(pathOf('', 'q'), payload);
     const message = { routing_key: 'q', properties: {}, payload, payload_encoding: 'string' };
     await api.request('POST', '/api/exchanges/%2F/amq.default/publish', message);
   }
-  await Promise.all([refused, mqtt.closed(), stomp.closed()]);
+  await Promise.all([refused, mqtt.closed(), stomp?.closed()]);
   const request = { count: 9, ackmode: 'reject_requeue_false', encoding: 'auto' };
   assert.equal((await api.ok('POST', '/api/queues/%2F/q/get', request)).length, 4);
 
-  await waitFor(() => ['cycle', 'MQTT client', 'STOMP client'].every((words) => lines.join().includes(words)));
+  await waitFor(() =>
+    ['cycle', 'MQTT client', 'STOMP client'].filter(isBuilt).every((words) => lines.join().includes(words)),
+  );
   assert.deepEqual(
     lines.filter((line) => line.includes(BODY)),
     [],

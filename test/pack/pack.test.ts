@@ -176,8 +176,8 @@ test('a message passes through a broker of the installed package', () => {
 test('the installed package serves the example page and the files that it refers to', () => {
   const program = `
     import { startNode } from 'warren-mq';
-    const broker = await startNode({ stomp: true });
-    const url = 'http://127.0.0.1:' + broker.ports.webStomp + '/examples/';
+    const broker = await startNode({ mqtt: true });
+    const url = 'http://127.0.0.1:' + broker.ports.webMqtt + '/examples/';
     const page = await (await fetch(url)).text();
     for (const [, name] of page.matchAll(/(?:src|href)="(.*?)"/g)) console.log((await fetch(new URL(name, url))).status);
     await broker.stop();

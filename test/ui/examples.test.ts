@@ -1,16 +1,21 @@
 /** The page at `/examples/` of the WebSocket ports. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { amqpClient } from '../plugins/management/objects/support.ts';
-import { startStompNode } from '../plugins/stomp/support/node.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { NEEDS_STOMP } from '../support/stomp/presence.ts';
 import { eventually } from '../support/wait-for.ts';
 import { startBrowser } from './support/ui.ts';
 
-const { node, api } = await startStompNode({ after }, { mqtt: true, config: { 'web_mqtt.ws_path': '/mqtt' } });
+const { node, api } = await startApiNode(
+  { after },
+  { stomp: true, mqtt: true, config: { 'web_mqtt.ws_path': '/mqtt' } },
+);
 const browser = await startBrowser({ after }, `http://127.0.0.1:${api.port}/`);
 
 async function openExamples(port: number | null): Promise<{ page: Page; stomp: Locator; mqtt: Locator }> {
@@ -28,7 +33,7 @@ async function connect(panel: Locator): Promise<void> {
 }
 
 for (const name of ['webStomp', 'webMqtt'] as const) {
-  test(`both clients receive the messages of each other and of AMQP: page of ${name}`, async () => {
+  test(`both clients receive the messages of each other and of AMQP: page of ${name}`, NEEDS_STOMP, async () => {
     const { page, stomp, mqtt } = await openExamples(node.ports[name]);
     const received = async (text: string): Promise<void> => {
       for (const panel of [stomp, mqtt]) await panel.getByRole('log').getByText(text, { exact: true }).waitFor();
@@ -51,7 +56,7 @@ for (const name of ['webStomp', 'webMqtt'] as const) {
   });
 }
 
-test('a refused login is explained, and the next attempt can succeed', async () => {
+test('a refused login is explained, and the next attempt can succeed', NEEDS_STOMP, async () => {
   const { page, stomp, mqtt } = await openExamples(node.ports.webStomp);
   await page.getByLabel('Password').fill('wrong');
   for (const panel of [stomp, mqtt]) await press(panel, 'Connect');
@@ -67,15 +72,19 @@ test('a refused login is explained, and the next attempt can succeed', async () 
   await page.close();
 });
 
-test('the plugin of the STOMP examples enables STOMP, and the page names the plugin that MQTT needs', async (context) => {
-  const alone = await startStompNode(context, { stomp: false, plugins: ['rabbitmq_web_stomp_examples'] });
-  const { page, stomp, mqtt } = await openExamples(alone.node.ports.webStomp);
-  await mqtt.getByText('warrenctl plugins enable rabbitmq_web_mqtt').waitFor();
-  await connect(stomp);
-  await page.close();
-});
+test(
+  'the plugin of the STOMP examples enables STOMP, and the page names the plugin that MQTT needs',
+  NEEDS_STOMP,
+  async (context) => {
+    const alone = await startApiNode(context, { plugins: ['rabbitmq_web_stomp_examples'] });
+    const { page, stomp, mqtt } = await openExamples(alone.node.ports.webStomp);
+    await mqtt.getByText('warrenctl plugins enable rabbitmq_web_mqtt').waitFor();
+    await connect(stomp);
+    await page.close();
+  },
+);
 
-test('the STOMP example of the documentation receives its own message', async () => {
+test('the STOMP example of the documentation receives its own message', NEEDS_STOMP, async () => {
   const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8');
   const example = /```js\n(.*?)```/s.exec(read('docs/protocols/websocket.md'))![1]!;
   const { page } = await openExamples(node.ports.webStomp);
@@ -87,7 +96,7 @@ test('the STOMP example of the documentation receives its own message', async ()
   await page.close();
 });
 
-test('the web UI shows a STOMP connection with its session and its consumer', async () => {
+test('the web UI shows a STOMP connection with its session and its consumer', NEEDS_STOMP, async () => {
   // The clients of the previous tests must be gone, because this test follows the first row.
   await eventually(false, async () => /Web STOMP/.test((await api.request('GET', '/api/connections')).text));
   const { page: examples, stomp } = await openExamples(node.ports.webStomp);

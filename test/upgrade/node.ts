@@ -1,8 +1,10 @@
 /** A cluster node that keeps its name, ports and data while its program is replaced. */
+
 import { join } from 'node:path';
 import { control } from '../clustered/support/local-cluster.ts';
 import { freePort } from '../support/broker/ports.ts';
 import { type Ready, WarrenProcess } from '../support/broker/warren-process.ts';
+import { builtSettings } from '../support/stomp/presence.ts';
 
 /** Former releases refuse these keys. */
 const NEW_SETTINGS = { 'warren.http_publish.ip': '127.0.0.1', 'warren.http_publish.port': '0' };
@@ -38,7 +40,7 @@ export class UpgradedNode {
       ...Object.fromEntries(peers),
       'listeners.tcp.default': String(place.amqp),
       'mqtt.listeners.tcp.default': '127.0.0.1:0',
-      'stomp.listeners.tcp.default': '127.0.0.1:0',
+      ...builtSettings({ 'stomp.listeners.tcp.default': '127.0.0.1:0' }),
       'cluster.port': String(place.peer),
       'cluster.interface': '127.0.0.1',
       'distribution.port': '0',

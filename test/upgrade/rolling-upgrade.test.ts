@@ -2,6 +2,7 @@
  * Goal: during a rolling upgrade, clients notice no more than the restarts. Method: three nodes of the first release
  * have clients on all of them. One node after the other is restarted with this release.
  */
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +17,8 @@ import { amqpClient } from '../plugins/management/objects/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
 import { connect5, persistent, willOf } from '../plugins/mqtt/support/sessions.ts';
-import { RawStompClient } from '../plugins/stomp/support/client.ts';
+import { RawStompClient } from '../support/stomp/client.ts';
+import { NEEDS_STOMP } from '../support/stomp/presence.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { placesOf, UpgradedNode } from './node.ts';
@@ -119,50 +121,54 @@ test('objects on a member of the first release are listed without rates, and the
   assert.deepEqual([status, json.reason.includes(node)], [503, true]);
 });
 
-test('MQTT and STOMP clients of an upgraded node reach AMQP clients of older nodes, and get all features at the end', async (context) => {
-  const nodes = await startOldCluster(context, 3, oldRelease('level2'));
-  const [first, second, last] = nodes;
-  assert.ok(first !== undefined && second !== undefined && last !== undefined);
-  const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
-  const { channel } = await amqpClient(last.place.amqp, '/');
-  await channel.assertQueue('readings', { arguments: { 'x-queue-type': 'quorum' } });
-  await channel.bindQueue('readings', 'amq.topic', 'up.*');
+test(
+  'MQTT and STOMP clients of an upgraded node reach AMQP clients of older nodes, and get all features at the end',
+  NEEDS_STOMP,
+  async (context) => {
+    const nodes = await startOldCluster(context, 3, oldRelease('level2'));
+    const [first, second, last] = nodes;
+    assert.ok(first !== undefined && second !== undefined && last !== undefined);
+    const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
+    const { channel } = await amqpClient(last.place.amqp, '/');
+    await channel.assertQueue('readings', { arguments: { 'x-queue-type': 'quorum' } });
+    await channel.bindQueue('readings', 'amq.topic', 'up.*');
 
-  await upgrade(first);
-  const device = await RawMqttClient.connect(first.ready.ports.mqtt, { clientId: 'device' });
-  assert.equal(await device.subscribe('down/+', 1), 1);
-  const worker = await RawStompClient.connect(first.ready.ports.stomp);
-  await worker.request('SUBSCRIBE', { id: 1, destination: '/topic/down.*' });
-  await upgrade(second);
-  await device.publish('up/a', 'reading', { qos: 1 });
-  const reading = await channel.get('readings', { noAck: true });
-  assert.equal(reading && String(reading.content), 'reading');
-  channel.publish('amq.topic', 'down.a', Buffer.from('command'));
-  assert.equal(String((await device.receive()).payload), 'command');
-  assert.equal(await second.control('-s', 'list_mqtt_connections', 'client_id'), 'device\n');
-  assert.match(await last.control('list_connections', 'protocol'), /MQTT 3-1-1/);
-  await assertMqttStateIsRefused(first);
+    await upgrade(first);
+    const device = await RawMqttClient.connect(first.ready.ports.mqtt, { clientId: 'device' });
+    assert.equal(await device.subscribe('down/+', 1), 1);
+    const worker = await RawStompClient.connect(first.ready.ports.stomp);
+    await worker.request('SUBSCRIBE', { id: 1, destination: '/topic/down.*' });
+    await upgrade(second);
+    await device.publish('up/a', 'reading', { qos: 1 });
+    const reading = await channel.get('readings', { noAck: true });
+    assert.equal(reading && String(reading.content), 'reading');
+    channel.publish('amq.topic', 'down.a', Buffer.from('command'));
+    assert.equal(String((await device.receive()).payload), 'command');
+    assert.equal(await second.control('-s', 'list_mqtt_connections', 'client_id'), 'device\n');
+    assert.match(await last.control('list_connections', 'protocol'), /MQTT 3-1-1/);
+    await assertMqttStateIsRefused(first);
 
-  assert.deepEqual(await worker.bodies(1), ['command']);
-  await worker.request('SEND', { destination: '/topic/up.b', persistent: true }, 'result');
-  assert.deepEqual(await takeAll(channel, 'readings'), ['result']);
-  assert.equal(await second.control('-s', 'list_stomp_connections', 'version'), '1.2\n');
-  assert.match(await last.control('list_connections', 'protocol'), /STOMP 1\.2/);
+    assert.deepEqual(await worker.bodies(1), ['command']);
+    await worker.request('SEND', { destination: '/topic/up.b', persistent: true }, 'result');
+    assert.deepEqual(await takeAll(channel, 'readings'), ['result']);
+    assert.equal(await second.control('-s', 'list_stomp_connections', 'version'), '1.2\n');
+    assert.match(await last.control('list_connections', 'protocol'), /STOMP 1\.2/);
 
-  await upgrade(last);
-  for (const node of nodes) await eventually('', () => featuresDisabled(node));
-  const session = { clientId: 'persistent', clean: false };
-  const before = await RawMqttClient.connect(second.ready.ports.mqtt, session);
-  assert.equal(await before.subscribe('state', 2), 2);
-  await before.disconnect();
-  await device.publish('state', 'on', { qos: 2, retain: true });
-  const after = await RawMqttClient.connect(last.ready.ports.mqtt, session);
-  assert.equal((await after.receive()).qos, 2);
-  await device.subscribe('state');
-  assert.equal((await device.receive()).retain, true);
-  await after.publish('down/b', 'upgraded', { qos: 1 });
-  assert.deepEqual(await worker.bodies(1), ['upgraded']);
-});
+    await upgrade(last);
+    for (const node of nodes) await eventually('', () => featuresDisabled(node));
+    const session = { clientId: 'persistent', clean: false };
+    const before = await RawMqttClient.connect(second.ready.ports.mqtt, session);
+    assert.equal(await before.subscribe('state', 2), 2);
+    await before.disconnect();
+    await device.publish('state', 'on', { qos: 2, retain: true });
+    const after = await RawMqttClient.connect(last.ready.ports.mqtt, session);
+    assert.equal((await after.receive()).qos, 2);
+    await device.subscribe('state');
+    assert.equal((await device.receive()).retain, true);
+    await after.publish('down/b', 'upgraded', { qos: 1 });
+    assert.deepEqual(await worker.bodies(1), ['upgraded']);
+  },
+);
 
 test('an upgraded node publishes HTTP requests at once, and accepts an Idempotency-Key after the last upgrade', async (context) => {
   const nodes = await startOldCluster(context, 3, oldRelease('level2'));

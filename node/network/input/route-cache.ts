@@ -1,6 +1,6 @@
 /**
  * Caches the routes of one publisher. The key is the raw bytes that name the destination: exchange, routing key and
- * flags in AMQP, or the topic in MQTT.
+ * flags in AMQP, or the topic in a protocol that has topics.
  *
  * Without the cache, a publish needs two strings and two map lookups: about 180 ns. With it, the previous key takes
  * about 15 ns, and another known key about 70 ns.

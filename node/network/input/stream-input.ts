@@ -1,5 +1,5 @@
 /**
- * Passes the bytes of one socket to the parser of MQTT or STOMP, within the connection's share of a turn.
+ * Passes the bytes of one socket to the parser of a protocol plugin, within the connection's share of a turn.
  *
  * While parsing is stopped, the socket is paused only if more data arrives. Most stops, such as for the login, thus
  * need no system call. The end of the stream is reported after the last packet, because many clients publish and then

@@ -7,7 +7,7 @@ import type { ClientSocket } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { Listener } from '../listener.ts';
 import type { ListenerStatus } from '../listener-status.ts';
-import type { WebSocketPort } from '../websocket/example-ports.ts';
+import type { WebSocketPort } from '../websocket/example-types.ts';
 import type { PortPlan } from './port-plans.ts';
 import type { PortService } from './service.ts';
 

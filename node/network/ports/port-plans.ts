@@ -7,7 +7,7 @@ import type { TcpOptions } from '../listener.ts';
 import type { WebSocketEndpoint } from '../websocket/endpoint.ts';
 
 export interface PortPlan {
-  /** For lists of listeners: `mqtt/ssl`, `MQTT over TLS`. */
+  /** For lists of listeners, in the forms `amqp/ssl` and `AMQP over TLS`. */
   readonly protocol: string;
   readonly purpose: string;
   /** The setting that chooses another port, for messages. */

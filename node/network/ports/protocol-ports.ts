@@ -14,7 +14,7 @@ import type { FrontEndContext } from '../front-end-context.ts';
 import type { FrontEnds } from '../front-ends.ts';
 import type { NodeTls } from '../tls/node-tls.ts';
 import type { ServerTls } from '../tls/server-tls.ts';
-import type { WebSocketPort } from '../websocket/example-ports.ts';
+import type { WebSocketPort } from '../websocket/example-types.ts';
 import { PluginPort } from './plugin-port.ts';
 import type { PortPlan } from './port-plans.ts';
 import type { PortService } from './service.ts';

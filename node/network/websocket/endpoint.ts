@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { pageOriginOf } from '../page-origin.ts';
 
 export interface WebSocketEndpoint {
-  /** Prefix of its settings, for messages: `web_mqtt`. */
+  /** Prefix of its settings, for messages. */
   readonly prefix: string;
   readonly path: string;
   /** In the order of preference. A client that offers sub-protocols must offer one of them. */

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
-import type { ExamplePorts } from './example-ports.ts';
+import type { ExamplePorts } from './example-types.ts';
 
 const FOLDER = '/examples/';
 const FILES: ReadonlyMap<string, readonly [name: string, type: string]> = new Map([

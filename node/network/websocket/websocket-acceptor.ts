@@ -13,7 +13,7 @@ import { PendingSocket } from '../accept/pending-socket.ts';
 import { type TlsSession, tlsSessionOf } from '../tls/tls-session.ts';
 import { type HttpRefusal, refusalOf, type WebSocketEndpoint } from './endpoint.ts';
 import { ExamplePage } from './example-page.ts';
-import type { WebSocketPort } from './example-ports.ts';
+import type { WebSocketPort } from './example-types.ts';
 import { WebSocketClient } from './websocket-client.ts';
 
 /** Takes ownership of the socket. */

@@ -33,7 +33,7 @@ export interface Totals {
   readonly connections: CounterSums<ConnectionCounters>;
   readonly channels: CounterSums<ChannelCounters>;
   readonly queues: Readonly<Record<QueueDefinition['type'], CounterSums<QueueCounters>>>;
-  /** Like `queues`, but without the queues of MQTT subscriptions. */
+  /** Like `queues`, but without those for which `isSubscriptionQueue` is true. */
   readonly amqpQueues: Totals['queues'];
   /** The sum or maximum of each object metric, by its name. Absent means 0. */
   readonly gauges: Map<string, number>;

@@ -1,8 +1,10 @@
 /** The listeners of a node for the protocols other than AMQP: their settings, and connections to them. */
+
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, WebSocket } from 'ws';
 import { freePort } from '../../support/broker/ports.ts';
+import { builtSettings } from '../../support/stomp/presence.ts';
 
 const LISTENERS = ['mqtt', 'webMqtt', 'stomp', 'webStomp', 'httpPublish', 'management'] as const;
 
@@ -25,7 +27,7 @@ export async function freeProtocolPorts(): Promise<ProtocolPorts> {
 }
 
 export function settingsOf({ host, ports }: Endpoint): Readonly<Record<string, string | number>> {
-  return {
+  return builtSettings({
     'mqtt.listeners.tcp.default': `${host}:${ports.mqtt}`,
     'mqtt.prefetch': 50,
     'stomp.listeners.tcp.default': `${host}:${ports.stomp}`,
@@ -37,7 +39,7 @@ export function settingsOf({ host, ports }: Endpoint): Readonly<Record<string, s
     'warren.http_publish.port': ports.httpPublish,
     'management.tcp.ip': host,
     'management.tcp.port': ports.management,
-  };
+  });
 }
 
 /** Returns a TCP connection or a WebSocket at once. It buffers writes until it is open, and can be destroyed before. */

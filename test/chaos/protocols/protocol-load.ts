@@ -2,6 +2,7 @@
  * The load of MQTT, STOMP, WebSocket, HTTP and the management API, for `npm run chaos` and the soak test. Each protocol
  * has its own queue with publishers and a consumer. The nodes need the settings of `settingsOf`.
  */
+import { isBuilt } from '../../support/stomp/presence.ts';
 import { WAIT_MS_MAX, waitFor } from '../../support/wait-for.ts';
 import { Book } from '../book.ts';
 import { patiently } from '../patiently.ts';
@@ -30,10 +31,12 @@ const MQTT = [
   { queue: 'web-mqtt-qos2', listener: 'webMqtt', version: 5, qos: 2 },
 ] as const;
 // In a chaos run, a policy replicates the classic queues whose names begin with "all.".
-const STOMP = [
-  { queue: 'all.stomp', listener: 'stomp' },
-  { queue: 'quorum.web-stomp', listener: 'webStomp' },
-] as const;
+const STOMP = (
+  [
+    { queue: 'all.stomp', listener: 'stomp' },
+    { queue: 'quorum.web-stomp', listener: 'webStomp' },
+  ] as const
+).filter(({ listener }) => isBuilt(listener));
 const KEYED_QUEUE = 'quorum.http';
 const API_QUEUE = 'all.management';
 const DECLARED = [...STOMP.map(({ queue }) => queue), KEYED_QUEUE, API_QUEUE];

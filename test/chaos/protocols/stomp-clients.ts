@@ -1,5 +1,5 @@
 /** A STOMP publisher with receipts and a consumer with acknowledgements. Their promises are those of AMQP. */
-import { type Frame, RawStompClient } from '../../plugins/stomp/support/client.ts';
+import { type Frame, RawStompClient } from '../../support/stomp/client.ts';
 import { bodyOf, recordDelivery } from '../bodies.ts';
 import type { Endpoint } from './endpoint.ts';
 import { type Job, RoamingClient, WINDOW } from './roaming-client.ts';

@@ -1,4 +1,5 @@
 /** The effects on clients of the commands for alarms, listeners, connections, signing keys and events. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createConnection, createServer } from 'node:net';
@@ -8,6 +9,7 @@ import { event } from '../../../node/plugins/events/event.ts';
 import type { EventObserver } from '../../../node/plugins/events/event-exchange.ts';
 import { EventTail } from '../../../node/plugins/events/event-tail.ts';
 import { TestSigner } from '../../access/support/tokens.ts';
+import { HAS_STOMP } from '../../support/stomp/presence.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { startControlledNode } from '../support/real-node.ts';
 
@@ -37,7 +39,7 @@ test('suspended listeners keep their connections, and resume once their port is 
   const connected = await client();
   await control('suspend_listeners');
   await assert.rejects(client(), /ECONNREFUSED/);
-  for (const port of [node.ports.mqtt!, node.ports.stomp!]) {
+  for (const port of [node.ports.mqtt!, ...(HAS_STOMP ? [node.ports.stomp!] : [])]) {
     await assert.rejects(once(createConnection(port, '127.0.0.1'), 'connect'), /ECONNREFUSED/);
   }
   await connected.createChannel();

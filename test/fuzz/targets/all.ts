@@ -1,4 +1,5 @@
 /** The fuzz targets of all parsers, ordered by layer: wire, storage, metadata, configuration, admin. */
+
 import type { Target } from '../core/target.ts';
 import { adminRequests } from './admin.ts';
 import { argumentTables } from './arguments.ts';
@@ -17,13 +18,13 @@ import { messageRows } from './message-rows.ts';
 import { commands, snapshots } from './metadata.ts';
 import { methods } from './methods.ts';
 import { mqttMapping, mqttPackets } from './mqtt.ts';
+import { ofPlugins } from './of-plugins.ts';
 import { patterns, topics } from './patterns.ts';
 import { linkMessages, peerStreams, relayFrames } from './peer.ts';
 import { properties } from './properties.ts';
 import { proxyHeaders } from './proxy-headers.ts';
 import { queueRequests } from './queue-frames.ts';
 import { replicaReports, replicationFrames } from './replication.ts';
-import { stompDestinations, stompFrames, stompMapping } from './stomp.ts';
 import { numbers, pages, queueStates, raftRows } from './storage.ts';
 import { tables } from './tables.ts';
 
@@ -35,9 +36,7 @@ export const targets: readonly Target[] = [
   properties,
   mqttPackets,
   mqttMapping,
-  stompFrames,
-  stompMapping,
-  stompDestinations,
+  ...ofPlugins.flatMap(({ parsers }) => parsers),
   webSocketRequests,
   httpUrls,
   httpForms,

@@ -2,6 +2,7 @@
  * An in-process node with a data directory, for fuzzed sessions. It checks that no error is logged or fatal, and that
  * another client is still served. The vhost of the sessions is recreated regularly, so that memory use can be compared.
  */
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,8 +12,8 @@ import { runInNewContext } from 'node:vm';
 import { type Log, type StartedNode, startNode } from '../../../node/index.ts';
 import type { Operable } from '../../../node/wiring/node-options.ts';
 import { RawMqttClient } from '../../plugins/mqtt/support/client.ts';
-import { RawStompClient } from '../../plugins/stomp/support/client.ts';
 import { connect } from '../../support/raw-client/connect.ts';
+import { ofPlugins } from './of-plugins.ts';
 
 const SESSIONS_PER_VISIT = 100;
 const SESSIONS_PER_VHOST = 400;
@@ -42,7 +43,7 @@ export class FuzzedNode {
     const node = await startNode({
       dataDir,
       mqtt: true,
-      stomp: true,
+      ...Object.fromEntries(ofPlugins.map(({ protocol }) => [protocol.toLowerCase(), true])),
       log: logInto(problems),
       config: { handshake_timeout: 60_000 },
       testing: { onOperable: (given) => (operable = given) },
@@ -62,8 +63,8 @@ export class FuzzedNode {
     return this.node.ports.mqtt!;
   }
 
-  get stompPort(): number {
-    return this.node.ports.stomp!;
+  get ports(): StartedNode['ports'] {
+    return this.node.ports;
   }
 
   /** Checks the node after a session. @throws if it has logged an error or fails to serve another client */
@@ -71,7 +72,7 @@ export class FuzzedNode {
     assert.deepEqual(this.problems, [], 'the node has logged errors');
     this.sessions++;
     if (this.sessions % SESSIONS_PER_VISIT === 0) {
-      await Promise.all([this.visit(), this.visitWithMqtt(), this.visitWithStomp()]);
+      await Promise.all([this.visit(), this.visitWithMqtt(), ...ofPlugins.map(({ visit }) => visit(this.ports))]);
     }
     if (this.sessions % SESSIONS_PER_VHOST !== 0) return;
     await this.operable.admin.vhosts.delete(VHOST.name);
@@ -108,15 +109,6 @@ export class FuzzedNode {
     await client.publish('visit', 'still there', { qos: 1 });
     assert.equal(String((await client.receive()).payload), 'still there');
     await client.disconnect();
-  }
-
-  private async visitWithStomp(): Promise<void> {
-    const client = await RawStompClient.connect(this.stompPort);
-    const destination = '/exchange/amq.direct/visit';
-    await client.request('SUBSCRIBE', { id: 'visit', destination });
-    await client.request('SEND', { destination }, 'still there');
-    assert.deepEqual(await client.bodies(1), ['still there']);
-    await client.request('DISCONNECT');
   }
 }
 

@@ -1,4 +1,5 @@
 /** `crl_check` with lists that openssl has made, in files and on a web server. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { connect } from 'node:tls';
 import { CrlSources, DOWNLOAD_EVERY_MS, DOWNLOADS_MAX, LIST_BYTES_MAX } from '../../../node/network/tls/crl-sources.ts';
 import { pemBlocks } from '../../../proto/x509/pem.ts';
 import { openssl, TestAuthority, type TestCertificate } from '../../support/certificates.ts';
+import { builtSettings, HAS_STOMP } from '../../support/stomp/presence.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { authority, clientOptions, server, startTlsNode, tlsFiles } from './support/tls-node.ts';
 import { startTlsServer } from './support/tls-server.ts';
@@ -210,10 +212,11 @@ test('every kind of listener refuses a revoked client, and logs it', async (cont
       [`${prefix}.crl_sources.0.path`]: path,
     });
   }
-  const node = await startTlsNode(context, settings);
+  const node = await startTlsNode(context, builtSettings(settings));
+  const count = HAS_STOMP ? 8 : 6;
   const listeners = node.admin.node.status().listeners.filter(({ certificates }) => certificates !== undefined);
-  assert.equal(listeners.length, 8, listeners.map(({ protocol }) => protocol).join());
+  assert.equal(listeners.length, count, listeners.map(({ protocol }) => protocol).join());
   for (const { port } of listeners)
     await once(connect({ port, host: '127.0.0.1', ...clientOptions(alice) }).resume(), 'close');
-  assert.equal(node.logged.filter((text) => text.includes('(CN=alice) is revoked')).length, 8);
+  assert.equal(node.logged.filter((text) => text.includes('(CN=alice) is revoked')).length, count);
 });

@@ -2,6 +2,7 @@
  * The HTTP backend: the requests are those that a RabbitMQ 3.13.7 sent to a recording server for the same client, and a
  * slow answer delays only the channel that needs it.
  */
+
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, test } from 'node:test';
 import { whenDecided } from '../../../node/access/access.ts';
@@ -12,9 +13,10 @@ import { classicSettings, openTestAccess } from '../../access/support/test-acces
 import { TestView } from '../../access/support/test-view.ts';
 import { startBroker, type TestBroker } from '../../support/broker/broker.ts';
 import { connect } from '../../support/raw-client/connect.ts';
+import { RawStompClient } from '../../support/stomp/client.ts';
+import { HAS_STOMP } from '../../support/stomp/presence.ts';
 import { HttpPublisher, pathOf } from '../http-publish/support/client.ts';
 import { RawMqttClient } from '../mqtt/support/client.ts';
-import { RawStompClient } from '../stomp/support/client.ts';
 
 let server: AuthServer;
 let broker: TestBroker;
@@ -198,12 +200,12 @@ test('the server learns the client id of MQTT in every question, and the vhost o
     `GET /resource?${who}&resource=exchange&name=amq.topic&permission=write&tags=&client_id=lamp`,
     `GET /topic?${who}&resource=topic&name=amq.topic&permission=write&tags=&routing_key=a.b&${variables}`,
   ]);
-  (await RawStompClient.connect(node.ports.stomp!, { login: 's', passcode: 'p' })).destroy();
+  if (HAS_STOMP) (await RawStompClient.connect(node.ports.stomp!, { login: 's', passcode: 'p' })).destroy();
   const publisher = new HttpPublisher(node.ports.httpPublish!, 'h', 'p');
   await publisher.send('POST', pathOf('amq.direct', 'key')).finally(() => publisher.close());
   assert.deepEqual(
     server.questions.filter((question) => question.includes('/user')),
-    ['GET /user?username=s&password=p&vhost=%2F', 'GET /user?username=h&password=p&vhost=%2F'],
+    [...(HAS_STOMP ? ['GET /user?username=s&password=p&vhost=%2F'] : []), 'GET /user?username=h&password=p&vhost=%2F'],
   );
 });
 

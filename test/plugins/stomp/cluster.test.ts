@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { frameBytes, RawStompClient } from '../../support/stomp/client.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { ApiClient } from '../management/support/api.ts';
-import { frameBytes, RawStompClient } from './support/client.ts';
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => `${i}`);
 

@@ -1,9 +1,9 @@
 /** Logins, virtual hosts, heart-beats and the end of STOMP connections. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { type Headers, RawStompClient } from '../../support/stomp/client.ts';
+import { startStompNode } from '../../support/stomp/node.ts';
 import { waitFor } from '../../support/wait-for.ts';
-import { type Headers, RawStompClient } from './support/client.ts';
-import { startStompNode } from './support/node.ts';
 
 const { api, port } = await startStompNode({ after });
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { SETTLES_PER_TURN_MAX, UNSETTLED_CRITICAL_MAX } from '../../../node/network/consuming/delivery-tags.ts';
+import { frameBytes, RawStompClient } from '../../support/stomp/client.ts';
+import { startStompNode } from '../../support/stomp/node.ts';
 import { eventually } from '../../support/wait-for.ts';
-import { frameBytes, RawStompClient } from './support/client.ts';
-import { startStompNode } from './support/node.ts';
 
 const { api, alarms, port } = await startStompNode({ after }, { config: { consumer_max_per_channel: 3 } });
 

@@ -7,10 +7,10 @@ import { test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { TestAuthority } from '../../support/certificates.ts';
 import { version1 } from '../../support/proxy-headers.ts';
+import { RawStompClient } from '../../support/stomp/client.ts';
+import { startStompNode } from '../../support/stomp/node.ts';
+import { openWebSocket } from '../../support/stomp/websocket.ts';
 import { amqpClient } from '../management/objects/support.ts';
-import { RawStompClient } from './support/client.ts';
-import { startStompNode } from './support/node.ts';
-import { openWebSocket } from './support/websocket.ts';
 
 const host = '127.0.0.1';
 

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOf, control, LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { RawStompClient } from '../../support/stomp/client.ts';
+import { openWebSocket } from '../../support/stomp/websocket.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { scrape } from '../prometheus/support/scrape.ts';
-import { RawStompClient } from './support/client.ts';
-import { openWebSocket } from './support/websocket.ts';
 
 test('operating a cluster with STOMP clients', async (context) => {
   const [a, b, c] = await new LocalCluster(context).start();

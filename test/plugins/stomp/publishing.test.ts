@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto';
 import { after, test } from 'node:test';
 import { TRANSACTION_OPERATIONS_MAX } from '../../../node/network/input/unfinished-contents.ts';
 import { TRANSACTIONS_MAX } from '../../../node/plugins/stomp/publishing/transactions.ts';
+import { frameBytes, type Headers, RawStompClient } from '../../support/stomp/client.ts';
+import { startStompNode } from '../../support/stomp/node.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';
-import { frameBytes, type Headers, RawStompClient } from './support/client.ts';
-import { startStompNode } from './support/node.ts';
 
 const config = { max_message_size: 1_000_000 };
 const { api, alarms, port } = await startStompNode({ after }, { config, dataDir: temporaryFolder('stomp') });

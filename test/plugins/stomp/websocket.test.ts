@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { after, test } from 'node:test';
+import { frameBytes, RawStompClient } from '../../support/stomp/client.ts';
+import { type StompNode, startStompNode } from '../../support/stomp/node.ts';
+import { openWebSocket } from '../../support/stomp/websocket.ts';
 import { basic } from '../http-publish/support/client.ts';
-import { frameBytes, RawStompClient } from './support/client.ts';
-import { type StompNode, startStompNode } from './support/node.ts';
-import { openWebSocket } from './support/websocket.ts';
 
 const node = await startStompNode({ after }, { config: { 'web_stomp.allow_origins.1': 'https://app.example' } });
 const configured = await startStompNode(

@@ -1,8 +1,8 @@
 /** The texts of errors, the order of headers and the form of message ids, which clients of RabbitMQ depend on. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { type Frame, type Headers, RawStompClient } from './support/client.ts';
-import { startStompNode } from './support/node.ts';
+import { type Frame, type Headers, RawStompClient } from '../../support/stomp/client.ts';
+import { startStompNode } from '../../support/stomp/node.ts';
 
 const { api, port } = await startStompNode({ after });
 

@@ -6,11 +6,11 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { lateQueues } from '../../../support/queues/late-queue.ts';
 import { movedQueues } from '../../../support/queues/moved-queue.ts';
+import { RawStompClient } from '../../../support/stomp/client.ts';
+import { type StompNode, startStompNode } from '../../../support/stomp/node.ts';
 import { temporaryFolder } from '../../../support/temporary-folder.ts';
 import { eventually } from '../../../support/wait-for.ts';
 import { queueNames } from '../../mqtt/support/sessions.ts';
-import { RawStompClient } from '../support/client.ts';
-import { type StompNode, startStompNode } from '../support/node.ts';
 
 const CLIENTS = 30;
 

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { PublishOutcome } from '../../../../node/broker/queue/queue.ts';
 import { createQueue, type QueueFactory } from '../../../../node/broker/queue/registry.ts';
 import { RECEIPT_BYTES_MAX } from '../../../../node/plugins/stomp/connection/receipts.ts';
-import { RawStompClient } from '../support/client.ts';
-import { startStompNode } from '../support/node.ts';
+import { RawStompClient } from '../../../support/stomp/client.ts';
+import { startStompNode } from '../../../support/stomp/node.ts';
 
 const RECEIPT_BYTES = 32 * 1024;
 const STALLED = { destination: '/queue/stalled' };

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { RawStompClient } from '../support/client.ts';
-import { startStompNode } from '../support/node.ts';
+import { RawStompClient } from '../../../support/stomp/client.ts';
+import { startStompNode } from '../../../support/stomp/node.ts';
 
 const COUNT = 500;
 const LONG = 'x'.repeat(60_000);

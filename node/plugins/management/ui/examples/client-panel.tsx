@@ -1,6 +1,7 @@
 /** One client on the example page: its connection, the messages that it has received, and a form to publish. */
+
 import { useRef, useState } from 'preact/hooks';
-import type { Login, Protocol } from './protocol.ts';
+import type { Login, Protocol } from '../../../../network/websocket/example-types.ts';
 
 const MESSAGES_MAX = 100;
 const LETTERS_MAX = 2000;

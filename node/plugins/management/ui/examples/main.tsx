@@ -1,15 +1,16 @@
-/** The page at `/examples/` of the WebSocket ports. It has one STOMP client and one MQTT client. */
+/** The page at `/examples/` of the WebSocket ports. It has a client for each protocol plugin that brings one. */
+
 import { render } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ExamplePorts } from '../../../../network/websocket/example-ports.ts';
+import type { ExamplePorts, Protocol } from '../../../../network/websocket/example-types.ts';
 import '../styles/base.css';
 import '../styles/controls.css';
 import './examples.css';
 import { ClientPanel, Field } from './client-panel.tsx';
-import { mqtt } from './mqtt.ts';
-import type { Protocol } from './protocol.ts';
-import { stomp } from './stomp.ts';
 
+const clients = import.meta.glob<Protocol>('../../../*/example-client.ts', { eager: true, import: 'client' });
+const protocols = Object.values(clients).reverse();
+const heading = `${protocols.map(({ name }) => name).join(' and ')} in the browser`;
 const isSecure = location.protocol === 'https:';
 
 function Examples({ offer }: { readonly offer: ExamplePorts }) {
@@ -19,7 +20,7 @@ function Examples({ offer }: { readonly offer: ExamplePorts }) {
     <>
       <header>
         <div>
-          <h1>STOMP and MQTT in the browser</h1>
+          <h1>{heading}</h1>
           <p class="lead">
             Connect both clients and publish a message. Both receive it, because their topics are the same routing key
             of the exchange <code>amq.topic</code>. So does every AMQP queue that is bound to it.
@@ -31,7 +32,7 @@ function Examples({ offer }: { readonly offer: ExamplePorts }) {
         </form>
       </header>
       <div class="panels">
-        {[stomp, mqtt].map((protocol) => {
+        {protocols.map((protocol) => {
           const url = urlOf(protocol, offer);
           if (url === null) return <Unavailable key={protocol.name} protocol={protocol} offer={offer} />;
           return <ClientPanel key={protocol.name} protocol={protocol} url={url} login={{ user, password }} />;
@@ -87,6 +88,7 @@ function urlOf({ prefix }: Protocol, { own, ports }: ExamplePorts): string | nul
     : `${chosen.isTls ? 'wss' : 'ws'}://${location.hostname}:${chosen.port}${chosen.path}`;
 }
 
+document.title = `${heading} · Warren`;
 const app = document.getElementById('app')!;
 try {
   const offer: ExamplePorts = await (await fetch('ports.json')).json();

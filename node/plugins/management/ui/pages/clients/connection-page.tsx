@@ -14,7 +14,7 @@ import { ownerFacts, throttleText, WhileOpen } from './client-parts.tsx';
 import { CloseConnection } from './close-connection.tsx';
 import { ConsumersTable } from './consumers-table.tsx';
 import { shortName } from './links.tsx';
-import { MqttSession } from './mqtt-session.tsx';
+import { MqttSession } from './mqtt/session.tsx';
 import type { Connection, Consumer } from './types.ts';
 
 export function ConnectionPage({ name }: { readonly name: string }) {
@@ -36,9 +36,7 @@ export function ConnectionPage({ name }: { readonly name: string }) {
           <>
             <Explain path={path`explain/connection/${name}`} />
             <Charts charts={[dataRates(connection)]} hasShortHistory />
-            {connection.protocol_details && 'client_id' in connection.protocol_details && (
-              <MqttSession details={connection.protocol_details} subscriptions={connection.subscriptions ?? []} />
-            )}
+            <MqttSession of={connection} />
             <Section title="Consumers">
               <Loaded from={consumers} what="connection">
                 {(all) => <ConsumersTable consumers={all} of="client" />}

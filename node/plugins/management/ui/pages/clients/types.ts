@@ -12,7 +12,7 @@ export interface Client {
 export interface Connection extends Client {
   readonly user_provided_name?: string;
   readonly protocol?: string;
-  readonly protocol_details?: MqttDetails | StompDetails;
+  readonly protocol_details?: { readonly session_id?: string };
   readonly subscriptions?: readonly Subscription[];
   /** The reason why the node does not read the connection, and since when (Unix ms). */
   readonly held_by?: string | null;
@@ -39,21 +39,6 @@ export interface Connection extends Client {
   readonly send_pend?: number;
   readonly recv_oct_details?: Details;
   readonly send_oct_details?: Details;
-}
-
-export interface MqttDetails {
-  readonly client_id: string;
-  readonly clean_sess: boolean;
-  readonly will_msg: boolean;
-  readonly exchange: string;
-  readonly prefetch: number;
-  readonly messages_unacknowledged: number;
-  readonly messages_unconfirmed: number;
-  readonly subscription_count: number;
-}
-
-export interface StompDetails {
-  readonly session_id: string;
 }
 
 export interface Subscription {

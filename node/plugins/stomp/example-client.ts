@@ -1,11 +1,11 @@
 /** A minimal STOMP 1.2 client. The broker sends each frame in its own WebSocket message. */
-import type { Protocol } from './protocol.ts';
+import type { Protocol } from '../../network/websocket/example-types.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
 const ESCAPES: Headers = { '\\': '\\\\', ':': '\\c', '\n': '\\n', '\r': '\\r' };
 
-export const stomp: Protocol = {
+export const client: Protocol = {
   name: 'STOMP',
   prefix: 'web_stomp',
   subProtocol: 'v12.stomp',
@@ -13,7 +13,7 @@ export const stomp: Protocol = {
   topic: '/topic/examples.chat',
   start(socket, { user, password }, destination, events) {
     const send = (command: string, headers: Headers, body = ''): void => socket.send(frameOf(command, headers, body));
-    socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
+    socket.onmessage = ({ data }) => {
       const { command, headers, body } = parse(typeof data === 'string' ? data : new TextDecoder().decode(data));
       if (command === 'CONNECTED') send('SUBSCRIBE', { id: 'example', destination, receipt: 'subscribed' });
       if (command === 'RECEIPT') events.onSubscribed();

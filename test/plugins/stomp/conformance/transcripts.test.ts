@@ -1,8 +1,8 @@
 /** Warren answers the conversations in transcripts.txt as RabbitMQ 3.13.7 has answered them. Behaviour [160]. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startStompNode } from '../../plugins/stomp/support/node.ts';
-import { waitFor } from '../../support/wait-for.ts';
+import { startStompNode } from '../../../support/stomp/node.ts';
+import { waitFor } from '../../../support/wait-for.ts';
 import { Conversation, readTranscripts } from './transcript.ts';
 
 test('[160] conversations of STOMP clients', async (context) => {

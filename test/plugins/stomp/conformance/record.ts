@@ -2,11 +2,11 @@
  * Writes the answers of a local RabbitMQ into transcripts.txt. It needs the plugins for STOMP and management, and a vhost
  * `/` without queues:
  *
- *   node dist/test/conformance/stomp/record.js STOMP_PORT AMQP_PORT MANAGEMENT_PORT
+ *   node dist/test/plugins/stomp/conformance/record.js STOMP_PORT AMQP_PORT MANAGEMENT_PORT
  */
 import { writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ApiClient } from '../../plugins/management/support/api.ts';
+import { ApiClient } from '../../management/support/api.ts';
 import { Conversation, readTranscripts, TRANSCRIPTS_FILE } from './transcript.ts';
 
 /** A step is complete when no further answer has arrived for this long. */

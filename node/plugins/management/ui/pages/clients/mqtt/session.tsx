@@ -1,21 +1,31 @@
 /** The session and the subscriptions of an MQTT connection. */
-import { Section } from '../../components/page.tsx';
-import { type Column, Table } from '../../components/table.tsx';
-import { type Fact, Facts, Name } from '../../components/text.tsx';
-import { formatCount } from '../../format.ts';
-import type { MqttDetails, Subscription } from './types.ts';
+import { Section } from '../../../components/page.tsx';
+import { type Column, Table } from '../../../components/table.tsx';
+import { type Fact, Facts, Name } from '../../../components/text.tsx';
+import { formatCount } from '../../../format.ts';
+import type { Connection, Subscription } from '../types.ts';
 
 const COLUMNS: readonly Column<Subscription>[] = [
   { title: 'Topic filter', isWrapped: true, cell: (row) => <Name text={row.topic_filter} /> },
   { title: 'QoS', isNumber: true, cell: (row) => row.qos },
 ];
 
-interface MqttSessionProps {
-  readonly details: MqttDetails;
-  readonly subscriptions: readonly Subscription[];
+interface MqttDetails {
+  readonly client_id: string;
+  readonly clean_sess: boolean;
+  readonly will_msg: boolean;
+  readonly exchange: string;
+  readonly prefetch: number;
+  readonly messages_unacknowledged: number;
+  readonly messages_unconfirmed: number;
+  readonly subscription_count: number;
 }
 
-export function MqttSession({ details, subscriptions }: MqttSessionProps) {
+const isMqtt = (details: object): details is MqttDetails => 'client_id' in details;
+
+/** Shows nothing for a connection of another protocol. */
+export function MqttSession({ of: { protocol_details: details, subscriptions = [] } }: { readonly of: Connection }) {
+  if (details === undefined || !isMqtt(details)) return null;
   const facts: readonly Fact[] = [
     ['Client ID', <Name text={details.client_id} />],
     ['Clean start', details.clean_sess ? 'yes' : 'no'],

@@ -1,19 +1,19 @@
 /** Fuzzes the STOMP parser, and the conversion between headers and AMQP properties. */
 import assert from 'node:assert/strict';
-import { MessageValidator } from '../../../node/broker/message-validator.ts';
-import { Refusal } from '../../../node/broker/refusal.ts';
-import { parseDestination } from '../../../node/plugins/stomp/mapping/destination.ts';
-import { headerLinesOf } from '../../../node/plugins/stomp/mapping/properties.ts';
-import { Address } from '../../../proto/entry/address.ts';
-import { NO_PARTS } from '../../../proto/entry/message.ts';
-import { StompError } from '../../../proto/stomp/errors.ts';
-import { decodeHead, STOMP_VERSIONS } from '../../../proto/stomp/frame-head.ts';
-import { FrameParser } from '../../../proto/stomp/frame-parser.ts';
-import { Random } from '../core/random.ts';
-import { REFUSED, refusedOr, seedOf, type Target, words } from '../core/target.ts';
-import { isFrameError } from './methods.ts';
-import { AMQP_WORDS, PROPERTIES } from './samples.ts';
-import { randomFrames } from './stomp-samples.ts';
+import { MessageValidator } from '../../../../node/broker/message-validator.ts';
+import { Refusal } from '../../../../node/broker/refusal.ts';
+import { parseDestination } from '../../../../node/plugins/stomp/mapping/destination.ts';
+import { headerLinesOf } from '../../../../node/plugins/stomp/mapping/properties.ts';
+import { Address } from '../../../../proto/entry/address.ts';
+import { NO_PARTS } from '../../../../proto/entry/message.ts';
+import { StompError } from '../../../../proto/stomp/errors.ts';
+import { decodeHead, STOMP_VERSIONS } from '../../../../proto/stomp/frame-head.ts';
+import { FrameParser } from '../../../../proto/stomp/frame-parser.ts';
+import { Random } from '../../../fuzz/core/random.ts';
+import { REFUSED, refusedOr, seedOf, type Target, words } from '../../../fuzz/core/target.ts';
+import { isFrameError } from '../../../fuzz/targets/methods.ts';
+import { AMQP_WORDS, PROPERTIES } from '../../../fuzz/targets/samples.ts';
+import { randomFrames } from './samples.ts';
 
 const FRAME_BYTES_MAX = 1000;
 const ADDRESS = new Address('amq.topic', 'a.b');

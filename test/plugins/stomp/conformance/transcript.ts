@@ -13,10 +13,10 @@
  */
 import { readFileSync } from 'node:fs';
 import { connect } from 'amqplib';
-import type { ApiClient } from '../../plugins/management/support/api.ts';
-import { type Frame, RawStompClient } from '../../plugins/stomp/support/client.ts';
+import { type Frame, RawStompClient } from '../../../support/stomp/client.ts';
+import type { ApiClient } from '../../management/support/api.ts';
 
-export const TRANSCRIPTS_FILE = new URL('../../../../test/conformance/stomp/transcripts.txt', import.meta.url);
+export const TRANSCRIPTS_FILE = new URL('../../../../test/plugins/stomp/conformance/transcripts.txt', import.meta.url);
 
 export interface Step {
   readonly line: string;

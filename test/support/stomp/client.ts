@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { WAIT_MS_MAX } from '../../../support/wait-for.ts';
+import { WAIT_MS_MAX } from '../wait-for.ts';
 
 export type Headers = Readonly<Record<string, string | number | boolean>>;
 

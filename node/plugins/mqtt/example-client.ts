@@ -1,5 +1,5 @@
 /** A minimal MQTT 3.1.1 client with QoS 0. A WebSocket message can contain several packets, or a part of one. */
-import type { Protocol } from './protocol.ts';
+import type { Protocol } from '../../network/websocket/example-types.ts';
 
 /** The first byte of a packet. */
 const Type = { connect: 0x10, connack: 0x20, publish: 0x30, subscribe: 0x82, suback: 0x90 } as const;
@@ -13,7 +13,7 @@ const REFUSALS: Readonly<Record<number, string>> = {
   5: 'the user is not authorised',
 };
 
-export const mqtt: Protocol = {
+export const client: Protocol = {
   name: 'MQTT',
   prefix: 'web_mqtt',
   subProtocol: 'mqtt',
@@ -38,7 +38,7 @@ export const mqtt: Protocol = {
       }
     };
     let rest: Uint8Array = new Uint8Array();
-    socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
+    socket.onmessage = ({ data }) => {
       const input = new Uint8Array(rest.length + data.byteLength);
       input.set(rest);
       input.set(new Uint8Array(data), rest.length);

@@ -2,8 +2,9 @@
  * Random STOMP frames with correct syntax. They use only a few names, so frames often refer to the results of earlier
  * ones.
  */
-import { frameBytes } from '../../plugins/stomp/support/client.ts';
-import type { Random } from '../core/random.ts';
+
+import type { Random } from '../../../fuzz/core/random.ts';
+import { frameBytes } from '../../../support/stomp/client.ts';
 
 /** In an ACK or NACK, the session target replaces this text by the id of a message that it has received. */
 export const SOME_MESSAGE_ID = 'some-message';

@@ -1,8 +1,8 @@
 /** A node inside the test process with STOMP, STOMP over WebSocket and the management API on free ports. */
 import assert from 'node:assert/strict';
-import type { StartNodeOptions } from '../../../../node/index.ts';
-import type { Operable } from '../../../../node/wiring/node-options.ts';
-import { type ApiNode, startApiNode } from '../../management/support/api.ts';
+import type { StartNodeOptions } from '../../../node/index.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
+import { type ApiNode, startApiNode } from '../../plugins/management/support/api.ts';
 
 export interface StompNode extends ApiNode, Operable {
   /** The port of STOMP without TLS. */

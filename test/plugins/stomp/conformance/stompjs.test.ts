@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import { Client, type IFrame, type IMessage, type StompConfig, Versions } from '@stomp/stompjs';
 import { WebSocket } from 'ws';
-import { startStompNode } from '../../plugins/stomp/support/node.ts';
-import { Inbox } from '../../support/raw-client/inbox.ts';
-import { WAIT_MS_MAX } from '../../support/wait-for.ts';
+import { Inbox } from '../../../support/raw-client/inbox.ts';
+import { startStompNode } from '../../../support/stomp/node.ts';
+import { WAIT_MS_MAX } from '../../../support/wait-for.ts';
 
 const { webSocketUrl } = await startStompNode({ after });
 

@@ -8,16 +8,16 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { StompError } from '../../../proto/stomp/errors.ts';
-import { HEADER_COUNT_MAX } from '../../../proto/stomp/frame-head.ts';
-import { FrameParser } from '../../../proto/stomp/frame-parser.ts';
-import { RawStompClient } from '../../plugins/stomp/support/client.ts';
-import { changed } from '../core/mutate.ts';
-import { Random } from '../core/random.ts';
-import { isTaken, REFUSED, seedOf, type Target } from '../core/target.ts';
-import type { FuzzedNode } from './fuzzed-node.ts';
-import { stompFrames } from './stomp.ts';
-import { randomFrames, SOME_MESSAGE_ID } from './stomp-samples.ts';
+import { StompError } from '../../../../proto/stomp/errors.ts';
+import { HEADER_COUNT_MAX } from '../../../../proto/stomp/frame-head.ts';
+import { FrameParser } from '../../../../proto/stomp/frame-parser.ts';
+import { changed } from '../../../fuzz/core/mutate.ts';
+import { Random } from '../../../fuzz/core/random.ts';
+import { isTaken, REFUSED, seedOf, type Target } from '../../../fuzz/core/target.ts';
+import type { FuzzedNode } from '../../../fuzz/targets/fuzzed-node.ts';
+import { RawStompClient } from '../../../support/stomp/client.ts';
+import { stompFrames } from './parsers.ts';
+import { randomFrames, SOME_MESSAGE_ID } from './samples.ts';
 
 /** Above this size, the node refuses a frame before the login. */
 const FRAME_BYTES_MAX = 64 * 1024;
@@ -30,7 +30,7 @@ export function stompSessionsOf(node: FuzzedNode): Target {
     casesInTests: 800,
     generate,
     check: async (input) => {
-      const result = await play(node.stompPort, input);
+      const result = await play(node.ports.stomp!, input);
       await node.afterSession();
       return result;
     },
