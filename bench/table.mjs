@@ -93,6 +93,7 @@ async function runSteady(scenario) {
     for (const broker of brokers) {
       const node = new brokerKinds[broker](workshop);
       nodes.push(node);
+      if (broker === 'rabbitmq') node.plugins = scenario.rabbitPlugins ?? [];
       await node.start();
       versions[broker] = node.version;
     }

@@ -104,6 +104,7 @@ static struct {
   eplist pub_ep, con_ep, admin_ep;
   int bpid[64]; int nbpid; u32 frame_max; int heartbeat; int tick_us, par; u16 runid; bool exclusive_fail;
   int key_cycle; int reconnect_ms;
+  bool spreads; // the exchange chooses one queue for each message, so the messages of all queues are tracked as those of queue 0
   bool tls; const char *cert, *key;
 } O;
 
@@ -277,7 +278,7 @@ static inline void on_message(conn *c) {
     if ((run != O.runid && !O.drain) || pub >= O.pubs || c->subno >= c->nsubs) K.foreign++;
     else {
       if (measuring && !O.drain) hist_add(&H_lat, tnow > ts ? tnow - ts : 0);
-      sub *s = &c->subs[c->subno]; size_t ti = (size_t)pub * O.queues + s->q;
+      sub *s = &c->subs[c->subno]; size_t ti = (size_t)pub * O.queues + (O.spreads ? 0 : s->q);
       track *t = T[ti]; if (!t) t = T[ti] = xcalloc(1, sizeof(track));
       if (bit_set(&t->bits, &t->cap, seq)) { t->dup++; K.dup++; if (c->redel) K.dup_redel++; } else t->got++;
       if (!c->redel) { if (s->has[pub] && seq <= s->last[pub]) K.reordered++; }
@@ -526,10 +527,11 @@ static void admin_setup(conn *c) {
     step_declare(c, q);
     if (O.purge) { a = bmethod(&b, 1, 50, 30); b16(&b, 0); bss(&b, qname(q)); b8(&b, 0); bend(&b, a); add_step(c, &b, 50, 31); }
     if (is_ex("default")) continue;
-    int nb = is_ex("fanout") ? 1 : O.bindings;
+    int nb = is_ex("fanout") || O.spreads ? 1 : O.bindings;
     for (int i = 0; i < nb; i++) {
       char key[128] = "";
       if (is_ex("topic")) topic_pat(key, sizeof key, q, i); else if (is_ex("direct")) snprintf(key, sizeof key, "q%d.k%d", q, i);
+      if (is_ex("x-consistent-hash")) strcpy(key, "1"); // the weight
       a = bmethod(&b, 1, 50, 20); b16(&b, 0); bss(&b, qname(q)); bss(&b, O.exchange); bss(&b, key); b8(&b, 0);
       size_t t = btable(&b); if (is_ex("headers")) { bkey_str(&b, "x-match", "all"); bkey_i64(&b, "q", q); bkey_i64(&b, "k", i); } btend(&b, t);
       bend(&b, a); add_step(c, &b, 50, 21);
@@ -538,7 +540,7 @@ static void admin_setup(conn *c) {
 }
 static tmpl make_tmpl(int q, int i) {
   buf b = {0}; char key[200] = ""; tmpl t;
-  if (is_ex("default")) snprintf(key, sizeof key, "%s", qname(q)); else if (is_ex("topic")) topic_key(key, sizeof key, q, i); else if (is_ex("direct")) snprintf(key, sizeof key, "q%d.k%d", q, i);
+  if (is_ex("default")) snprintf(key, sizeof key, "%s", qname(q)); else if (is_ex("topic")) topic_key(key, sizeof key, q, i); else if (is_ex("direct") || O.spreads) snprintf(key, sizeof key, "q%d.k%d", q, i);
   size_t a = bmethod(&b, 1, 60, 40); b16(&b, 0); bss(&b, is_ex("default") ? "" : O.exchange); bss(&b, key); b8(&b, O.mandatory); bend(&b, a);
   a = b.len; b8(&b, 2); b16(&b, 1); b32(&b, 0); b16(&b, 60); b16(&b, 0); b64(&b, O.size); b16(&b, (is_ex("headers") ? 0x2000 : 0) | 0x1000);
   if (is_ex("headers")) { size_t h = btable(&b); bkey_i64(&b, "q", q); bkey_i64(&b, "k", i); btend(&b, h); }
@@ -552,7 +554,7 @@ static void build_pub(conn *c, int p) {
   init_conn(c, R_PUB, p, &O.pub_ep); buf b = {0};
   if (O.confirm) { size_t a = bmethod(&b, 1, 85, 10); b8(&b, 0); bend(&b, a); add_step(c, &b, 85, 11); }
   pubinfo *pi = &P[p];
-  if (is_ex("fanout") ) { pi->nr = 1; pi->r = xcalloc(1, sizeof(route)); pi->r[0].q = -1; }
+  if (is_ex("fanout") || O.spreads) { pi->nr = 1; pi->r = xcalloc(1, sizeof(route)); pi->r[0].q = O.spreads ? 0 : -1; }
   else { int n = O.queues; pi->nr = O.pubs >= n ? 1 : (n - p + O.pubs - 1) / O.pubs; pi->r = xcalloc(pi->nr, sizeof(route)); for (int i = 0; i < pi->nr; i++) pi->r[i].q = (p + i * O.pubs) % n; }
   int nt = is_ex("default") || is_ex("fanout") ? 1 : O.bindings < O.key_cycle ? O.bindings : O.key_cycle;
   for (int i = 0; i < pi->nr; i++) { route *r = &pi->r[i]; r->nt = nt; r->t = xcalloc(nt, sizeof(tmpl)); for (int k = 0; k < nt; k++) r->t[k] = make_tmpl(r->q < 0 ? 0 : r->q, nt == O.bindings ? k : (int)((long)k * O.bindings / nt)); r->ti = nt > 1 ? (u32)(p * 7) % nt : 0; }
@@ -625,7 +627,7 @@ static void usage(void) {
        "  --user U --pass P --vhost V  --heartbeat S  --frame-max B  --tls [--cert FILE --key FILE]\n"
        "  --publishers N --consumers M --queues Q --queue-prefix S  --size BYTES --persistent --durable --mandatory\n"
        "  --confirm WINDOW  --prefetch N --ack-every K | --autoack   --rate MSGS_PER_S (per publisher) --tick-us US\n"
-       "  --exchange default|direct|fanout|topic|headers --exchange-name S --bindings N --key-cycle N --queue-args k=v,k=v\n"
+       "  --exchange default|direct|fanout|topic|headers|x-TYPE --exchange-name S --bindings N --key-cycle N --queue-args k=v,k=v\n"
        "  --duration S --warmup S --count N (per publisher) --drain-timeout S --reconnect [--reconnect-delay MS] --progress\n"
        "  --keep --no-purge --no-declare --auto-delete --no-check --json\n"
        "  --preload N [--no-drain] [--settle S]   --drain N   --ping   --idle-connections N [--idle-channel]   --churn PARALLEL\n"
@@ -658,7 +660,8 @@ int main(int argc, char **argv) {
     case 'h': usage(); return 0; default: usage(); return 1;
   }
   if (optind < argc) die(1, "unexpected argument %s", argv[optind]);
-  const char *types[] = {"default", "direct", "fanout", "topic", "headers"}; bool okt = false; for (int i = 0; i < 5; i++) okt |= is_ex(types[i]); if (!okt) die(1, "unknown exchange type %s", O.extype);
+  const char *types[] = {"default", "direct", "fanout", "topic", "headers"}; bool okt = false; for (int i = 0; i < 5; i++) okt |= is_ex(types[i]); O.spreads = !strncmp(O.extype, "x-", 2); if (!okt && !O.spreads) die(1, "unknown exchange type %s", O.extype);
+  if (O.spreads) O.bindings = O.key_cycle;
   if (O.pubs > 65535 || O.pubs < 0 || O.cons < 0 || O.queues < 1) die(1, "bad counts");
   if (O.frame_max < 4096 || O.frame_max > 900000) die(1, "--frame-max must be within 4096..900000");
   if (!O.ack_every) O.autoack = true; else if (O.autoack) die(1, "--autoack and --ack-every exclude each other");

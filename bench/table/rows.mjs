@@ -32,6 +32,7 @@ export const rows = [
   deliveries('E', [4, 8]),
   deliveries('F', [3.5, 5]),
   deliveries('G', [12, 20]),
+  ...['X1', 'X2', 'X3', 'X4'].map((scenario) => deliveries(scenario, [8, null])),
   more('H', 'fill', '/s', plain('fill_per_s'), { ratio: [8, 20] }),
   more('H', 'drain', '/s', plain('drain_per_s'), { ratio: [4, 8] }),
   less('H', 'RSS with the backlog', 'MB', megabytes('backlog_rss_kib'), { value: [300, 150] }),

@@ -27,6 +27,18 @@ const steady = (key, title, options, more = {}) => ({
   },
 });
 
+/** Routes through an exchange type of a plugin. `rabbitType` stands in for a type that RabbitMQ 3.13.7 lacks. */
+function spread(key, type, rabbitPlugin, rabbitType = type) {
+  const title = `${type}, 10 queues, 10,000 keys, 256 B`;
+  const through = (name) =>
+    steady(key, title, `--size 256 --exchange ${name} --queues 10 --consumers 10 --key-cycle 10000`);
+  return {
+    ...through(type),
+    rabbitPlugins: [rabbitPlugin],
+    run: (parts) => through(parts.node.name === 'rabbitmq' ? rabbitType : type).run(parts),
+  };
+}
+
 export const steadyScenarios = [
   steady('A', '16 B, auto ack', '--size 16', { extraSeconds: 2 }),
   steady('B', '1 KiB, ack every 50', `--size 1024 ${acked}`),
@@ -39,6 +51,10 @@ export const steadyScenarios = [
   ),
   steady('F', 'fanout to 10 queues, 256 B', '--size 256 --exchange fanout --queues 10 --consumers 10'),
   steady('G', 'topic, 1,000 bindings, 256 B', '--size 256 --exchange topic --bindings 1000'),
+  spread('X1', 'x-consistent-hash', 'rabbitmq_consistent_hash_exchange'),
+  spread('X2', 'x-modulus-hash', 'rabbitmq_sharding'),
+  spread('X3', 'x-random', 'rabbitmq_random_exchange'),
+  spread('X4', 'x-local-random', 'rabbitmq_random_exchange', 'x-random'),
   steady('J1k', 'as C, at 1,000/s', `${safe} --rate 1000`),
   steady('J10k', 'as C, at 10,000/s', `${safe} --rate 10000`),
   steady('P', 'ping, transient, 64 B', '--ping --size 64'),
