@@ -8,7 +8,7 @@
 
 import { Binding } from '../../node/broker/exchange/binding.ts';
 import { Exchange } from '../../node/broker/exchange/exchange.ts';
-import { exchangeTypes } from '../../node/broker/exchange/registry.ts';
+import { ExchangeTypes } from '../../node/broker/exchange/registry.ts';
 import { Router } from '../../node/broker/exchange/router.ts';
 import { effectiveSettings } from '../../node/broker/queue/arguments.ts';
 import type { LiveQueue } from '../../node/broker/queue/live-queue.ts';
@@ -57,8 +57,9 @@ for (const one of cases) measure(one);
 function measure(one: Case): void {
   const definition = { name: '', description: '', tags: [], defaultQueueType: null, isTracing: false };
   const vhost = new Vhost({ ...definition, maxConnections: -1, maxQueues: -1 });
-  const type = exchangeTypes.get(one.type)!;
-  const exchange = new Exchange(exchangeDefinition({ vhost: '', type: one.type }), type, type.createTable(12345));
+  const type = new ExchangeTypes().get(one.type)!;
+  const context = { exchange: exchangeDefinition({ vhost: '', type: one.type }), seed: 12345, nodeId: '' };
+  const exchange = new Exchange(context.exchange, type, type.createTable(context));
   const queues = Array.from({ length: QUEUES }, () => new QueueDestination(noQueue()));
   const bindings = Array.from({ length: one.bindings }, (_, i) => {
     const destination = queues[i % QUEUES]!;

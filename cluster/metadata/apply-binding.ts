@@ -6,8 +6,10 @@
  */
 import { exchangeText, removeIfUnused } from './apply-exchange.ts';
 import type { Removal } from './apply-removal.ts';
+import { hasOrderedBindings } from './binding-order.ts';
 import type { CommandReply } from './commands.ts';
 import { type BindingDefinition, rowKey } from './definitions.ts';
+import { hasFeature } from './features.ts';
 import { bindingKey } from './keys.ts';
 import type { MetadataState } from './state.ts';
 
@@ -19,7 +21,9 @@ export function declareBinding(state: MetadataState, binding: BindingDefinition,
   if (missing !== null) return { type: 'not-found', what: missing };
   const existing = state.get('bindings', bindingKey(binding));
   if (existing !== null) return { type: 'exists', existing };
-  state.put('bindings', binding);
+  const source = state.get('exchanges', rowKey(binding.vhost, binding.source))!;
+  const isOrdered = hasOrderedBindings(source) && hasFeature(state, 'plugin_exchanges');
+  state.put('bindings', isOrdered ? { ...binding, order: state.nextId(index) } : binding);
   return { type: 'created', index };
 }
 

@@ -34,8 +34,7 @@ export function declareQueue(
   }
   const ended = endedOwner(state, queue);
   if (ended !== null) return { type: 'refused', reason: ended };
-  const id = Math.max(index, state.lastQueueId + 1);
-  state.lastQueueId = id;
+  const id = state.nextId(index);
   const { leader, replication } = placed(state, placement, nodeId);
   state.put('queues', { ...queue, id, leader, epoch: 1, replication });
   return { type: 'created', index: id };

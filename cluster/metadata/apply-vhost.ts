@@ -41,7 +41,7 @@ export function putVhost(
   if (mode === 'create' && existing !== null) return { type: 'exists', existing };
   state.put('vhosts', vhost);
   if (existing !== null) return { type: 'ok' };
-  for (const exchange of PREDECLARED_EXCHANGES) state.put('exchanges', predeclared(vhost.name, exchange));
+  for (const exchange of predeclaredExchanges(vhost.name)) state.put('exchanges', exchange);
   return { type: 'created', index };
 }
 
@@ -50,6 +50,10 @@ export function changeVhost(state: MetadataState, name: string, changes: VhostCh
   if (vhost === null) return { type: 'not-found', what: vhostText(name) };
   state.put('vhosts', { ...vhost, ...changes, name });
   return { type: 'ok' };
+}
+
+export function predeclaredExchanges(vhost: string): ExchangeDefinition[] {
+  return PREDECLARED_EXCHANGES.map((exchange) => predeclared(vhost, exchange));
 }
 
 function predeclared(vhost: string, exchange: PredeclaredExchange): ExchangeDefinition {

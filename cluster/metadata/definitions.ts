@@ -142,6 +142,8 @@ export interface BindingDefinition {
   readonly routingKey: string;
   readonly arguments: FieldTable;
   readonly user: string;
+  /** Greater for a later binding. `apply` sets it if the type of the source needs it (`binding-order.ts`). */
+  readonly order?: number;
 }
 
 /** Key: JSON.stringify([vhost, name]). Operator policies have their own table. */

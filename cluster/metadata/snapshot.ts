@@ -57,10 +57,13 @@ export function rowsToSave(state: MetadataState, changes: readonly Change[]): Me
   for (const { batchId, part, text } of state.batchParts.takeChanged()) {
     rows.push({ table: PARTS_TABLE, key: rowKey(batchId, String(part)), value: text });
   }
-  if (changes.some((change) => change.table === 'queues' || change.table === 'cluster')) {
-    rows.push(...machineRows(state));
-  }
+  if (changes.some(mayChangeMachine)) rows.push(...machineRows(state));
   return rows;
+}
+
+function mayChangeMachine(change: Change): boolean {
+  if (change.table === 'bindings') return change.after?.order !== undefined;
+  return change.table === 'queues' || change.table === 'cluster';
 }
 
 function rowOfChange(change: Change): MetadataRow {

@@ -17,7 +17,7 @@ type Tables = { readonly [T in TableName]: IndexedTable<MetadataTables[T]> };
 
 export class MetadataState implements MetadataView {
   readonly batchParts = new BatchParts();
-  /** Highest queue id so far. Ids only rise and are never used twice, even if one batch declares many queues. */
+  /** The highest result of `nextId` so far. */
   lastQueueId = 0;
 
   readonly bindingsBySource = new Grouping<MetadataTables['bindings']>((row) => groupKey(row.vhost, row.source));
@@ -103,6 +103,15 @@ export class MetadataState implements MetadataView {
 
   queueCount(vhost: string): number {
     return this.queuesByVhost.count(vhost);
+  }
+
+  /**
+   * Returns the id of a new queue, or the order of a new binding: the index of the command, or the next free number if
+   * a batch needs several. The numbers only rise and are never used twice.
+   */
+  nextId(index: number): number {
+    this.lastQueueId = Math.max(index, this.lastQueueId + 1);
+    return this.lastQueueId;
   }
 
   put<T extends TableName>(table: T, row: MetadataTables[T]): void {

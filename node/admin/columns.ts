@@ -17,6 +17,7 @@ import type { FeatureStatus } from '../../cluster/metadata/features.ts';
 import type { EffectivePolicy } from '../../cluster/metadata/policy-match.ts';
 import { plainTable } from '../../proto/amqp091/plain-table.ts';
 import { exchangeProblem, queueProblem } from '../broker/definition-problems.ts';
+import type { ExchangeTypes } from '../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../broker/front-end.ts';
 import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../broker/queue/queue.ts';
 import { namedUserLimits, namedVhostLimits } from './limits.ts';
@@ -45,6 +46,8 @@ export interface QueueRow {
 
 export interface ExchangeRow {
   readonly definition: ExchangeDefinition;
+  /** The exchange types of this node. */
+  readonly types: ExchangeTypes;
   /** Computed when it is read. */
   readonly policies: EffectivePolicy;
 }
@@ -169,7 +172,7 @@ export const exchangeColumns: ColumnSet<ExchangeRow> = {
     arguments: ({ definition }) => plainTable(definition.arguments),
     policy: (row) => row.policies.policy?.name ?? null,
     user_who_performed_action: ({ definition }) => definition.user,
-    problem: ({ definition }) => exchangeProblem(definition),
+    problem: ({ definition, types }) => exchangeProblem(definition, types),
   },
 };
 

@@ -14,6 +14,7 @@ import type {
 import type { EffectivePolicy } from '../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../base/admin-refusal.ts';
+import type { ExchangeTypes } from '../broker/exchange/registry.ts';
 import type { ChannelStatus, ClientConnection, ConnectionRegistry, ConnectionStatus } from '../broker/front-end.ts';
 import type { Queue, QueueStatus } from '../broker/queue/queue.ts';
 import {
@@ -85,6 +86,7 @@ const sharedColumns = {
 export class BrokerTableOperations implements LocalTables {
   private readonly nodeName: string;
   private readonly view: MetadataView;
+  private readonly exchangeTypes: ExchangeTypes;
   private readonly queues: QueueFinder;
   private readonly registry: ConnectionRegistry;
   private readonly policyNames: PolicyNames;
@@ -94,6 +96,7 @@ export class BrokerTableOperations implements LocalTables {
   constructor(
     nodeName: string,
     view: MetadataView,
+    exchangeTypes: ExchangeTypes,
     queues: QueueFinder,
     registry: ConnectionRegistry,
     policyNames: PolicyNames,
@@ -101,6 +104,7 @@ export class BrokerTableOperations implements LocalTables {
   ) {
     this.nodeName = nodeName;
     this.view = view;
+    this.exchangeTypes = exchangeTypes;
     this.queues = queues;
     this.registry = registry;
     this.policyNames = policyNames;
@@ -193,6 +197,7 @@ export class BrokerTableOperations implements LocalTables {
     for (const definition of [...this.view.exchangesOf(vhost)]) {
       yield {
         definition,
+        types: this.exchangeTypes,
         get policies() {
           return policyNames.namesOfExchange(definition);
         },

@@ -1,7 +1,7 @@
 /**
  * Maintains one warning about definitions that this node cannot use: an exchange of an unknown type, invalid queue
  * arguments, a binding without its queue. Earlier releases imported such definitions without a check. They do not
- * prevent a start. The warning ends when they are deleted or replaced.
+ * prevent a start. The warning ends when they are deleted or replaced, or when a plugin adds the type.
  *
  * In: the metadata, once as a whole and then by its changes. Out: `Warnings`.
  */
@@ -10,6 +10,7 @@ import { rowKey } from '../../cluster/metadata/definitions.ts';
 import { bindingKey, keyOfRow } from '../../cluster/metadata/keys.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
 import { definitionChecks } from '../broker/definition-problems.ts';
+import type { ExchangeTypes } from '../broker/exchange/registry.ts';
 import type { Warnings } from './warnings.ts';
 
 const WARNING = 'definitions';
@@ -31,12 +32,14 @@ const CHECKED_TABLES = Object.keys(NOUNS) as CheckedTable[]; // safe: these are 
 
 export class MetadataWarnings implements MetadataListener {
   private readonly view: MetadataView;
+  private readonly exchangeTypes: ExchangeTypes;
   private readonly warnings: Warnings;
   private readonly problems = new Map<string, string>();
   private readonly danglingBindings = new Map<string, BindingDefinition>();
 
-  constructor(view: MetadataView, warnings: Warnings) {
+  constructor(view: MetadataView, exchangeTypes: ExchangeTypes, warnings: Warnings) {
     this.view = view;
+    this.exchangeTypes = exchangeTypes;
     this.warnings = warnings;
   }
 
@@ -76,9 +79,15 @@ export class MetadataWarnings implements MetadataListener {
     if (isChanged) this.tell();
   }
 
+  /** Call it when an exchange type is added or removed. */
+  checkExchanges(): void {
+    for (const row of this.view.rows('exchanges')) this.check('exchanges', keyOfRow('exchanges', row), row);
+    this.tell();
+  }
+
   /** @returns true when the row has a problem or had one */
   private check<T extends CheckedTable>(table: T, key: string, row: MetadataTables[T] | null): boolean {
-    const problem = row === null ? null : definitionChecks[table](row);
+    const problem = row === null ? null : definitionChecks[table](row, this.exchangeTypes);
     if (problem === null || row === null) return this.problems.delete(`${table} ${key}`);
     const named: MetadataTables[CheckedTable] = row;
     const name = 'name' in named ? named.name : named.user;

@@ -26,7 +26,8 @@ import { BrokerConnectionRegistry } from './connection-registry.ts';
 import { DeadLetterPublisher } from './dead-letter/dead-letter.ts';
 import { DeadlineHeap } from './deadlines.ts';
 import { EndedConnections } from './ended-connections.ts';
-import { exchangeTypes } from './exchange/registry.ts';
+import { createFaultLog } from './exchange/fault-log.ts';
+import type { ExchangeTypes } from './exchange/registry.ts';
 import { Router } from './exchange/router.ts';
 import { Firehose } from './firehose.ts';
 import type { BrokerForFrontEnds } from './front-end.ts';
@@ -59,6 +60,7 @@ export interface BrokerParts {
   readonly store: MessageStore;
   readonly metadata: MetadataClient;
   readonly policies: PolicySource;
+  readonly exchangeTypes: ExchangeTypes;
   /** Chooses the replicas of new queues. Null on a single node. */
   readonly placement: NewQueuePlacement | null;
   /** Creates local queues: the function of `queue/registry`, or a replacement in tests. */
@@ -116,10 +118,11 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const deadlines = this.deadlines;
     const bestEffort = new BestEffortWriter({ clock, turn, deadlines }, parts.onNote);
     const feeding = { clock, turn, deadlines, store: parts.store, bestEffort };
-    const router = new Router();
+    const router = new Router(createFaultLog(clock, parts.onNote));
     const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
     this.topology = new Topology(metadata.view, {
-      exchangeTypes,
+      nodeId,
+      exchangeTypes: parts.exchangeTypes,
       policies: new Policies(parts.policies, turn),
       replies,
       makeQueue: (definition, policy) => this.makeQueue(definition, policy, queueContext),

@@ -16,7 +16,7 @@ import { whatIsWrongWithPolicy } from '../../cluster/metadata/policy-rules.ts';
 import { fieldTypeName, findField } from '../../proto/amqp091/field-table.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { hashMistake } from '../access/password-hash.ts';
-import { exchangeTypes } from './exchange/registry.ts';
+import type { ExchangeTypes } from './exchange/registry.ts';
 import { checkQueueArguments } from './queue/arguments.ts';
 import { queueTypes } from './queue/registry.ts';
 import { Refusal } from './refusal.ts';
@@ -30,7 +30,7 @@ export const definitionChecks: {
     | 'operatorPolicies'
     | 'users'
     | 'permissions'
-    | 'topicPermissions']: (row: MetadataTables[T]) => string | null;
+    | 'topicPermissions']: (row: MetadataTables[T], types: ExchangeTypes) => string | null;
 } = {
   exchanges: exchangeProblem,
   queues: queueProblem,
@@ -41,8 +41,8 @@ export const definitionChecks: {
   topicPermissions: (permission) => permissionProblem({ ...permission, configure: '' }),
 };
 
-export function exchangeProblem({ type, arguments: table }: ExchangeDefinition): string | null {
-  if (!exchangeTypes.has(type)) return `type '${type}': expected ${[...exchangeTypes.keys()].join(', ')}`;
+export function exchangeProblem({ type, arguments: table }: ExchangeDefinition, types: ExchangeTypes): string | null {
+  if (types.get(type) === null) return `type '${type}': expected ${types.names().join(', ')}`;
   const alternate = findField(table, 'alternate-exchange');
   if (alternate === null || alternate.t === 'S') return null;
   return `alternate-exchange: expected a name, found type ${fieldTypeName(alternate)}`;

@@ -5,7 +5,8 @@
  *   publish (hot path)  gives the message to the queues of the route, through the QueueWriter
  *
  * Routing is repeated for each message if the result depends on the message (headers exchange, CC and BCC, reply
- * addresses), and in a traced vhost.
+ * addresses), and in a traced vhost. If an exchange on the way cannot route a message, no queue gets it, and the publish
+ * is rejected.
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
@@ -110,10 +111,11 @@ export class BrokerPublisher implements Publisher {
     const exchange = vhost?.exchanges.get(exchangeName);
     if (vhost === undefined || exchange === undefined) return notFound('exchange', exchangeName, this.identity.vhost);
     if (exchange.definition.isInternal) return internalExchange(exchangeName, vhost.name);
-    const unusable = unknownTypeRefusal(exchange);
-    if (unusable !== null) return unusable;
-    const topicDenied = isChecked ? topicRefusal(this.identity, 'write', exchange, routingKey) : null;
-    if (topicDenied !== null) return topicDenied;
+    if (isChecked) {
+      // Callers take a refusal of `routeAgain` for a deleted exchange. With an unknown type, their publish is rejected.
+      const refusal = unknownTypeRefusal(exchange) ?? topicRefusal(this.identity, 'write', exchange, routingKey);
+      if (refusal !== null) return refusal;
+    }
     const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null, mqttTopic);
     // Starting or stopping a trace increases the generation of routes, so this flag is never stale.
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
@@ -149,7 +151,7 @@ export class BrokerPublisher implements Publisher {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
     if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.targets.length > 0;
     const matches = this.walk(route, message);
-    return matches.queues.length + matches.replies.length > 0;
+    return matches.fault !== null || matches.queues.length + matches.replies.length > 0;
   }
 
   mayStore(route: Route, message: Message): boolean {
@@ -169,6 +171,10 @@ export class BrokerPublisher implements Publisher {
   private publishByMessage(route: PublisherRoute, message: Message, token: number): PublishResult {
     message.lentParts = NO_PARTS; // keep its buffers out of the pool: reply consumers and the firehose may use them too
     const matches = this.walk(route, message);
+    if (matches.fault !== null) {
+      this.meters.onPublish(this.identity.vhost, message, 0);
+      return PublishResult.rejected;
+    }
     // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
     const targets = this.targetBuffer;
     targets.length = 0;

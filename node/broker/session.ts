@@ -123,7 +123,7 @@ export interface Publisher {
    * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
    */
   publish(route: Route, message: Message, token: number): PublishResult;
-  /** Returns whether the message matches any queue, without publishing it. For mandatory messages in a transaction. */
+  /** Returns false if `publish` would find the message unroutable. For mandatory messages in a transaction. */
   wouldRoute(route: Route, message: Message): boolean;
   /** Returns false only if it is certain that no queue of the route stores the message durably. */
   mayStore(route: Route, message: Message): boolean;

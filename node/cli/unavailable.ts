@@ -22,7 +22,7 @@ export const unavailableCommands: readonly (readonly [names: readonly string[], 
   ],
   [
     ['consistent_hash_exchange_ring_state'],
-    'Warren has no consistent hash exchange; use x-random, or a direct exchange with one key per queue',
+    'export_definitions lists the bindings of an exchange in the order of its ring',
   ],
   [['federation_status', 'restart_federation_link'], 'Warren has no federation; use a shovel on a RabbitMQ node'],
   [

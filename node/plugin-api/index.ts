@@ -1,8 +1,10 @@
 /** The interface between Warren and a plugin, exported as `warren-mq/plugin`. This folder imports nothing else. */
+import type { ExchangeType } from './exchange.ts';
 import type { Log } from './log.ts';
 import type { Metric } from './metric.ts';
 import type { Operation, OperationFields } from './operation.ts';
 
+export type * from './exchange.ts';
 export type * from './log.ts';
 export type * from './metric.ts';
 export type * from './operation.ts';
@@ -26,6 +28,8 @@ export interface Host {
   readonly log: Log;
   /** Registers a function that is called when the plugin is disabled or fails, or the node stops. */
   onStop(stop: () => Promise<void> | void): void;
+  /** Adds an exchange type. @throws Error if it is invalid, or its name is taken */
+  exchangeType(type: ExchangeType): void;
   /** Adds metrics to the Prometheus endpoints. `read` is called for each scrape. */
   metrics(family: string, read: () => readonly Metric[]): void;
   /** Adds a command of warrenctl and a route of the HTTP API. An invalid declaration fails the plugin. */

@@ -18,7 +18,6 @@ const CORE_PLUGINS: Readonly<Record<string, PluginEntry>> = {
   rabbitmq_management_agent: alwaysOn('Statistics'),
   rabbitmq_peer_discovery_common: alwaysOn('Peer discovery'),
   rabbitmq_peer_discovery_k8s: alwaysOn('Peer discovery on Kubernetes', 'rabbitmq_peer_discovery_common'),
-  rabbitmq_random_exchange: alwaysOn('Exchange type x-random'),
   rabbitmq_trust_store: alwaysOn('List of trusted client certificates'),
   rabbitmq_web_dispatch: alwaysOn('HTTP server'),
 };
@@ -35,7 +34,6 @@ const MISSING_MANAGEMENT_EXTENSIONS = [
 const MISSING_PLUGINS = [
   ...MISSING_MANAGEMENT_EXTENSIONS,
   'rabbitmq_amqp1_0',
-  'rabbitmq_consistent_hash_exchange',
   'rabbitmq_delayed_message_exchange',
   'rabbitmq_federation',
   'rabbitmq_jms_topic_exchange',
@@ -44,7 +42,6 @@ const MISSING_PLUGINS = [
   'rabbitmq_peer_discovery_consul',
   'rabbitmq_peer_discovery_etcd',
   'rabbitmq_recent_history_exchange',
-  'rabbitmq_sharding',
   'rabbitmq_shovel',
   'rabbitmq_stream',
 ];

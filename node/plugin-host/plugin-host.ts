@@ -6,6 +6,7 @@ import type { Warnings } from '../alarms/warnings.ts';
 import { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
 import { SystemTimers, type Timers } from '../base/timers.ts';
+import { ExchangeTypes } from '../broker/exchange/registry.ts';
 import { HttpServices } from '../http/http-services.ts';
 import { openPorts, type PortParts } from '../network/ports/protocol-ports.ts';
 import type { PortService } from '../network/ports/service.ts';
@@ -21,6 +22,7 @@ export class PluginHost {
   /** The parts that run while clients can connect. */
   readonly ports: Switches;
   readonly added: Additions = { routes: [], metrics: new Map() };
+  readonly exchangeTypes = new ExchangeTypes();
   private readonly builtIns: readonly BuiltIn[];
   private readonly plugins: Plugins;
   private readonly log: Log;
@@ -87,6 +89,7 @@ export class PluginHost {
       log: this.log,
       onStop: (stop) => plugin.onStop(stop),
       operation: (operation) => this.declared.add(operation as Operation, plugin), // the transports check the input
+      exchangeType: (type) => stops.add(this.exchangeTypes.add(type, (error) => plugin.fail(error.message))),
       metrics: (family, read) => {
         this.added.metrics.set(family, read);
         stops.add(() => void this.added.metrics.delete(family));

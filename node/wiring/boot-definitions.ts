@@ -19,6 +19,7 @@ import { type DefinitionsFile, usersIn } from '../admin/definitions/reader.ts';
 import { type DefinitionsSource, sourceOf } from '../admin/definitions/sources.ts';
 import type { Warnings } from '../alarms/warnings.ts';
 import { StartError } from '../base/start-error.ts';
+import type { ExchangeTypes } from '../broker/exchange/registry.ts';
 import type { Basics } from '../config/basics.ts';
 import type { NodeStores } from '../stores/stores.ts';
 
@@ -64,14 +65,25 @@ export class BootDefinitions {
   }
 
   /** Imports all files atomically. @throws StartError */
-  async import(metadata: MetadataClient, placement: QueuePlacement | null): Promise<void> {
+  async import(
+    metadata: MetadataClient,
+    exchangeTypes: ExchangeTypes,
+    placement: QueuePlacement | null,
+  ): Promise<void> {
     const { source, files } = this;
     this.files = [];
     if (source !== null && files.length > 0) {
       const { values } = this.options.config;
       const hashPassword = (password: string) => newPasswordHash(password, values.passwordHashing);
       const defaults = new VhostDefaults(values);
-      const operations = new MetadataDefinitionOperations(metadata, this.nodeId, placement, hashPassword, defaults);
+      const operations = new MetadataDefinitionOperations(
+        metadata,
+        exchangeTypes,
+        this.nodeId,
+        placement,
+        hashPassword,
+        defaults,
+      );
       try {
         const skipped = await operations.import(files, {
           skipsUnsupported: values.skipsUnsupportedDefinitions,

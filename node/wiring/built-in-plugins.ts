@@ -1,19 +1,27 @@
 /** The plugins that ship with Warren, in the order of their start. No other file of the core imports one. */
 import type { BuiltIn } from '../plugin-host/built-in.ts';
+import { consistentHash } from '../plugins/consistent-hash/plugin.ts';
 import { events } from '../plugins/events/plugin.ts';
 import { httpAuth } from '../plugins/http-auth/plugin.ts';
 import { httpConsume } from '../plugins/http-consume/plugin.ts';
 import { httpPublish } from '../plugins/http-publish/plugin.ts';
 import { ldap } from '../plugins/ldap/plugin.ts';
+import { localRandom } from '../plugins/local-random/plugin.ts';
 import { management } from '../plugins/management/plugin.ts';
+import { modulusHash } from '../plugins/modulus-hash/plugin.ts';
 import { mqtt } from '../plugins/mqtt/plugin.ts';
 import { oauth2 } from '../plugins/oauth2/plugin.ts';
 import { openTelemetry } from '../plugins/opentelemetry/plugin.ts';
 import { prometheus } from '../plugins/prometheus/plugin.ts';
+import { random } from '../plugins/random/plugin.ts';
 import { stomp } from '../plugins/stomp/plugin.ts';
 import { tracing } from '../plugins/tracing/plugin.ts';
 
 export const builtInPlugins: readonly BuiltIn[] = [
+  consistentHash,
+  modulusHash,
+  random,
+  localRandom,
   httpAuth,
   ldap,
   oauth2,

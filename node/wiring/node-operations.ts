@@ -67,7 +67,16 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   });
   stops.own(messages);
   const replicas = peers === null ? null : replicaRows(metadata.view, nodeId, peers);
-  const rows = new BrokerTableOperations(name, metadata.view, finder, broker.connections, parts.policies, replicas);
+  const { exchangeTypes } = broker.topology;
+  const rows = new BrokerTableOperations(
+    name,
+    metadata.view,
+    exchangeTypes,
+    finder,
+    broker.connections,
+    parts.policies,
+    replicas,
+  );
   const logins = new LoginOperations({
     nodeId,
     metadata,
@@ -175,6 +184,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     }),
     definitions: new MetadataDefinitionOperations(
       metadata,
+      exchangeTypes,
       nodeId,
       placement,
       hashNewPassword,

@@ -52,14 +52,14 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   const founding = foundingOf(config.values, data.name, randomBytes, definitions.users.length > 0);
   const member = { ...data, founding, options: { ...basics, adminEndpoint, giveUp, onFatal } };
   const agreed = { ...basics, ...data, ...(await joinAgreement(member, stops)) };
-  const loaded = { ...agreed, ...(await loadBroker(agreed, stops, testing?.createQueue)) };
+  const loaded = { ...agreed, ...(await loadBroker(agreed, pluginHost.exchangeTypes, stops, testing?.createQueue)) };
   const core = { ...loaded, ...(await startGuards(loaded, stops)), configFiles, plugins };
   const frontEnds = stops.own(new FrontEnds(core.warnings, (watch) => contextOf(core, watch)));
   const node = { ...core, frontEnds, sharedCertificates: certificatesOnDemand(core) };
   const operations = adminOperations(node, stops);
   await pluginHost.serve(node, operations, stops);
 
-  await definitions.import(node.metadata, node.placement);
+  await definitions.import(node.metadata, pluginHost.exchangeTypes, node.placement);
   checkUsers(node, definitions);
   await openPorts(node, pluginHost, stops);
   const admin = adminEndpoint === null ? null : await openAdmin(node, adminEndpoint, operations, stops);

@@ -17,6 +17,7 @@ import { referencedTimers } from '../base/repeaters.ts';
 import type { Stops } from '../base/stops.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { Broker } from '../broker/broker.ts';
+import type { ExchangeTypes } from '../broker/exchange/registry.ts';
 import { createQueue, type QueueFactory } from '../broker/queue/registry.ts';
 import type { Basics } from '../config/basics.ts';
 import { inCategory } from '../logging/category.ts';
@@ -54,7 +55,12 @@ export async function openData(options: DataOptions, stops: Stops) {
 }
 
 /** Creates the exchanges and queues of the metadata, and starts their replication and their timers. */
-export async function loadBroker(node: Agreed, stops: Stops, queueFactory: QueueFactory = createQueue) {
+export async function loadBroker(
+  node: Agreed,
+  exchangeTypes: ExchangeTypes,
+  stops: Stops,
+  queueFactory: QueueFactory = createQueue,
+) {
   const { config, clock, log, turn, name, nodeId, incarnation, metadata, policies, placement, remote } = node;
   const { values } = config;
   const permissions = new InternalPermissions(metadata.view, (text) => log.info(text));
@@ -68,6 +74,7 @@ export async function loadBroker(node: Agreed, stops: Stops, queueFactory: Queue
     metadata,
     policies,
     placement,
+    exchangeTypes,
     createQueue: queueFactory,
     nodeId,
     nodeName: name,
@@ -82,8 +89,9 @@ export async function loadBroker(node: Agreed, stops: Stops, queueFactory: Queue
     onNote: (text) => log.info(text, inCategory('queue')),
   });
   for (const _ of broker.load()) await new Promise<void>((resolve) => setImmediate(resolve));
-  const metadataWarnings = new MetadataWarnings(metadata.view, node.warnings);
+  const metadataWarnings = new MetadataWarnings(metadata.view, exchangeTypes, node.warnings);
   metadata.subscribe(metadataWarnings);
+  stops.add(exchangeTypes.subscribe(() => metadataWarnings.checkExchanges()));
   for (const _ of metadataWarnings.load()) await new Promise<void>((resolve) => setImmediate(resolve));
   if (broker.leaderships !== null) node.replicate(broker.leaderships);
   stops.own(brokerClock).start(broker);

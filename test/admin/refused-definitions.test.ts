@@ -16,12 +16,12 @@ const cases: readonly (readonly [section: string, item: object, mistake: string]
   [
     'exchanges',
     { name: 'later', vhost: '/', type: 'x-delayed-message' },
-    "exchanges[0] 'later' in vhost '/': unknown exchange type 'x-delayed-message': expected direct, fanout, topic, headers, x-random",
+    "exchanges[0] 'later' in vhost '/': unknown exchange type 'x-delayed-message': expected direct, fanout, topic, headers, x-consistent-hash, x-local-random, x-modulus-hash, x-random",
   ],
   [
     'exchanges',
     { name: 't', vhost: '/', type: 'Topic' },
-    "exchanges[0] 't' in vhost '/': unknown exchange type 'Topic': expected direct, fanout, topic, headers, x-random",
+    "exchanges[0] 't' in vhost '/': unknown exchange type 'Topic': expected direct, fanout, topic, headers, x-consistent-hash, x-local-random, x-modulus-hash, x-random",
   ],
   [
     'queues',

@@ -20,6 +20,7 @@ import { MetadataWarnings } from '../../node/alarms/metadata-warnings.ts';
 import { Warnings } from '../../node/alarms/warnings.ts';
 import { PublishOutcome } from '../../node/broker/queue/queue.ts';
 import { Refusal } from '../../node/broker/refusal.ts';
+import { PublishResult } from '../../node/broker/session.ts';
 import { silentLog } from '../../node/logging/log.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { binding, exchange, node, policy, queue, user } from '../cluster/builders.ts';
@@ -29,7 +30,7 @@ import { exchangeRequest, queueRequest, RecordingSink, World } from './support/w
 
 function warningsOf(world: World): () => readonly string[] {
   const warnings = new Warnings(silentLog);
-  const metadataWarnings = new MetadataWarnings(world.metadata.view, warnings);
+  const metadataWarnings = new MetadataWarnings(world.metadata.view, world.exchangeTypes, warnings);
   world.metadata.subscribe(metadataWarnings);
   for (const _ of metadataWarnings.load());
   return () => warnings.list();
@@ -45,7 +46,7 @@ test('an exchange of an unknown type refuses clients with the reason, and can be
   const world = new World({ putRows, hasRealQueues: true });
   const warnings = warningsOf(world);
   assert.deepEqual(warnings(), [
-    "a definition cannot be used as it is; delete or replace: exchange 'later' in vhost '/': type 'x-delayed-message': expected direct, fanout, topic, headers, x-random",
+    "a definition cannot be used as it is; delete or replace: exchange 'later' in vhost '/': type 'x-delayed-message': expected direct, fanout, topic, headers",
   ]);
   const session = world.session();
   const publisher = session.createPublisher(new RecordingSink(), 1);
@@ -64,8 +65,8 @@ test('an exchange of an unknown type refuses clients with the reason, and can be
   } as const;
   await assert.rejects(session.bind(bound), /exchange type 'x-delayed-message' not found/);
   const throughOther = publisher.route('amq.fanout', '');
-  assert.ok(!(throughOther instanceof Refusal), 'an exchange that is bound to it goes on');
-  publisher.publish(throughOther, message('amq.fanout', ''), 1);
+  assert.ok(!(throughOther instanceof Refusal));
+  assert.equal(publisher.publish(throughOther, message('amq.fanout', ''), 1), PublishResult.rejected);
   await session.deleteExchange('later', false);
   assert.deepEqual(warnings(), []);
   await session.declareExchange(exchangeRequest('later', { type: 'topic' }));

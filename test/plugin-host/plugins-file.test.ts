@@ -38,7 +38,7 @@ test('the file determines the enabled plugins, with their dependencies', () => {
     [null, 'management management_agent prometheus web_dispatch'],
     ['', ''],
     ['[].', ''],
-    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_sharding, constructor].", 'event_exchange'],
+    ["% comment\r\n['rabbitmq_event_exchange',\r\n rabbitmq_shovel, constructor].", 'event_exchange'],
     ['[rabbitmq_tracing].', 'management management_agent tracing web_dispatch'],
     ['[rabbitmq_shovel_management].', 'management management_agent web_dispatch'],
   ] as const) {
@@ -108,11 +108,11 @@ Offline change; changes will take effect at broker restart.
 `,
   );
   assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\n');
-  assert.match((await cli('enable rabbitmq_sharding')).err, /^Warning: plugin rabbitmq_sharding is not available/);
-  assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\nrabbitmq_sharding\n');
-  assert.equal((await cli('list -q shard')).out, '[E ] rabbitmq_sharding not available\n');
-  await cli('disable rabbitmq_sharding');
-  assert.equal((await cli('list -q shard')).out, '');
+  assert.match((await cli('enable rabbitmq_shovel')).err, /^Warning: plugin rabbitmq_shovel is not available/);
+  assert.equal((await cli('list -q -E -m')).out, 'rabbitmq_management\nrabbitmq_shovel\n');
+  assert.equal((await cli('list -q shovel')).out, '[E ] rabbitmq_shovel not available\n');
+  await cli('disable rabbitmq_shovel');
+  assert.equal((await cli('list -q shovel')).out, '');
 });
 
 test('with a read-only file, a change lasts until the list in the file changes', async () => {

@@ -18,7 +18,8 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { alternateOf, checkExchangeEquivalent } from '../../broker/declare/declare-exchange.ts';
 import { checkNotDefaultExchange, checkNotReserved } from '../../broker/declare/names.ts';
 import { policyProblem, userProblem } from '../../broker/definition-problems.ts';
-import { exchangeTypes, missingFeature } from '../../broker/exchange/registry.ts';
+import type { DestinationType, ExchangeType } from '../../broker/exchange/exchange.ts';
+import { missingFeature } from '../../broker/exchange/registry.ts';
 import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { clusterNameOf } from '../parameters/parameter-operations.ts';
@@ -31,13 +32,14 @@ const DIFFERENT = 'exists with other properties';
 /** One entry for each check: its message, or null if it has passed. */
 export type Problems = readonly (string | null)[];
 
-export function exchangeProblems(exchange: ExchangeDefinition, view: MetadataView): Problems {
-  const { name, vhost, type } = exchange;
+export function exchangeProblems(exchange: ExchangeDefinition, type: ExchangeType, view: MetadataView): Problems {
+  const { name, vhost } = exchange;
   return [
     lengthProblem('name', name),
     refusalOf(() => checkNotReserved('exchange', name)),
     refusalOf(() => alternateOf(name, vhost, exchange.arguments)),
-    missingFeature(view, type),
+    missingFeature(view, type.name),
+    refusalOf(() => type.checkExchange?.(exchange)),
   ];
 }
 
@@ -62,11 +64,17 @@ function argumentProblems(queue: QueueDefinition): Problems {
   return [...new Set([first, ...queue.arguments.map((argument) => check([argument, ...needed]))])];
 }
 
-export function bindingProblems(binding: BindingDefinition, sourceType: string): Problems {
+/** @param sourceType null if this node lacks the type */
+export function bindingProblems(
+  binding: BindingDefinition,
+  source: ExchangeDefinition,
+  sourceType: ExchangeType | null,
+  destinationType: DestinationType,
+): Problems {
   return [
     lengthProblem('routing_key', binding.routingKey),
     binding.destinationKind === 'exchange' ? refusalOf(() => checkNotDefaultExchange(binding.destination)) : null,
-    refusalOf(() => exchangeTypes.get(sourceType)?.checkBinding(binding.arguments)),
+    refusalOf(() => sourceType?.checkBinding?.(binding, source, destinationType)),
   ];
 }
 

@@ -6,17 +6,22 @@ import { createHash } from 'node:crypto';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import { exchangeTypes } from '../../broker/exchange/registry.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import { queueTypes } from '../../broker/queue/registry.ts';
 import type { Steps } from './steps.ts';
 
 export const HASH_PARAMETER = 'imported_definition_hash';
 const CHARS_PER_STEP = 64 * 1024;
 
-export function* contentHash(texts: readonly string[], algorithm: string, skipsUnsupported: boolean): Steps<string> {
+/** @param supported the exchange types of the node if the import skips unsupported items, otherwise null */
+export function* contentHash(
+  texts: readonly string[],
+  algorithm: string,
+  supported: ExchangeTypes | null,
+): Steps<string> {
   const hash = createHash(algorithm);
-  // Include the supported types in the hash, so that a release with more types imports the skipped items.
-  if (skipsUnsupported) hash.update([...exchangeTypes.keys(), ...Object.keys(queueTypes)].join());
+  // Include the supported types in the hash, so that a node with more types imports the skipped items.
+  if (supported !== null) hash.update([...supported.names(), ...Object.keys(queueTypes)].join());
   for (const text of texts) {
     for (let at = 0; at < text.length; at += CHARS_PER_STEP) {
       hash.update(text.slice(at, at + CHARS_PER_STEP), 'utf16le'); // a slice may end within a surrogate pair

@@ -9,6 +9,7 @@ import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metad
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { NewQueuePlacement } from '../../broker/session-context.ts';
 import { withDefaults } from '../defaults/imported-vhosts.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
@@ -62,6 +63,7 @@ type HashedPlan = ImportPlan & { readonly hash: string | null };
 
 export class MetadataDefinitionOperations implements DefinitionOperations {
   private readonly metadata: MetadataClient;
+  private readonly exchangeTypes: ExchangeTypes;
   private readonly nodeId: string;
   private readonly vhostsMax: number;
   private readonly defaults: VhostDefaults;
@@ -75,6 +77,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
    */
   constructor(
     metadata: MetadataClient,
+    exchangeTypes: ExchangeTypes,
     nodeId: string,
     placement: NewQueuePlacement | null,
     hashPassword: (password: string) => PasswordHash,
@@ -86,6 +89,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     this.defaults = defaults;
     this.vhostsMax = vhostsMax;
     this.metadata = metadata;
+    this.exchangeTypes = exchangeTypes;
     this.hashPassword = hashPassword;
     this.nodeId = nodeId;
     this.placement = placement;
@@ -126,7 +130,9 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
     const { vhost = null, skipsUnsupported = false, skipsUnchanged = false, hashAlgorithm = 'sha256' } = options;
     const { view } = this.metadata;
     const texts = filesOf(input).map(({ text }) => text);
-    const hash = skipsUnchanged ? yield* contentHash(texts, hashAlgorithm, skipsUnsupported) : null;
+    const hash = skipsUnchanged
+      ? yield* contentHash(texts, hashAlgorithm, skipsUnsupported ? this.exchangeTypes : null)
+      : null;
     if (hash !== null && isStoredHash(view, hash)) return null;
     const node = {
       nodeId: this.nodeId,
@@ -134,7 +140,7 @@ export class MetadataDefinitionOperations implements DefinitionOperations {
       hashPassword: (user: string, password: string) => this.hashOf(user, password),
     };
     const read = yield* withDefaults(yield* readDefinitions(input, node, vhost), this.defaults, view);
-    const plan = yield* planImport(view, read, skipsUnsupported);
+    const plan = yield* planImport(view, this.exchangeTypes, read, skipsUnsupported);
     const vhosts = plan.items.flatMap(({ command }) => (command.type === 'put-vhost' ? [command.vhost.name] : []));
     checkVhostMax(view, vhosts, this.vhostsMax);
     return { ...plan, hash };

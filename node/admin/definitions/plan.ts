@@ -4,7 +4,7 @@
  * An existing queue or exchange is kept if it is equivalent, and is an error if it is not. Users, virtual hosts,
  * permissions, policies and parameters are replaced, as in RabbitMQ.
  */
-import { PREDECLARED_EXCHANGES } from '../../../cluster/metadata/apply-vhost.ts';
+import { predeclaredExchanges } from '../../../cluster/metadata/apply-vhost.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import {
   type BindingDefinition,
@@ -16,7 +16,8 @@ import {
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { exchangeTypes } from '../../broker/exchange/registry.ts';
+import type { DestinationType } from '../../broker/exchange/exchange.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import { hasHiddenCredentials, withStoredCredentials } from '../parameters/stored-parameters.ts';
 import {
   bindingProblems,
@@ -46,8 +47,13 @@ export interface ImportPlan {
 }
 
 /** @throws AdminRefusal bad-definitions */
-export function* planImport(view: MetadataView, read: ReadDefinitions, skipsUnsupported: boolean): Steps<ImportPlan> {
-  const planner = new Planner(view, read);
+export function* planImport(
+  view: MetadataView,
+  types: ExchangeTypes,
+  read: ReadDefinitions,
+  skipsUnsupported: boolean,
+): Steps<ImportPlan> {
+  const planner = new Planner(view, types, read);
   for (const item of read.items) {
     planner.add(item);
     yield;
@@ -64,14 +70,16 @@ class Planner {
   readonly mistakes: string[];
   readonly unsupported: string[];
   private readonly view: MetadataView;
+  private readonly types: ExchangeTypes;
   private readonly names: ReadDefinitions['names'];
   /** The objects of earlier items. The reader returns each object before those that refer to it. */
   private readonly vhosts = new Map<string, VhostDefinition>();
   private readonly exchanges = new Map<string, ExchangeDefinition>();
   private readonly queues = new Map<string, QueueDefinition>();
 
-  constructor(view: MetadataView, { mistakes, unsupported, names }: ReadDefinitions) {
+  constructor(view: MetadataView, types: ExchangeTypes, { mistakes, unsupported, names }: ReadDefinitions) {
     this.view = view;
+    this.types = types;
     this.mistakes = [...mistakes];
     this.unsupported = [...unsupported];
     this.names = names;
@@ -92,11 +100,12 @@ class Planner {
     const found = this.exchanges.get(key) ?? this.view.get('exchanges', key);
     const difference = found === null ? null : exchangeDifference(found, exchange);
     if (found !== null && difference === null) return;
-    if (exchangeTypes.has(exchange.type)) {
+    const type = this.types.get(exchange.type);
+    if (type !== null) {
       if (found === null) this.exchanges.set(key, exchange);
-      this.accept(item, [difference, ...exchangeProblems(exchange, this.view)]);
+      this.accept(item, [difference, ...exchangeProblems(exchange, type, this.view)]);
     } else {
-      const expected = [...exchangeTypes.keys()].join(', ');
+      const expected = this.types.names().join(', ');
       this.unsupported.push(mistakeAt(item, `unknown exchange type '${exchange.type}': expected ${expected}`));
     }
   }
@@ -125,23 +134,26 @@ class Planner {
    */
   private addBinding(item: DefinitionItem, binding: BindingDefinition): void {
     if (this.view.get('bindings', bindingKey(binding)) !== null) return;
-    const { vhost, source, destination, destinationKind } = binding;
-    const sourceType = this.exchangeType(vhost, source);
-    const key = rowKey(vhost, destination);
-    const hasDestination =
-      destinationKind === 'queue'
-        ? this.queues.has(key) || this.view.get('queues', key) !== null
-        : this.exchangeType(vhost, destination) !== null;
-    if (sourceType === null) this.skip(item, `exchange '${source}' does not exist`);
-    else if (!hasDestination) this.skip(item, `${destinationKind} '${destination}' does not exist`);
-    else this.accept(item, bindingProblems(binding, sourceType));
+    const source = this.exchange(binding.vhost, binding.source);
+    const destinationType = this.destinationType(binding);
+    if (source === null) this.skip(item, `exchange '${binding.source}' does not exist`);
+    else if (destinationType === null)
+      this.skip(item, `${binding.destinationKind} '${binding.destination}' does not exist`);
+    else this.accept(item, bindingProblems(binding, source, this.types.get(source.type), destinationType));
   }
 
-  /** Returns the type of an exchange, or null if the exchange will not exist after the import. */
-  private exchangeType(vhost: string, name: string): string | null {
+  /** Returns null if the exchange will not exist after the import. */
+  private exchange(vhost: string, name: string): ExchangeDefinition | null {
     const key = rowKey(vhost, name);
     const declared = this.exchanges.get(key) ?? this.view.get('exchanges', key);
-    return (declared ?? PREDECLARED_EXCHANGES.find((known) => known.name === name))?.type ?? null;
+    return declared ?? predeclaredExchanges(vhost).find((known) => known.name === name) ?? null;
+  }
+
+  /** Returns null if the destination will not exist after the import. */
+  private destinationType({ vhost, destination, destinationKind }: BindingDefinition): DestinationType | null {
+    if (destinationKind === 'exchange') return this.exchange(vhost, destination) === null ? null : 'exchange';
+    const key = rowKey(vhost, destination);
+    return (this.queues.get(key) ?? this.view.get('queues', key))?.type ?? null;
   }
 
   private addParameter(item: DefinitionItem, { parameter }: Extract<Command, { type: 'put-parameter' }>): void {

@@ -4,6 +4,7 @@
  * The rows are immutable. They are collected at once and formatted in small pieces, so the result describes one moment
  * even if the caller waits between two pieces.
  */
+import { compareBindings, hasOrderedBindings } from '../../../cluster/metadata/binding-order.ts';
 import {
   type BindingDefinition,
   type ExchangeDefinition,
@@ -55,12 +56,20 @@ export function* writeDefinitions(
     section('policies', view.rows('policies'), policyJson),
     section('queues', view.rows('queues'), (row) => topology.queueJson(row)),
     section('exchanges', view.rows('exchanges'), (row) => topology.exchangeJson(row)),
-    section('bindings', view.rows('bindings'), (row) => topology.bindingJson(row)),
+    section('bindings', bindingsInOrder(view), (row) => topology.bindingJson(row)),
   ];
   const product = { rabbitmq_version: rabbitmqVersion, product_name: 'RabbitMQ', product_version: rabbitmqVersion };
   yield JSON.stringify({ rabbit_version: rabbitmqVersion, ...(vhost === undefined ? product : {}) }).slice(0, -1);
   for (const pieces of sections) yield* pieces;
   yield '}';
+}
+
+/** Returns the bindings of each exchange. An import creates them in this order, so a consistent hash stays the same. */
+function* bindingsInOrder(view: MetadataView): Generator<BindingDefinition> {
+  for (const exchange of view.rows('exchanges')) {
+    const bindings = view.bindingsFrom(exchange.vhost, exchange.name);
+    yield* hasOrderedBindings(exchange) ? [...bindings].sort(compareBindings) : bindings;
+  }
 }
 
 function* sectionPieces<Row>(

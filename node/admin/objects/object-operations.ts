@@ -7,6 +7,7 @@ import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metad
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import { Slices } from '../../base/slices.ts';
 import type { Broker } from '../../broker/broker.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { PeerQuestions } from '../peers/peer-questions.ts';
 import type { QueueFinder } from '../queue-operations.ts';
 import type { LocalTables, PolicyNames } from '../table-operations.ts';
@@ -37,6 +38,11 @@ export class ObjectOperations {
         if (this.sorted !== null && changes.some(({ table }) => table === 'queues')) this.sorted = null;
       },
     });
+  }
+
+  /** The exchange types of this node. */
+  get exchangeTypes(): ExchangeTypes {
+    return this.parts.broker.topology.exchangeTypes;
   }
 
   /** The definitions, which every node has. */

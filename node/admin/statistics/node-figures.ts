@@ -8,6 +8,7 @@ import { availableParallelism } from 'node:os';
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapCodeStatistics } from 'node:v8';
 import type { Churn } from '../../broker/churn.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { NodeStatus, PluginOperations } from '../operations.ts';
 import type { HistoryTimes } from './history-times.ts';
 import { layouts } from './layouts.ts';
@@ -23,6 +24,7 @@ const PROCESSES_MAX = 1_048_576;
 
 export interface FiguresParts {
   readonly churn: Churn;
+  readonly exchangeTypes: ExchangeTypes;
   readonly samples: TieredSamples;
   readonly ratesMode: string;
   readonly authMechanisms: readonly string[];
@@ -76,7 +78,7 @@ export class NodeFigures implements AnsweringFigures {
       uptime: Math.floor(process.uptime() * 1000),
       run_queue: this.eventLoop.waiting,
       processors: availableParallelism(),
-      exchange_types: exchangeTypeObjects(),
+      exchange_types: exchangeTypeObjects(this.parts.exchangeTypes),
       auth_mechanisms: this.parts.authMechanisms.map((name) => ({ name, description: `SASL ${name}`, enabled: true })),
       enabled_plugins: this.parts.plugins.enabled(),
       failed_plugins: [...this.parts.plugins.failures].map(([name, reason]) => ({ name, reason })),

@@ -1,11 +1,11 @@
 /** Listeners and exchange types, as the overview and the list of nodes show them. */
 
 import type { JsonObject } from '../../../proto/base/json.ts';
-import { exchangeTypes } from '../../broker/exchange/registry.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 
-export function exchangeTypeObjects(): readonly JsonObject[] {
-  return [...exchangeTypes.keys()].map((name) => ({ name, description: `${name} exchange`, enabled: true }));
+export function exchangeTypeObjects(types: ExchangeTypes): readonly JsonObject[] {
+  return types.names().map((name) => ({ name, description: `${name} exchange`, enabled: true }));
 }
 
 export function listenerObjects(node: string, listeners: readonly ListenerStatus[]): readonly JsonObject[] {

@@ -3,7 +3,7 @@
  * to operators and to other nodes.
  */
 
-import type { BrokerConnectionRegistry } from '../../broker/connection-registry.ts';
+import type { Broker } from '../../broker/broker.ts';
 import type { NodeConfig } from '../../config/config.ts';
 import type { AskedCluster } from './cluster-questions.ts';
 import { ClusterStatistics, type StatisticsParts } from './cluster-statistics.ts';
@@ -11,7 +11,7 @@ import { layouts } from './layouts.ts';
 import { LocalStatistics } from './local-statistics.ts';
 import { type FiguresParts, NodeFigures } from './node-figures.ts';
 import type { StatisticsOperations } from './operations.ts';
-import { type SampledBroker, Sampler } from './sampler.ts';
+import { Sampler } from './sampler.ts';
 import { Sampling } from './sampling.ts';
 import { answerStatistics, type StatisticsQuestion } from './statistics-answers.ts';
 import { TieredSamples, tiersOf } from './tiered-samples.ts';
@@ -26,7 +26,7 @@ export interface RunningStatisticsParts
     NodeConfig,
     'ratesMode' | 'sampleRetention' | 'statisticsIntervalMs' | 'isCollectorDisabled' | 'authMechanisms'
   >;
-  readonly broker: SampledBroker & { readonly connections: Pick<BrokerConnectionRegistry, 'endedCounters'> };
+  readonly broker: Pick<Broker, 'topology' | 'connections'>;
 }
 
 export class RunningStatistics {
@@ -55,6 +55,7 @@ export class RunningStatistics {
     this.figures = new NodeFigures({
       churn,
       status,
+      exchangeTypes: broker.topology.exchangeTypes,
       plugins: parts.plugins,
       ratesMode: values.ratesMode,
       authMechanisms: values.authMechanisms,

@@ -4,7 +4,8 @@
  * The source queue keeps a message until all targets have answered. A repetition after a failover is marked as
  * redelivered. If a target rejects its copy, the copy is lost as in RabbitMQ, unless the strategy is at-least-once
  * (`PatientLetters`). If a target has no leader, a limited number of messages are retried. A message is dropped and
- * counted if it has no exchange or queue, would cycle for ever, or has a full x-death.
+ * counted if it has no exchange or queue, would cycle for ever, or has a full x-death. An exchange that cannot route it
+ * counts as a target that rejects its copy.
  *
  * A target can overflow and dead-letter in turn. Such nested calls are queued, which bounds the depth of the stack.
  */
@@ -15,7 +16,6 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { Router } from '../exchange/router.ts';
-import { unknownTypeRefusal } from '../exchange/unknown-type.ts';
 import type { DeadLetterSink, DeadLetters, DeathReason } from '../queue/context.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
 import { QueueWriter, type QueueWriterContext } from '../queue-writer.ts';
@@ -29,6 +29,7 @@ const SHORT_STRING_BYTES_MAX = 255;
 const TOLD_MAX = 1000;
 
 const REFUSED = 'a queue that they go to refuses them: it is full, or its node is down';
+const NOT_ROUTED = 'the type of an exchange that they go through is missing on this node, or has failed';
 
 interface DeadMessage {
   readonly queue: Queue;
@@ -166,13 +167,18 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     const exchange = vhost.exchanges.get(settings.deadLetterExchange);
     const address = deadAddress(settings.deadLetterExchange, settings.deadLetterRoutingKey, dead.message);
     if (exchange === undefined) return this.lose(dead.queue, null);
-    const unusable = unknownTypeRefusal(exchange);
-    if (unusable !== null) return this.lose(dead.queue, unusable.message);
     if (address === null) return this.lose(dead.queue, 'the routing key is longer than 255 bytes');
     const copy = this.deadCopy(dead, address, settings.deadLetterRoutingKey === null);
     if (copy === null)
       return this.lose(dead.queue, `x-death has reached its limit (${DEATHS_MAX} entries, ${DEATH_BYTES_MAX} bytes)`);
     const matches = this.router.route(vhost, exchange, address.routingKey, copy.message.extraRoutingKeys, copy.message);
+    const { sink } = dead;
+    if (matches.fault !== null && settings.isDeadLetterKept && sink !== null) {
+      const retry = (): void => this.publish(dead.queue, dead.message, dead.reason, dead.isSecond, sink, dead.token);
+      this.patient.postpone({ letter: { sink, token: dead.token }, message: dead.message, retry });
+      return 'patient';
+    }
+    if (matches.fault !== null) this.lose(dead.queue, NOT_ROUTED);
     const isAutomatic = dead.reason !== 'rejected';
     const { ownCount } = copy;
     const destinations = matches.queues.filter(
@@ -180,11 +186,11 @@ export class DeadLetterPublisher implements DeadLetters, PublisherSink {
     );
     for (const reply of matches.replies) reply.deliver(copy.message);
     if (destinations.length === 0) {
-      if (matches.replies.length > 0) return 'done';
+      if (matches.replies.length > 0 || matches.fault !== null) return 'done';
       return this.lose(dead.queue, matches.queues.length > 0 ? 'they go round in a circle' : null);
     }
-    if (settings.isDeadLetterKept && dead.sink !== null) {
-      return this.patient.send(destinations, copy.message, dead.sink, dead.token) ? 'patient' : 'done';
+    if (settings.isDeadLetterKept && sink !== null) {
+      return this.patient.send(destinations, copy.message, sink, dead.token) ? 'patient' : 'done';
     }
     const targets = destinations.map((destination) => this.writer.target(destination));
     const result = this.writer.write(targets, copy.message, token);

@@ -1,6 +1,7 @@
 /**
  * Dead letters with the strategy at-least-once. If a target refuses its copy because it is full or down, the copy is
- * retried every second until the target accepts it or is deleted. The source keeps the message meanwhile.
+ * retried every second until the target accepts it or is deleted. The source keeps the message meanwhile. If an
+ * exchange cannot route the dead letter, the routing is retried in the same way.
  *
  * Retried copies are marked as repeated. Above a limit of refused bytes, the sources are paused.
  */
@@ -28,6 +29,13 @@ interface Copy {
   readonly message: Message;
 }
 
+/** A dead letter that an exchange could not route. No target has a copy of it. */
+interface Unrouted {
+  readonly letter: Pick<Letter, 'sink' | 'token'>;
+  readonly message: Message;
+  readonly retry: () => void;
+}
+
 export class PatientLetters implements PublisherSink, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = 0;
@@ -35,7 +43,7 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
   private readonly writer: QueueWriter;
   private readonly onRoom: () => void;
   private readonly underWay = new Map<number, Copy>();
-  private refused: Copy[] = [];
+  private refused: (Copy | Unrouted)[] = [];
   private refusedBytes = 0;
   private isFlowOpen = true;
   private wasOpen = true;
@@ -83,6 +91,10 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
     this.refusedBytes = 0;
     for (const copy of copies) {
       if (!copy.letter.sink.isWaitingFor(copy.letter.token)) continue;
+      if ('retry' in copy) {
+        copy.retry();
+        continue;
+      }
       copy.message.isRepeated = true; // the target may have stored the copy before its node failed
       this.give(copy);
     }
@@ -99,11 +111,14 @@ export class PatientLetters implements PublisherSink, DeadlineItem {
   }
 
   private answered(copy: Copy, isAccepted: boolean): void {
-    const { letter, message } = copy;
-    if (isAccepted) {
-      if (--letter.missing === 0) letter.sink.onDeadLettered(letter.token);
-      return;
-    }
+    const { letter } = copy;
+    if (!isAccepted) this.postpone(copy);
+    else if (--letter.missing === 0) letter.sink.onDeadLettered(letter.token);
+  }
+
+  /** Keeps a copy or a dead letter for the next retry. */
+  postpone(copy: Copy | Unrouted): void {
+    const { message } = copy;
     message.own();
     if (this.refused.length === 0) this.context.deadlines.set(this, this.context.clock.monotonicMs() + RETRY_MS);
     this.refused.push(copy);

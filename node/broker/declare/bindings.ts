@@ -19,7 +19,9 @@ export async function bind(context: SessionContext, identity: Identity, request:
   checkRights(context, identity, binding);
   const vhost = vhostOf(context, identity.vhost);
   checkEnds(vhost, binding);
-  vhost.exchanges.get(binding.source)!.type.checkBinding(binding.arguments);
+  const source = vhost.exchanges.get(binding.source)!;
+  const queue = binding.destinationKind === 'queue' ? vhost.queues.get(binding.destination)!.queue : null;
+  source.type.checkBinding?.(binding, source.definition, queue?.definition.type ?? 'exchange');
   checkExclusive(vhost, identity, binding);
   if (vhost.bindings.has(bindingKey(binding))) return;
   const reply = await propose(context, { type: 'declare-binding', binding });

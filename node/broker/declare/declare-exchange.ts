@@ -7,7 +7,7 @@ import type { CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
-import { exchangeTypes, missingFeature } from '../exchange/registry.ts';
+import { missingFeature } from '../exchange/registry.ts';
 import { differenceText, isEquivalent, valueText } from '../field-values.ts';
 import { preconditionFailed, Refusal, resourceText } from '../refusal.ts';
 import type { DeclareExchange, Identity } from '../session.ts';
@@ -30,9 +30,8 @@ export async function declareExchange(
     existingExchange(context, identity, name);
     return;
   }
-  if (!exchangeTypes.has(request.type)) {
-    throw new Refusal('command-invalid', `unknown exchange type '${request.type}'`);
-  }
+  const type = context.topology.exchangeTypes.get(request.type);
+  if (type === null) throw new Refusal('command-invalid', `unknown exchange type '${request.type}'`);
   checkNotDefaultExchange(name);
   checkPermission(identity, 'configure', 'exchange', name);
   const vhost = vhostOf(context, identity.vhost);
@@ -59,6 +58,7 @@ export async function declareExchange(
     arguments: request.arguments,
     user: identity.user,
   };
+  if (existing === null) type.checkExchange?.(definition);
   const reply = await proposeOrFind(context, definition, existing);
   if (reply.type === 'created' || reply.type === 'ok') return;
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);

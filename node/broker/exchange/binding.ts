@@ -1,5 +1,5 @@
 /**
- * A live binding, and the unordered collection (`Bucket`) in which all exchange types store bindings.
+ * A live binding, and the unordered collection (`Bucket`) in which the exchange types of AMQP store bindings.
  *
  * Removal takes constant time: each binding stores its index in the bucket, and the last binding fills the gap.
  */

@@ -39,5 +39,4 @@ export const directType: ExchangeType = {
   name: 'direct',
   hasTopicPermissions: false,
   createTable: () => new DirectTable(),
-  checkBinding: () => {},
 };

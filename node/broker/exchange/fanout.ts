@@ -24,5 +24,4 @@ export const fanoutType: ExchangeType = {
   name: 'fanout',
   hasTopicPermissions: false,
   createTable: () => new FanoutTable(),
-  checkBinding: () => {},
 };

@@ -43,7 +43,7 @@ export const headersType: ExchangeType = {
   name: 'headers',
   hasTopicPermissions: false,
   createTable: () => new HeadersTable(),
-  checkBinding: checkHeadersBinding,
+  checkBinding: (binding) => checkHeadersBinding(binding.arguments),
 };
 
 export function headersPattern(bindingArguments: FieldTable): HeadersPattern {
@@ -66,7 +66,7 @@ export function isMatch(pattern: HeadersPattern, headers: ReadonlyMap<string, Fi
   return pattern.isAll;
 }
 
-function checkHeadersBinding(bindingArguments: FieldTable): void {
+export function checkHeadersBinding(bindingArguments: FieldTable): void {
   const match = findField(bindingArguments, 'x-match');
   if (match === null) return;
   if (match.t !== 'S') {

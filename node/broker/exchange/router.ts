@@ -11,6 +11,12 @@ import { Matches } from './matches.ts';
 
 export class Router {
   readonly matches = new Matches();
+  private readonly onFault: (fault: string) => void;
+
+  /** @param onFault called for each message that an exchange cannot route */
+  constructor(onFault: (fault: string) => void = () => {}) {
+    this.onFault = onFault;
+  }
 
   /**
    * Routes a message. The result is valid until the next call.
@@ -31,15 +37,14 @@ export class Router {
     matches.begin(exchange, message, mqttTopic);
     for (let i = 0; i < matches.exchanges.length; i++) {
       const current = matches.exchanges[i]!;
-      matches.found = 0;
-      current.table.match(routingKey, matches);
-      for (let k = 0; k < extraRoutingKeys.length; k++) current.table.match(extraRoutingKeys[k]!, matches);
+      matches.ask(current, routingKey, extraRoutingKeys);
       if (matches.found === 0 && current.alternateExchange !== null) {
         const alternate = vhost.exchanges.get(current.alternateExchange);
         if (alternate !== undefined) matches.walkLater(alternate);
       }
     }
     matches.end();
+    if (matches.fault !== null && message !== null) this.onFault(matches.fault);
     return matches;
   }
 }

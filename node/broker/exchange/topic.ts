@@ -30,6 +30,5 @@ export class TopicTable implements BindingTable {
 export const topicType: ExchangeType = {
   name: 'topic',
   hasTopicPermissions: true,
-  createTable: (seed) => new TopicTable(seed),
-  checkBinding: () => {},
+  createTable: ({ seed }) => new TopicTable(seed),
 };

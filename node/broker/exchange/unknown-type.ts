@@ -1,15 +1,12 @@
 /**
- * A placeholder for an exchange type that this node does not know. Definitions imported by an earlier release may
- * contain any type, for example `x-delayed-message`. Such an exchange is listed and can be deleted. It routes nothing,
- * and clients that publish to it or bind it are refused.
+ * A placeholder for an exchange type that this node lacks: its plugin is disabled or has failed, or an earlier release
+ * imported the exchange without a check. Such an exchange keeps its bindings, is listed, and can be deleted. New
+ * bindings are refused, and so is every message that reaches it.
  *
  * Source: RabbitMQ's rabbit_exchange_type_invalid.
  */
-import type { ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
-import { Refusal } from '../refusal.ts';
-import type { BindingTable, Exchange, ExchangeType } from './exchange.ts';
-
-const NO_ROUTES: BindingTable = { add: () => {}, remove: () => {}, match: () => {} };
+import { preconditionFailed, type Refusal } from '../refusal.ts';
+import { type BindingTable, cannotRoute, type Exchange, type ExchangeType, type TableContext } from './exchange.ts';
 
 export class UnknownExchangeType implements ExchangeType {
   readonly name: string;
@@ -19,19 +16,17 @@ export class UnknownExchangeType implements ExchangeType {
     this.name = name;
   }
 
-  createTable(): BindingTable {
-    return NO_ROUTES;
+  createTable({ exchange }: TableContext): BindingTable {
+    const fault = cannotRoute(exchange, 'not found');
+    return { add: () => {}, remove: () => {}, match: (_routingKey, matches) => matches.fail(fault) };
   }
 
   checkBinding(): void {
-    throw new Refusal('precondition-failed', `exchange type '${this.name}' not found`);
+    throw preconditionFailed(`exchange type '${this.name}' not found`);
   }
 }
 
 /** Returns the refusal for publishing to an exchange of an unknown type, or null if the type is known. */
 export function unknownTypeRefusal({ type, definition }: Exchange): Refusal | null {
-  if (!(type instanceof UnknownExchangeType)) return null;
-  const { name, vhost }: ExchangeDefinition = definition;
-  const text = `cannot route message through exchange '${name}' in vhost '${vhost}': exchange type '${type.name}' not found`;
-  return new Refusal('precondition-failed', text);
+  return type instanceof UnknownExchangeType ? preconditionFailed(cannotRoute(definition, 'not found')) : null;
 }

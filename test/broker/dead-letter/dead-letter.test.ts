@@ -9,10 +9,11 @@ import { RETRY_MS } from '../../../node/broker/dead-letter/patient-letters.ts';
 import type { DeathReason } from '../../../node/broker/queue/context.ts';
 import { DYING_COUNT_MAX } from '../../../node/broker/queue/dying.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
+import { randomType } from '../../../node/plugins/random/exchange.ts';
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import { decodeProperties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { exchange } from '../../cluster/builders.ts';
+import { binding, exchange } from '../../cluster/builders.ts';
 import type { FakeQueue } from '../support/fake-queue.ts';
 import { type MessageOptions, message } from '../support/messages.ts';
 import { queueRequest, World } from '../support/world.ts';
@@ -158,8 +159,25 @@ test('dead letters to an exchange of an unknown type are dropped, and the operat
   yard.die(await yard.queue('source', 'later'), dying(), 'expired');
   assert.deepEqual(yard.answered, [1]);
   assert.deepEqual(yard.world.notes, [
-    "dead letters of queue 'source' in vhost '/' are dropped: cannot route message through exchange 'later' in vhost '/': exchange type 'x-delayed-message' not found",
+    "cannot route message through exchange 'later' in vhost '/': exchange type 'x-delayed-message' not found",
+    "dead letters of queue 'source' in vhost '/' are dropped: the type of an exchange that they go through is missing on this node, or has failed",
   ]);
+});
+
+test('with the strategy at-least-once, a dead letter waits until the node has the type of its exchange', async () => {
+  const yard = new Graveyard();
+  const { metadata, exchangeTypes, policies } = yard.world;
+  policies.byName.set('source', { 'dead-letter-strategy': 'at-least-once' });
+  const [source, target] = [await yard.queue('source', 'any'), await yard.queue('target')];
+  metadata.apply({ type: 'declare-exchange', exchange: exchange({ name: 'any', type: 'x-random' }) });
+  metadata.apply({ type: 'declare-binding', binding: binding({ source: 'any', destination: 'target' }) });
+  yard.die(source, dying({ body: 'kept' }));
+  yard.pass(RETRY_MS);
+  assert.deepEqual(yard.answered, []);
+  exchangeTypes.add(randomType, assert.ifError);
+  yard.pass(RETRY_MS);
+  yard.pass(RETRY_MS);
+  assert.deepEqual([bodiesOf(target), yard.answered, source.counters.deadLettersLost], [['kept'], [1], 0]);
 });
 
 test('behaviour 135: a queue that dead-letters to itself keeps rejected messages and drops expired ones', async () => {

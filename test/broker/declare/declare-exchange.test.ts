@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import type { DeclareExchange } from '../../../node/broker/session.ts';
+import { randomType } from '../../../node/plugins/random/exchange.ts';
 import type { FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { exchangeRequest, queueRequest, World } from '../support/world.ts';
 
@@ -21,18 +22,23 @@ test('behaviour 46: an unknown exchange type is refused as an invalid command', 
   await assert.rejects(declare(new World(), 'x', { type: 'nope' }), refusal);
 });
 
-test('an exchange of type x-random is created once every node of the cluster supports the type', async () => {
-  const world = new World();
-  const name = 'x-random';
-  const message = `exchange type '${name}' needs feature 'random_exchange', which not every node of the cluster supports yet`;
-  await assert.rejects(declare(world, 'x', { type: name }), precondition(message));
-  assert.deepEqual(world.metadata.proposed, []);
-  world.metadata.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  const node = { nodeId: 'n', name: 'rabbit@n', incarnation: 1, kind: 'disc', version: '0' } as const;
-  world.metadata.apply({ type: 'register-node', node, featureLevel: FEATURE_LEVEL });
-  await declare(world, 'x', { type: name });
-  assert.equal(world.metadata.view.get('exchanges', rowKey('/', 'x'))?.type, name);
-});
+for (const [name, feature] of [
+  ['x-random', 'random_exchange'],
+  ['x-other', 'plugin_exchanges'],
+] as const) {
+  test(`an exchange of type ${name} is created once every node of the cluster supports ${feature}`, async () => {
+    const world = new World();
+    world.exchangeTypes.add({ ...randomType, name }, assert.ifError);
+    const message = `exchange type '${name}' needs feature '${feature}', which not every node of the cluster supports yet`;
+    await assert.rejects(declare(world, 'x', { type: name }), precondition(message));
+    assert.deepEqual(world.metadata.proposed, []);
+    world.metadata.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
+    const node = { nodeId: 'n', name: 'rabbit@n', incarnation: 1, kind: 'disc', version: '0' } as const;
+    world.metadata.apply({ type: 'register-node', node, featureLevel: FEATURE_LEVEL });
+    await declare(world, 'x', { type: name });
+    assert.equal(world.metadata.view.get('exchanges', rowKey('/', 'x'))?.type, name);
+  });
+}
 
 test('behaviour 47: the prefix amq. is refused for a new exchange, but an existing one can be redeclared', async () => {
   const world = new World();

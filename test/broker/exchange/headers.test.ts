@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { headersPattern, headersType, isMatch } from '../../../node/broker/exchange/headers.ts';
+import { checkHeadersBinding, headersPattern, isMatch } from '../../../node/broker/exchange/headers.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { message } from '../support/messages.ts';
 import { RoutingTable } from '../support/routing.ts';
@@ -144,7 +144,7 @@ test('behaviour 95: a message without headers matches only bindings that require
 });
 
 test('behaviour 96: an invalid x-match is refused with the error text of RabbitMQ', () => {
-  const refused = (table: FieldTable) => () => headersType.checkBinding(table);
+  const refused = (table: FieldTable) => () => checkHeadersBinding(table);
   assert.throws(refused([['x-match', text('some')]]), {
     kind: 'precondition-failed',
     message: 'Invalid x-match field value <<"some">>; expected all, any, all-with-x, or any-with-x',
@@ -153,7 +153,7 @@ test('behaviour 96: an invalid x-match is refused with the error text of RabbitM
     kind: 'precondition-failed',
     message: 'Invalid x-match field type signedint (value 5); expected longstr',
   });
-  for (const mode of ['all', 'any', 'all-with-x', 'any-with-x']) headersType.checkBinding([['x-match', text(mode)]]);
+  for (const mode of ['all', 'any', 'all-with-x', 'any-with-x']) checkHeadersBinding([['x-match', text(mode)]]);
 });
 
 const headerOf: fc.Arbitrary<FieldValue> = fc.oneof(

@@ -3,7 +3,7 @@
 import { Binding } from '../../../node/broker/exchange/binding.ts';
 import { DefaultTable } from '../../../node/broker/exchange/default-exchange.ts';
 import { Exchange } from '../../../node/broker/exchange/exchange.ts';
-import { exchangeTypes } from '../../../node/broker/exchange/registry.ts';
+import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import { Router } from '../../../node/broker/exchange/router.ts';
 import { ReplyDirectory } from '../../../node/broker/reply-to.ts';
 import { QueueDestination, Vhost } from '../../../node/broker/vhost.ts';
@@ -15,18 +15,21 @@ import { queueDefinition, vhost } from './world.ts';
 
 export class RoutingTable {
   readonly vhost = new Vhost(vhost('/'));
+  readonly types = new ExchangeTypes();
   readonly router = new Router();
   readonly replies = new ReplyDirectory((bytes) => Buffer.alloc(bytes, 7));
   private lastQueue = 0;
 
   constructor() {
     const table = new DefaultTable(this.vhost.queues, this.replies);
-    this.vhost.exchanges.set('', new Exchange(exchangeDefinition({ name: '' }), exchangeTypes.get('direct')!, table));
+    this.vhost.exchanges.set('', new Exchange(exchangeDefinition({ name: '' }), this.types.get('direct')!, table));
   }
 
   exchange(name: string, type: string, alternateExchange: string | null = null): Exchange {
-    const exchangeType = exchangeTypes.get(type)!;
-    const exchange = new Exchange(exchangeDefinition({ name, type }), exchangeType, exchangeType.createTable(42));
+    const exchangeType = this.types.get(type)!;
+    const definition = exchangeDefinition({ name, type });
+    const table = exchangeType.createTable({ exchange: definition, seed: 42, nodeId: 'node1' });
+    const exchange = new Exchange(definition, exchangeType, table);
     exchange.alternateExchange = alternateExchange;
     this.vhost.exchanges.set(name, exchange);
     return exchange;

@@ -8,6 +8,7 @@ import type { PeerNetwork } from '../../../cluster/peer-network.ts';
 import { MetadataPolicySource } from '../../../cluster/policy-source.ts';
 import type { PermissionKind, Rights } from '../../../node/access/access.ts';
 import { Broker } from '../../../node/broker/broker.ts';
+import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import type { PolicySource } from '../../../node/broker/policies.ts';
 import type { QueueContext } from '../../../node/broker/queue/context.ts';
 import type { EffectivePolicy } from '../../../node/broker/queue/live-queue.ts';
@@ -141,6 +142,7 @@ export class World {
   readonly metadata = new FakeMetadata();
   readonly rights = new FakeRights();
   readonly policies = new FakePolicies();
+  readonly exchangeTypes = new ExchangeTypes();
   readonly wakes: number[] = [];
   /** The broker's log messages. */
   readonly notes: string[] = [];
@@ -166,6 +168,7 @@ export class World {
       store: options.hasRealQueues === true ? new MemoryMessageStore(turn) : this.store(),
       metadata: this.metadata,
       policies: options.putRows === undefined ? this.policies : policies,
+      exchangeTypes: this.exchangeTypes,
       placement: null,
       createQueue: (definition, policy, context) => {
         this.context = context;

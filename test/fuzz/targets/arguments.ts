@@ -1,7 +1,7 @@
 /** Fuzzes the arguments of queues, consumers and bindings. Every table is accepted, or refused with an error text. */
 import assert from 'node:assert/strict';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { headersPattern, headersType, isMatch } from '../../../node/broker/exchange/headers.ts';
+import { checkHeadersBinding, headersPattern, isMatch } from '../../../node/broker/exchange/headers.ts';
 import {
   checkQueueArguments,
   checkQueueEquivalent,
@@ -83,7 +83,7 @@ function check(input: Buffer): number {
 }
 
 function checkHeaders(table: FieldTable): void {
-  if (!isTaken(() => headersType.checkBinding(table), isRefusal)) return;
+  if (!isTaken(() => checkHeadersBinding(table), isRefusal)) return;
   const pattern = headersPattern(table);
   const isAllThere = isMatch(pattern, new Map(table));
   if (pattern.isAll && new Set(table.map(([name]) => name)).size === table.length) {

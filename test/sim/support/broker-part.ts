@@ -9,6 +9,7 @@ import type { LeadershipListener } from '../../../cluster/replicas/leaderships.t
 import { QueuePlacement } from '../../../cluster/replicas/queue-placement.ts';
 import { REPLICATION_TICK_MS, ReplicationDriver } from '../../../cluster/replicas/replication-driver.ts';
 import { Broker } from '../../../node/broker/broker.ts';
+import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
 import { RemotePeers } from '../../../node/broker/remote/remote-peers.ts';
 import type { MetadataPart } from './metadata-part.ts';
@@ -118,6 +119,7 @@ export class BrokerPart implements NodePart {
     const { process, metadata, remote, driver, options, events } = this;
     const { turn, clock, time, nodeId, incarnation, machine } = process;
     const broker = new Broker({
+      exchangeTypes: new ExchangeTypes(),
       clock,
       messageTime: time,
       turn,

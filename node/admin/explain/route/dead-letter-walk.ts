@@ -39,7 +39,10 @@ export function walkDeadLetters(
     const { routingKey, headers } = afterDeath(before, settings.deadLetterRoutingKey);
     const first = vhost.exchanges.get(exchange);
     const message = messageWith(exchange, routingKey, headers);
-    const walk = first === undefined ? { steps: [], queues: [] } : walkRoute(vhost, first, routingKey, message);
+    const walk =
+      first === undefined
+        ? { steps: [], queues: [], isRandom: false, fault: null }
+        : walkRoute(vhost, first, routingKey, message);
     if (walks.push({ queue, exchange, routingKey, walk }) === DEAD_LETTER_WALKS_MAX) break;
     for (const next of walk.queues) if (!reached.has(next)) reached.set(next, { routingKey, headers });
   }

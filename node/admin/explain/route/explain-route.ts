@@ -44,17 +44,13 @@ export interface RouteState {
 }
 
 export function explainRoute(route: RouteState): Explanation {
-  const { vhost, exchange, routingKey } = route;
+  const { vhost, exchange, routingKey, walk } = route;
   const subject = `a message to ${exchangeText(exchange)} in vhost '${vhost}' with routing key '${routingKey}'`;
-  const explanation = explanationOf(subject, [
-    refused(route),
-    internal(route),
-    expected(route),
-    result(route),
-    nearlyBound(route),
-    ...route.walk.steps.map(alternate),
-  ]);
-  return { ...explanation, walk: route.walk };
+  const findings =
+    walk.fault === null
+      ? [expected(route), result(route), nearlyBound(route), ...walk.steps.map(alternate)]
+      : [routingFault(walk.fault)];
+  return { ...explanationOf(subject, [refused(route), internal(route), ...findings]), walk };
 }
 
 function exchangeText(name: string): string {
@@ -79,12 +75,16 @@ function internal({ isInternal, exchange }: RouteState): Finding | null {
   return problem('internal-exchange', text, [], 'Publish to an exchange that is bound to it.');
 }
 
+function routingFault(fault: string): Finding {
+  const advice = 'Enable or repair the plugin of this type, or delete the exchange.';
+  return problem('routing-fault', `This node refuses the message: ${fault}.`, [], advice);
+}
+
 function result(route: RouteState): Finding {
   const { walk } = route;
   const evidence = walk.steps.map(describeStep);
   if (walk.queues.length > 0) {
-    const isRandom = walk.steps.some(({ type, matchCount }) => type === 'x-random' && matchCount > 1);
-    const text = isRandom
+    const text = walk.isRandom
       ? `The message can go to ${count(walk.queues.length, 'queue')}, chosen at random: ${names(walk.queues, 20)}.`
       : `The message goes to ${count(walk.queues.length, 'queue')}: ${names(walk.queues, 20)}.`;
     return note('routed', text, evidence);
@@ -114,6 +114,9 @@ function adviceForUnroutable({ walk, exchange, routingKey, knownKeys }: RouteSta
   }
   if ((first?.boundCount ?? 0) === 0) return `Bind a queue to exchange '${exchange}'. It has no bindings.`;
   if (first?.type === 'headers') return `Bind a queue to exchange '${exchange}' with headers that match.`;
+  if (first?.type === 'x-local-random') return `Bind a queue that this node leads to exchange '${exchange}'.`;
+  if (first?.type.startsWith('x-'))
+    return `Bind a queue to exchange '${exchange}' that the type ${first.type} chooses.`;
   const keys = knownKeys.length === 0 ? '' : ` Its binding keys are ${names(knownKeys)}.`;
   return `Bind a queue to exchange '${exchange}' with a key that matches.${keys}${hint}`;
 }
@@ -170,5 +173,6 @@ function whyNot({ walk, routingKey, headers }: RouteState, binding: ExpectedBind
   if (exchangeType === 'headers') {
     return `bound to exchange '${exchange}' with headers ${JSON.stringify(binding.headers)}, which do not match ${JSON.stringify(headers)}`;
   }
+  if (exchangeType.startsWith('x-')) return `${bound}, which the type ${exchangeType} does not choose for this message`;
   return `${bound}, which does not match '${routingKey}'`;
 }

@@ -6,7 +6,6 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import type { Binding } from '../../../broker/exchange/binding.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { Matches } from '../../../broker/exchange/matches.ts';
-import { randomType } from '../../../broker/exchange/random.ts';
 import type { QueueDestination, Vhost } from '../../../broker/vhost.ts';
 
 /** Maximum number of matching bindings that are listed for each exchange. Further ones are only counted. */
@@ -35,6 +34,10 @@ export interface RouteWalk {
   readonly steps: readonly RouteStep[];
   /** Names of the queues that get the message, each once. */
   readonly queues: readonly string[];
+  /** True if an exchange chooses at random. `queues` then has all candidates. */
+  readonly isRandom: boolean;
+  /** Why an exchange cannot route the message, or null. With a fault, no queue gets it. */
+  readonly fault: string | null;
 }
 
 /** Collects the matching bindings, for one exchange at a time. */
@@ -43,6 +46,10 @@ class Recorder extends Matches {
   readonly queueNames = new Set<string>();
   readonly nextExchanges: Exchange[] = [];
   private readonly taken = new Set<Binding>();
+
+  override get isExplaining(): boolean {
+    return true;
+  }
 
   override take(binding: Binding): void {
     if (this.taken.has(binding)) return; // the binding matches several keys
@@ -71,19 +78,20 @@ class Recorder extends Matches {
 }
 
 export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, message: Message | null): RouteWalk {
-  const keys = [routingKey, ...(message?.extraRoutingKeys ?? [])];
   const steps: RouteStep[] = [];
   const queues = new Set<string>();
   const visited = new Set<Exchange>();
   const waiting: Exchange[] = [first];
+  let isRandom = false;
+  let fault: string | null = null;
   for (let exchange = waiting.shift(); exchange !== undefined; exchange = waiting.shift()) {
     if (visited.has(exchange) || exchange.isGone) continue;
     visited.add(exchange);
     const recorder = new Recorder();
     recorder.begin(exchange, message);
-    // A random exchange chooses one of its bindings for each message: all of them are possible.
-    if (exchange.type === randomType) for (const binding of exchange.bindingsFrom) recorder.take(binding);
-    else for (const key of keys) exchange.table.match(key, recorder);
+    recorder.ask(exchange, routingKey, message?.extraRoutingKeys ?? []);
+    isRandom ||= recorder.isRandom;
+    fault ??= recorder.fault;
     for (const name of recorder.queueNames) queues.add(name);
     waiting.push(...recorder.nextExchanges);
     const alternate = recorder.found === 0 ? exchange.alternateExchange : null;
@@ -93,11 +101,11 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
       exchange: exchange.definition.name,
       type: exchange.definition.type,
       bindings: recorder.recorded,
-      matchCount: recorder.found,
+      matchCount: recorder.fault === null ? recorder.found : 0,
       boundCount: exchange.bindingsFrom.size,
       alternate,
       isAlternateMissing: alternate !== null && next === undefined,
     });
   }
-  return { steps, queues: [...queues] };
+  return { steps, queues: fault === null ? [...queues] : [], isRandom, fault };
 }

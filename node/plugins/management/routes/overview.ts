@@ -48,7 +48,7 @@ async function overview(request: ApiRequest, operations: BrokerOperations): Prom
       basic: [...statistics.retention.basic],
       detailed: [...statistics.retention.detailed],
     },
-    exchange_types: exchangeTypeObjects(),
+    exchange_types: exchangeTypeObjects(operations.objects.exchangeTypes),
     default_queue_type: operations.vhosts.defaultQueueType,
     product_version: rabbitmqVersion,
     product_name: 'RabbitMQ',

@@ -1,12 +1,19 @@
 /** Random exchange: one binding per message, each as likely as the others. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { message } from '../support/messages.ts';
-import { RoutingTable } from '../support/routing.ts';
+import { randomType } from '../../../node/plugins/random/exchange.ts';
+import { message } from '../../broker/support/messages.ts';
+import { RoutingTable } from '../../broker/support/routing.ts';
+
+function randomExchange(alternate: string | null = null): RoutingTable {
+  const table = new RoutingTable();
+  table.types.add(randomType, assert.ifError);
+  table.exchange('x', 'x-random', alternate);
+  return table;
+}
 
 test('x-random: each message goes to one queue, and all queues get their share', () => {
-  const table = new RoutingTable();
-  table.exchange('x', 'x-random');
+  const table = randomExchange();
   const counts = new Map<string, number>();
   for (const name of ['q1', 'q2', 'q3']) {
     table.queue(name);
@@ -22,8 +29,7 @@ test('x-random: each message goes to one queue, and all queues get their share',
 });
 
 test('x-random: keys of CC and BCC add no second queue', () => {
-  const table = new RoutingTable();
-  table.exchange('x', 'x-random');
+  const table = randomExchange();
   for (const name of ['q1', 'q2', 'q3']) {
     table.queue(name);
     table.bind('x', name);
@@ -32,16 +38,15 @@ test('x-random: keys of CC and BCC add no second queue', () => {
 });
 
 test('x-random: its routes are not cached; without a binding the alternate exchange gets the message', () => {
-  const table = new RoutingTable();
-  table.exchange('x', 'x-random', 'rest');
+  const table = randomExchange('rest');
   table.exchange('rest', 'fanout');
   table.queue('q');
   table.queue('lost');
   table.bind('rest', 'lost');
-  assert.deepEqual(table.route('x', 'k'), ['lost']);
+  assert.deepEqual(table.route('x', 'k', message('x', 'k')), ['lost']);
   const binding = table.bind('x', 'q');
-  assert.deepEqual(table.route('x', 'k'), ['q']);
+  assert.deepEqual(table.route('x', 'k', message('x', 'k')), ['q']);
   assert.equal(table.router.matches.isPerMessage, true);
   table.unbind(binding);
-  assert.deepEqual(table.route('x', 'k'), ['lost']);
+  assert.deepEqual(table.route('x', 'k', message('x', 'k')), ['lost']);
 });

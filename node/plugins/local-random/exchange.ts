@@ -1,0 +1,26 @@
+/**
+ * The exchange type `x-local-random`: sends each message to one of the bound queues that the publisher's node leads,
+ * chosen with equal probability. If there is none, the message is unroutable.
+ *
+ * Source: the behaviour and the error texts of RabbitMQ 4.
+ */
+import type { Binding, ExchangeType } from '../../plugin-api/exchange.ts';
+
+export const localRandomType: ExchangeType = {
+  name: 'x-local-random',
+
+  checkBinding({ routingKey, destinationType }) {
+    if (routingKey !== '') return `Non empty binding '${routingKey}' key not permitted`;
+    if (destinationType === 'exchange') return 'Destination not found';
+    return destinationType === 'quorum' ? 'Queue type rabbit_quorum_queue not valid for this exchange type' : null;
+  },
+
+  createTable() {
+    const bindings: Binding[] = [];
+    return {
+      add: (binding) => void bindings.push(binding),
+      remove: (binding) => void bindings.splice(bindings.indexOf(binding), 1),
+      match: (_routingKey, route) => route.takeRandom(bindings.filter((binding) => route.isLocal(binding))),
+    };
+  },
+};

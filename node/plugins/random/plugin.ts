@@ -1,0 +1,10 @@
+/** Adds the exchange type `x-random`. */
+import type { Plugin } from '../../plugin-api/index.ts';
+import { randomType } from './exchange.ts';
+
+export const random: Plugin = {
+  name: 'rabbitmq_random_exchange',
+  api: 1,
+  description: 'Exchange type x-random',
+  start: (host) => host.exchangeType(randomType),
+};
