@@ -12,6 +12,8 @@ const RELEASES = {
   first: { commit: '7f12e0a78e', variable: 'WARREN_UPGRADE_FROM' },
   /** The last one with feature level 2, which has no MQTT. */
   level2: { commit: '404f7f36f5', variable: 'WARREN_UPGRADE_FROM_LEVEL_2' },
+  /** A release with feature level 3, which has no plugins of third parties. */
+  level3: { commit: '110df8bdad', variable: 'WARREN_UPGRADE_FROM_LEVEL_3' },
 };
 
 /** Returns `bin/warren` of the release. Its environment variable can name a checkout that is already built. */

@@ -27,6 +27,7 @@ import { oldRelease } from './old-release.ts';
 const PER_SECOND = 50;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
+const ORDERS = pathOf('', 'orders');
 
 /**
  * The program of the first release. Building it in another test file at the same time would distort the measured
@@ -122,7 +123,7 @@ test('objects on a member of the first release are listed without rates, and the
 });
 
 test(
-  'MQTT and STOMP clients of an upgraded node reach AMQP clients of older nodes, and get all features at the end',
+  'MQTT, STOMP and HTTP clients of an upgraded node reach AMQP clients of older nodes, and get all features at the end',
   NEEDS_STOMP,
   async (context) => {
     const nodes = await startOldCluster(context, 3, oldRelease('level2'));
@@ -130,10 +131,12 @@ test(
     assert.ok(first !== undefined && second !== undefined && last !== undefined);
     const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
     const { channel } = await amqpClient(last.place.amqp, '/');
-    await channel.assertQueue('readings', { arguments: { 'x-queue-type': 'quorum' } });
+    for (const name of ['readings', 'orders'])
+      await channel.assertQueue(name, { arguments: { 'x-queue-type': 'quorum' } });
     await channel.bindQueue('readings', 'amq.topic', 'up.*');
 
     await upgrade(first);
+    await assertOnlyKeysAreRefused(first);
     const device = await RawMqttClient.connect(first.ready.ports.mqtt, { clientId: 'device' });
     assert.equal(await device.subscribe('down/+', 1), 1);
     const worker = await RawStompClient.connect(first.ready.ports.stomp);
@@ -167,28 +170,56 @@ test(
     assert.equal((await device.receive()).retain, true);
     await after.publish('down/b', 'upgraded', { qos: 1 });
     assert.deepEqual(await worker.bodies(1), ['upgraded']);
+
+    for (const node of nodes)
+      await publishOnce([new HttpPublisher(node.ready.ports.httpPublish)], ORDERS, 'keyed', 'k');
+    assert.deepEqual(await takeAll((await amqpClient(last.place.amqp, '/')).channel, 'orders'), ['early', 'keyed']);
   },
 );
 
-test('an upgraded node publishes HTTP requests at once, and accepts an Idempotency-Key after the last upgrade', async (context) => {
-  const nodes = await startOldCluster(context, 3, oldRelease('level2'));
+test('exchange types of plugins can be declared after the last upgrade, and x-random works throughout', async (context) => {
+  const nodes = await startOldCluster(context, 3, oldRelease('level3'));
   const [first, second, last] = nodes;
   assert.ok(first !== undefined && second !== undefined && last !== undefined);
   const upgrade = (node: UpgradedNode) => node.stop().then(() => node.start(null));
-  const { channel } = await amqpClient(last.place.amqp, '/');
-  await channel.assertQueue('orders', { arguments: { 'x-queue-type': 'quorum' } });
-  const path = pathOf('', 'orders');
+  const channelTo = async (node: UpgradedNode) => (await amqpClient(node.place.amqp, '/')).channel;
+  const send = async (node: UpgradedNode, exchange: string, key: string): Promise<void> => {
+    const channel = await channelTo(node);
+    channel.publish(exchange, key, Buffer.from(key), { persistent: true });
+    await channel.waitForConfirms();
+  };
+  await eventually('', () => featuresDisabled(last));
+  const old = await channelTo(last);
+  await old.assertQueue('work', { arguments: { 'x-queue-type': 'quorum' } });
+  await old.assertExchange('any', 'x-random');
+  await old.bindQueue('work', 'any', 'old');
 
   await upgrade(first);
-  const http = new HttpPublisher(first.ready.ports.httpPublish);
-  assert.equal((await http.post(`${path}?delivery_mode=2`, 'early')).status, 204);
-  const { status, text } = await http.post(path, 'keyed', { 'idempotency-key': 'k' });
-  assert.deepEqual([status, /idempotency_keys: upgrade all nodes/.test(text)], [503, true]);
+  await (await channelTo(first)).bindQueue('work', 'any', 'new');
+  for (const node of [first, last]) await send(node, 'any', 'mixed');
+  const early = await channelTo(first);
+  early.on('error', () => {}); // the refusal closes it
+  await assert.rejects(early.assertExchange('ring', 'x-consistent-hash'), /needs feature 'plugin_exchanges'/);
 
   for (const node of [second, last]) await upgrade(node);
-  for (const node of nodes) await publishOnce([new HttpPublisher(node.ready.ports.httpPublish)], path, 'keyed', 'k');
-  assert.deepEqual(await takeAll((await amqpClient(last.place.amqp, '/')).channel, 'orders'), ['early', 'keyed']);
+  for (const node of nodes) await eventually('', () => featuresDisabled(node));
+  const channel = await channelTo(last);
+  await channel.assertExchange('ring', 'x-consistent-hash');
+  await channel.bindQueue('work', 'ring', '1');
+  await send(last, 'ring', 'hashed');
+  await send(second, 'any', 'upgraded');
+  assert.deepEqual(await takeAll(channel, 'work'), ['mixed', 'mixed', 'hashed', 'upgraded']);
+  const definitions = async (node: UpgradedNode) => JSON.parse(await node.control('export_definitions', '-')).bindings;
+  assert.deepEqual(await definitions(first), await definitions(last));
 });
+
+/** HTTP requests are published at once. An Idempotency-Key needs a format that older members cannot read. */
+async function assertOnlyKeysAreRefused(node: UpgradedNode): Promise<void> {
+  const http = new HttpPublisher(node.ready.ports.httpPublish);
+  assert.equal((await http.post(`${ORDERS}?delivery_mode=2`, 'early')).status, 204);
+  const { status, text } = await http.post(ORDERS, 'keyed', { 'idempotency-key': 'k' });
+  assert.deepEqual([status, /idempotency_keys: upgrade all nodes/.test(text)], [503, true]);
+}
 
 /** Sessions, wills, shared subscriptions and retained messages need formats that older members cannot read. */
 async function assertMqttStateIsRefused(node: UpgradedNode): Promise<void> {
