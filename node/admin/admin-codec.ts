@@ -24,6 +24,8 @@ export interface AdminMethodDefinition {
 
 const serviceName = 'warren.admin.v1.Admin';
 const RPC_LINE = /^ *rpc (\w+) ?\((stream )?(\w+)\) returns \((stream )?(\w+)\)/gm;
+/** All servers and links of a process share the parsed messages, and the code that protobufjs generates for them. */
+let service: protobuf.Service | null = null;
 
 /**
  * Returns all methods of admin.proto by name. The messages are parsed on first use, because parsing would take a
@@ -31,7 +33,6 @@ const RPC_LINE = /^ *rpc (\w+) ?\((stream )?(\w+)\) returns \((stream )?(\w+)\)/
  */
 export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
   const source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
-  let service: protobuf.Service | null = null;
   const typeOf = (name: string): protobuf.Type => {
     service ??= protobuf.parse(source).root.lookupService(serviceName);
     return service.lookupType(name);
