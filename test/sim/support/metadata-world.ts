@@ -91,10 +91,7 @@ export class MetadataWorld implements MetadataPartEvents {
   }
 
   get serving(): MetadataPart[] {
-    return this.nodes.flatMap((node) => {
-      const part = this.partOf(node);
-      return part?.isServing ? [part] : [];
-    });
+    return this.nodes.map((node) => this.partOf(node)).filter((part): part is MetadataPart => part?.isServing === true);
   }
 
   get controller(): SimNode | null {

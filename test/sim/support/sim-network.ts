@@ -212,7 +212,7 @@ export class SimNetwork {
   }
 
   canReach(from: string, to: string): boolean {
-    return !this.blocks.has(`${from}>${to}`);
+    return this.blocks.size === 0 || !this.blocks.has(`${from}>${to}`);
   }
 
   carry(link: Link, direction: Direction, channel: PeerChannel, frame: Buffer): void {
