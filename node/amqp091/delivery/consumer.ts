@@ -51,16 +51,16 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
   readonly templates: DeliverTemplates;
   /** True if the queue reports how often a message was requeued (x-delivery-count). */
   readonly showsDeliveryCount: boolean;
+  queue: Queue;
   unsettledCount = 0;
   isFlowOpen = true;
   state: 'subscribing' | 'active' | 'resubscribing' | 'ended' = 'subscribing';
-  private currentQueue: Queue;
   private resubscribeToken = 0;
   private movedCount = 0;
 
   constructor(owner: ConsumerOwner, queue: Queue, request: SubscribeRequest) {
     this.owner = owner;
-    this.currentQueue = queue;
+    this.queue = queue;
     this.request = request;
     this.consumerTag = request.consumerTag;
     this.holder = request.holder;
@@ -70,13 +70,9 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     this.templates = new DeliverTemplates(owner.number, request.consumerTag);
   }
 
-  get queue(): Queue {
-    return this.currentQueue;
-  }
-
   /** Subscribes to `queue`, also after a change of leader. The answer goes to `sink`. */
   subscribe(queue: Queue, sink: QueueReplySink, token: number): void {
-    this.currentQueue = queue;
+    this.queue = queue;
     queue.subscribe(this.request, this, sink, token);
   }
 
@@ -108,7 +104,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
   setFlow(isOpen: boolean): void {
     if (this.isFlowOpen === isOpen) return;
     this.isFlowOpen = isOpen;
-    if (this.state === 'active') this.currentQueue.setFlow(this.holder, isOpen);
+    if (this.state === 'active') this.queue.setFlow(this.holder, isOpen);
   }
 
   /** Called when the queue has accepted the subscription. Passes on a pause that was requested meanwhile. */
@@ -116,7 +112,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
     this.state = 'active';
     this.movedCount = 0;
     this.isFlowOpen = this.owner.isFlowOpenFor(this);
-    if (!this.isFlowOpen) this.currentQueue.setFlow(this.holder, false);
+    if (!this.isFlowOpen) this.queue.setFlow(this.holder, false);
   }
 
   private endByBroker(): void {
@@ -126,7 +122,7 @@ export class Consumer implements ConsumerSink, QueueReplySink, Holding {
 
   private resubscribe(): void {
     this.state = 'resubscribing';
-    const queue = this.owner.findAgain(this.currentQueue);
+    const queue = this.owner.findAgain(this.queue);
     if (queue === null || ++this.movedCount > MOVED_RETRIES_MAX) this.endByBroker();
     else this.subscribe(queue, this, ++this.resubscribeToken);
   }

@@ -11,18 +11,14 @@ import type { MqttSettings } from './settings.ts';
 /** Maximum number of unfinished QoS 1 and 2 publishes of an MQTT 5 client. Concurrent publishes share disk syncs. */
 export const RECEIVE_MAXIMUM = 1024;
 
-export interface MqttParts {
+export interface MqttContext {
+  readonly node: FrontEndContext;
+  readonly settings: MqttSettings;
+  readonly topics: TopicMapping;
+  readonly exchangeCheck: ExchangeCheck;
   readonly sessions: MqttSessions;
   readonly exactlyOnce: ExactlyOnce;
   readonly retained: RetainedMessages;
   /** Returns the value of a global runtime parameter as plain JSON. */
   globalParameter(name: string): unknown;
-}
-
-export interface MqttContext {
-  readonly node: FrontEndContext;
-  readonly settings: MqttSettings;
-  readonly parts: MqttParts;
-  readonly topics: TopicMapping;
-  readonly exchangeCheck: ExchangeCheck;
 }

@@ -63,20 +63,20 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
   async open(connect: Connect): Promise<void> {
     const { broker, expirySeconds, publishing, connection } = this;
     const { clientId, isCleanStart } = this.terms;
-    const { parts, exchangeCheck } = this.context;
+    const { sessions, exactlyOnce, exchangeCheck } = this.context;
     try {
       await exchangeCheck.check(broker, publishing.publisher);
       const { will } = connect;
       if (will !== null) await whenDecided(() => publishing.checkWill(will));
       if (connection.isEnded) return;
       const isIdAssigned = connect.clientId === '';
-      this.openSession = await parts.sessions.open(
+      this.openSession = await sessions.open(
         { broker, clientId, isIdAssigned, isCleanStart, expirySeconds, will },
         this,
       );
       const isSessionPresent = this.openSession.isPresent;
       const request = { broker, clientId, isSessionPresent, expirySeconds, hasReasonCodes: connect.version === 5 };
-      this.openExactlyOnce = await parts.exactlyOnce.open(request, this);
+      this.openExactlyOnce = await exactlyOnce.open(request, this);
     } finally {
       this.isOpening = false;
       if (connection.isEnded) this.closeSession();

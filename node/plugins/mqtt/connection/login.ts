@@ -49,8 +49,8 @@ function vhostOfCertificate(context: MqttContext, credentials: Credentials): str
   );
 }
 
-function mappedVhost({ parts }: MqttContext, parameter: string, key: string): string | null {
-  const mapping = parts.globalParameter(parameter);
+function mappedVhost(context: MqttContext, parameter: string, key: string): string | null {
+  const mapping = context.globalParameter(parameter);
   const vhost: unknown = typeof mapping === 'object' && mapping !== null ? Reflect.get(mapping, key) : null;
   return typeof vhost === 'string' ? vhost : null;
 }

@@ -58,7 +58,7 @@ export class RetainedReplay {
     const { context, identity, deliveries, connection } = this.client;
     this.due.delete(subscription.filter);
     this.current = subscription.filter;
-    const reader = context.parts.retained.read(identity.vhost, subscription.filter);
+    const reader = context.retained.read(identity.vhost, subscription.filter);
     while (!connection.isEnded) {
       const messages = await reader.next();
       if (messages === null || this.current === null) return;

@@ -163,7 +163,7 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
       publish.reasonCode = ReasonCode.noMatchingSubscribers;
       if (!isRetained) this.counters.dropped++;
     }
-    if (isRetained) this.client.context.parts.retained.store(this.client.identity.vhost, message, this, token);
+    if (isRetained) this.client.context.retained.store(this.client.identity.vhost, message, this, token);
     if (result !== PublishResult.pending) this.answer(publish, result !== PublishResult.rejected);
   }
 
