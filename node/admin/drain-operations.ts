@@ -11,11 +11,14 @@
  * Both procedures have a time limit. A node that could not leave remains a member, and stays drained until its next
  * start.
  */
+
+import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeDefinition, QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../cluster/metadata/members.ts';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import type { Clock } from '../../proto/base/clock.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
+import { within } from '../base/within.ts';
 import type { Log } from '../plugin-api/log.ts';
 import { propose } from './metadata-proposer.ts';
 import type { ClusterPeers } from './peers/cluster-operations.ts';
@@ -75,7 +78,7 @@ export class DrainOperations {
     if (whyNot !== null) log.warn(`this node stays a member of the cluster: ${whyNot}`);
     if (!isLeaving) await this.untilOthersSuffice(untilMs, peers.replicas);
     await within(AGREEMENT_MS, this.mark(false));
-    await within(untilMs - this.nowMs(), peers.handOver());
+    await within(Math.max(0, untilMs - this.nowMs()), peers.handOver());
     return whyNot;
   }
 
@@ -92,7 +95,7 @@ export class DrainOperations {
       if (state !== before) sinceMs = nowMs;
       else if (nowMs - sinceMs >= STANDSTILL_MS) return;
       before = state;
-      await pause();
+      await pause(PAUSE_MS);
     }
   }
 
@@ -128,7 +131,7 @@ export class DrainOperations {
           ? `${heldCount} of its queues could not be moved in time`
           : `${earlier?.name} leaves before it and was not gone in time`;
       }
-      await pause();
+      await pause(PAUSE_MS);
     }
   }
 
@@ -172,18 +175,4 @@ export class DrainOperations {
   private nowMs(): number {
     return this.parts.clock.monotonicMs();
   }
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-}
-
-/** Waits for `work` for at most `patienceMs`. The work is not cancelled. */
-async function within(patienceMs: number, work: Promise<unknown>): Promise<void> {
-  let timer: NodeJS.Timeout | null = null;
-  const isOver = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, Math.max(0, patienceMs));
-  });
-  await Promise.race([work, isOver]);
-  if (timer !== null) clearTimeout(timer);
 }

@@ -36,6 +36,7 @@ export class LoginOperations {
 
   constructor(parts: LoginParts) {
     this.parts = parts;
+    parts.questions?.serveAbout('logins', async (question) => JSON.stringify(await this.answer(question)));
   }
 
   /** Checks a login to the admin service. Returns null if the user is an administrator. */

@@ -79,6 +79,10 @@ export class MemberOperations {
     this.metadata = metadata;
     this.nodeId = nodeId;
     this.peers = peers;
+    peers?.questions.serveAbout('positions', ({ vhost, name }) => {
+      const queue = metadata.view.get('queues', rowKey(String(vhost), String(name)));
+      return JSON.stringify(queue === null ? null : positionsOf(peers, queue));
+    });
   }
 
   async quorumStatus(vhost: string, name: string): Promise<readonly QuorumMember[]> {
@@ -234,14 +238,14 @@ function isOnly(queue: QueueDefinition, nodeId: string): boolean {
   return members.length === 1 && members[0] === nodeId;
 }
 
-export interface Positions {
+interface Positions {
   readonly committed: number;
   /** The end of each member's log, by node id. Null if it is not known. */
   readonly ends: Readonly<Record<string, unknown>>;
 }
 
 /** Returns the log positions of the members, or null if this node does not lead the queue. */
-export function positionsOf({ replicas }: Pick<ClusterPeers, 'replicas'>, queue: QueueDefinition): Positions | null {
+function positionsOf({ replicas }: Pick<ClusterPeers, 'replicas'>, queue: QueueDefinition): Positions | null {
   const status = replicas.status(queue);
   if (status === null || status.committed === null) return null;
   return {

@@ -5,6 +5,7 @@ import { administrationCommands } from './commands/administration.ts';
 import { autocompleteCommand } from './commands/autocomplete.ts';
 import { changeCommands } from './commands/change.ts';
 import { clusterCommands } from './commands/cluster.ts';
+import { definitionCommands } from './commands/definitions.ts';
 import { explainCommands } from './commands/explain.ts';
 import { healthCommands } from './commands/health.ts';
 import { limitCommands } from './commands/limits.ts';
@@ -48,6 +49,7 @@ export function allCommands(added: readonly CliCommand[]): readonly CliCommand[]
     ...reportCommands((name) => commands.find((command) => command.name === name) ?? null),
     ...limitCommands,
     ...changeCommands,
+    ...definitionCommands,
     ...declaredCommands,
     ...administrationCommands,
     ...diagnosticsCommands,

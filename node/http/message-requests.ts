@@ -2,7 +2,8 @@
 
 import { isObject, type JsonObject, type JsonValue } from '../../proto/base/json.ts';
 import type { PayloadEncoding } from '../admin/messages/content.ts';
-import type { Actor, MessageOperations } from '../admin/messages/message-operations.ts';
+import type { Actor } from '../admin/messages/message-operations.ts';
+import type { MessageService } from '../admin/messages/message-service.ts';
 import { Refusal } from '../broker/refusal.ts';
 import { type Answer, ApiError, type ApiRequest, badRequest, json, notAuthorised, type Route } from './route.ts';
 
@@ -23,7 +24,7 @@ export class BadValue extends Error {
  * @param ownError the route's answer to a refusal, or null for the usual one
  */
 export function asUser(
-  handle: (request: ApiRequest, messages: MessageOperations, actor: Actor) => Promise<Answer>,
+  handle: (request: ApiRequest, messages: MessageService, actor: Actor) => Promise<Answer>,
   ownError: (refusal: Refusal) => ApiError | null = () => null,
 ): Route['handle'] {
   return async (request, operations) => {

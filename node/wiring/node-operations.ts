@@ -1,6 +1,5 @@
 /** Creates the admin operations of a running broker from the parts of its node. */
 import { arch, platform, release } from 'node:os';
-import { rowKey } from '../../cluster/metadata/definitions.ts';
 import { type MetadataView, totalQueueCount } from '../../cluster/metadata-client.ts';
 import { compilePattern } from '../../proto/base/pattern.ts';
 import { newPasswordHash, type PasswordHash } from '../access/password-hash.ts';
@@ -12,15 +11,14 @@ import { onDemandExplain } from '../admin/explain/on-demand.ts';
 import { FeatureOperations } from '../admin/feature-operations.ts';
 import { startInspection } from '../admin/inspection/on-demand.ts';
 import { LoginOperations } from '../admin/login-operations.ts';
-import { MemberOperations, positionsOf } from '../admin/member-operations.ts';
-import { OnDemandMessages } from '../admin/messages/on-demand.ts';
+import { MemberOperations } from '../admin/member-operations.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import { ObjectOperations } from '../admin/objects/object-operations.ts';
 import type { BrokerOperations, NodeStatus } from '../admin/operations.ts';
 import { ParameterOperations } from '../admin/parameters/parameter-operations.ts';
 import { ClusterOperations, type ClusterPeers, isRunning } from '../admin/peers/cluster-operations.ts';
 import { ClusterTables } from '../admin/peers/cluster-tables.ts';
-import { reportAnswerer } from '../admin/peers/report-answers.ts';
+import { serveRows } from '../admin/peers/report-answers.ts';
 import { PolicyOperations } from '../admin/policy-operations.ts';
 import { type QueueFinder, QueueOperations } from '../admin/queue-operations.ts';
 import { ReplicaOperations } from '../admin/replica-operations.ts';
@@ -56,14 +54,14 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   );
   stops.own(statistics);
   const inspection = startInspection(parts);
-  const messages = new OnDemandMessages({
-    nodeId,
-    nodeName: name,
-    view: metadata.view,
-    broker,
-    questions,
-    maxMessageBytes: config.values.maxMessageBytes,
-    log,
+  const messages = new OnDemand(async () => {
+    const { MessageService } = await import('../admin/messages/message-service.ts');
+    return new MessageService({
+      ...parts,
+      nodeName: name,
+      view: metadata.view,
+      maxMessageBytes: config.values.maxMessageBytes,
+    });
   });
   stops.own(messages);
   const replicas = peers === null ? null : replicaRows(metadata.view, nodeId, peers);
@@ -77,33 +75,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     parts.policies,
     replicas,
   );
-  const logins = new LoginOperations({
-    nodeId,
-    metadata,
-    access: parts.access,
-    connections: broker.connections,
-    questions,
-  });
-  peers?.questions.serve(
-    reportAnswerer({
-      rows,
-      connections: broker.connections,
-      logins: (question) => logins.answer(question),
-      findLed: (queueId) => {
-        const queue = broker.topology.queuesById.get(queueId)?.queue ?? null;
-        return queue?.isLed === true ? queue : null;
-      },
-      inspection: async (question) => JSON.stringify(await (await inspection()).answer(question)),
-      findings: (question) => explain.answer(question),
-      positionsOf: (vhost, queueName) => {
-        const queue = metadata.view.get('queues', rowKey(vhost, queueName));
-        return queue === null ? null : positionsOf(peers, queue);
-      },
-      status,
-      messages: (question) => messages.answer(question),
-      statistics: (question) => statistics.answer(question),
-    }),
-  );
+  const logins = new LoginOperations({ ...parts, connections: broker.connections });
   const hashNewPassword = (password: string): PasswordHash => newPasswordHash(password, config.values.passwordHashing);
   const vhostDefaults = new VhostDefaults(config.values);
   const rules: AccessRules = {
@@ -114,15 +86,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     },
   };
   const cluster = new ClusterOperations(nodeId, metadata.view, status, peers, config.values.clusterSizeHint ?? 1);
-  const objects = new ObjectOperations({
-    nodeId,
-    metadata,
-    broker,
-    finder,
-    rows,
-    policies: parts.policies,
-    questions,
-  });
+  const objects = new ObjectOperations({ ...parts, finder, rows });
   const explain = onDemandExplain({
     nodeId,
     nodeName: name,
@@ -138,12 +102,12 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     clock,
     startCommand: config.values.clusterStartCommand,
   });
+  if (questions !== null) serveRows(questions, { rows, connections: broker.connections, topology: broker.topology });
+  questions?.serveAbout('findings', (question) => explain.answer(question));
+  questions?.serveAbout('statistics', (question) => statistics.answer(question));
+  questions?.serveAbout('messages', async (question) => (await messages.get()).answerPeer(question));
   return {
-    node: {
-      config,
-      name,
-      status,
-    },
+    node: { config, name, status },
     cluster,
     objects,
     tables: peers === null ? rows : new ClusterTables(rows, metadata.view, nodeId, finder, peers.questions),
@@ -155,7 +119,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     records: metadata.view,
     policies: new PolicyOperations(metadata),
     preview: async (change) => (await import('../admin/previews/dry-run.ts')).dryRun(change, objects, rules),
-    messages: () => messages.load(),
+    messages: messages.get,
     queues: new QueueOperations(finder),
     connections: new ConnectionOperations(nodeId, metadata.view, broker.connections, questions),
     replicas: new ReplicaOperations(
@@ -174,14 +138,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     diagnostics: new OnDemand(
       async () => new (await import('../admin/maintenance/diagnostics.ts')).Diagnostics(parts, objects),
     ).get,
-    drain: new DrainOperations({
-      nodeId,
-      incarnation: parts.incarnation,
-      metadata,
-      peers,
-      clock,
-      log,
-    }),
+    drain: new DrainOperations(parts),
     definitions: new MetadataDefinitionOperations(
       metadata,
       exchangeTypes,

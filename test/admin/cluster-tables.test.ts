@@ -67,10 +67,13 @@ class TwoNodes {
     this.network.other = this.otherNetwork;
     this.otherNetwork.other = this.network;
     const questions = new PeerQuestions(this.network);
-    new PeerQuestions(this.otherNetwork).serve((question) => {
-      this.questions.push(question);
-      return answer(question);
-    });
+    const other = new PeerQuestions(this.otherNetwork);
+    for (const subject of ['queues', 'consumers', 'connections', 'channels']) {
+      other.serveAbout(subject, (question) => {
+        this.questions.push(question);
+        return answer(question);
+      });
+    }
     const nodes = [OWN, OTHER].map((nodeId) => ({ nodeId, name: `rabbit@${nodeId}` }) as NodeDefinition);
     const view = {
       queuesOf: () => queues,

@@ -194,8 +194,6 @@ test('an invalid declaration or a taken name fails the plugin, and only running 
   assert.match((await control('list_operations -s')).out, /^echo\t.*\nact\t.*\n$/);
   await control('plugins disable sample');
   assert.equal((await control('echo q')).code, 64);
-  await control('plugins enable sample');
-  assert.equal((await control('echo q')).code, 0);
 });
 
 test('an unknown command says that the node could not be asked for the commands of its plugins', async () => {

@@ -14,8 +14,10 @@ test('a rejected promise is answered with null and does not end the process', as
       handle: (kind: number, handler: FrameHandler) => handlers.set(kind, handler),
       send: (_nodeId: string, _link: number, _channel: number, frame: Uint8Array) => resolve(frame),
     } as unknown as PeerNetwork; // only the members that answering uses
-    new PeerQuestions(network).serve(() => Promise.reject(new Error('too many open files')));
+    new PeerQuestions(network).serveAbout('files', () => Promise.reject(new Error('too many open files')));
   });
-  handlers.get(FrameKind.reportRequest)!.onFrame('b', 1, encodeReport('request', { number: 7, text: '{}' }));
+  handlers
+    .get(FrameKind.reportRequest)!
+    .onFrame('b', 1, encodeReport('request', { number: 7, text: '{"about":"files"}' }));
   assert.deepEqual(decodeReport(await sent), { number: 7, text: 'null' });
 });

@@ -10,8 +10,10 @@ export function startInspection(parts: NodeParts): () => Promise<Inspection> {
   const timeline = new Timeline({ nodeName: name, view, alarmNames: () => alarms.names(), nowMs });
   metadata.subscribe(timeline);
   broker.alarms.subscribe(timeline);
-  return async () => {
+  const load = async (): Promise<Inspection> => {
     const { Inspection } = await import('./inspection.ts');
     return new Inspection({ nodeId: stores.nodeId, view, config, recentLog: log.recent, timeline, peers, nowMs });
   };
+  parts.questions?.serveAbout('inspection', async (question) => JSON.stringify(await (await load()).answer(question)));
+  return load;
 }

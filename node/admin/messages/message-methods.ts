@@ -5,14 +5,8 @@ import { Refusal } from '../../broker/refusal.ts';
 import { type Fields, flagOf, numberOf, textOf, textsOf } from '../admin-codec.ts';
 import type { AdminMethod } from '../admin-service.ts';
 import { peekedJson } from './content.ts';
-import {
-  type Actor,
-  headerCondition,
-  type MessageOperations,
-  type Selection,
-  type Target,
-  TRANSFER_ACTIONS,
-} from './message-operations.ts';
+import { type Actor, headerCondition, type Selection, type Target, TRANSFER_ACTIONS } from './message-operations.ts';
+import type { MessageService } from './message-service.ts';
 
 export const messageMethods: Readonly<Record<string, AdminMethod>> = {
   PeekMessages: method('question', async (messages, actor, request) => {
@@ -49,7 +43,7 @@ export const messageMethods: Readonly<Record<string, AdminMethod>> = {
 
 function method(
   kind: 'question' | 'change',
-  handle: (messages: MessageOperations, actor: Actor, request: Fields) => Promise<Fields>,
+  handle: (messages: MessageService, actor: Actor, request: Fields) => Promise<Fields>,
 ): AdminMethod {
   return {
     kind: 'unary',

@@ -1,8 +1,8 @@
 /**
- * The operations on messages: publish and get without an AMQP connection, peek, and transfers (copy, move, delete).
+ * The types of the operations on messages: publish and get without an AMQP connection, peek, and transfers (copy, move, delete).
  *
  * They work on every node for queues of the whole cluster, with the permissions of a user, and throw `Refusal` as a
- * session does. `message-service.ts` implements them; it is loaded at the first call.
+ * session does. `MessageService` has them; it is loaded at the first call.
  */
 import type { Properties } from '../../../proto/amqp091/properties.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
@@ -12,26 +12,6 @@ export interface Actor {
   /** Null for warrenctl, which may do everything. */
   readonly user: ActingUser | null;
   readonly vhost: string;
-}
-
-export interface MessageOperations {
-  /** Resolves when all queues have confirmed the message. @returns whether it was routed to a queue */
-  publish(actor: Actor, request: PublishRequest): Promise<boolean>;
-  /** Takes up to `count` messages with basic.get. The caller must call `finish`. */
-  get(actor: Actor, queue: string, count: number): Promise<TakenMessages>;
-  /** Declares the queue `aliveness-test`, publishes a message to it and takes one. */
-  testAliveness(actor: Actor): Promise<void>;
-
-  peek(actor: Actor, request: PeekRequest): Promise<PeekPage>;
-  /** Returns the complete body of a ready message. */
-  body(actor: Actor, queue: string, id: string): Promise<AsyncIterable<Buffer>>;
-
-  /** Starts a transfer on this node, and waits up to a second for its end. */
-  startTransfer(actor: Actor, request: TransferRequest): Promise<TransferStatus>;
-  /** Lists running and recent transfers on all nodes: the user's own, or all for administrators. */
-  transfers(actor: Actor): Promise<readonly TransferStatus[]>;
-  /** Stops a transfer after its current batch. */
-  cancelTransfer(actor: Actor, id: string): Promise<void>;
 }
 
 export interface PublishRequest {

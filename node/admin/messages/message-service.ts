@@ -1,5 +1,5 @@
 /**
- * Implements `MessageOperations`: opens a session for the user, and passes questions to the node that must answer them.
+ * The operations on messages. Opens a session for the user, and passes questions to the node that must answer them.
  *
  * Between nodes, questions and answers are reports with `about: 'messages'`. Permissions are checked on the node that
  * got the request.
@@ -19,7 +19,6 @@ import { Getter } from './getter.ts';
 import { type LeaderQuestion, LeaderReads } from './leader-reads.ts';
 import type {
   Actor,
-  MessageOperations,
   PeekPage,
   PeekRequest,
   PublishRequest,
@@ -64,7 +63,7 @@ type NodeQuestion =
   | { readonly of: 'queue'; readonly queueId: number; readonly question: LeaderQuestion }
   | { readonly of: 'transfers'; readonly cancelId: string | null };
 
-export class MessageService implements MessageOperations {
+export class MessageService {
   private readonly parts: MessageParts;
   private readonly leaderReads: LeaderReads;
   private readonly ownTransfers: Transfers;
@@ -79,6 +78,7 @@ export class MessageService implements MessageOperations {
     this.ownTransfers = new Transfers(parts.log);
   }
 
+  /** Resolves when all queues have confirmed the message. @returns whether it was routed to a queue */
   async publish(actor: Actor, request: PublishRequest): Promise<boolean> {
     const { broker, maxMessageBytes } = this.parts;
     const session = await this.sessionOf(actor);
@@ -90,6 +90,7 @@ export class MessageService implements MessageOperations {
     return publishOne(session, request, this.publishBudget);
   }
 
+  /** Takes up to `count` messages with basic.get. The caller must call `finish`. */
   async get(actor: Actor, name: string, count: number): Promise<TakenMessages> {
     const session = await this.sessionOf(actor);
     const queue = await whenDecided(() => session.queueForReading(name));
@@ -98,6 +99,7 @@ export class MessageService implements MessageOperations {
     return getter;
   }
 
+  /** Declares the queue `aliveness-test`, publishes a message to it and takes one. */
   async testAliveness(actor: Actor): Promise<void> {
     const session = await this.sessionOf(actor);
     const flags = { isPassive: false, isDurable: false, isExclusive: false, isAutoDelete: false };
@@ -116,10 +118,12 @@ export class MessageService implements MessageOperations {
     return this.read(actor, request.queue, (source) => peek(source, request));
   }
 
+  /** Returns the complete body of a ready message. */
   body(actor: Actor, queue: string, id: string): Promise<AsyncIterable<Buffer>> {
     return this.read(actor, queue, (source) => bodyOf(source, id));
   }
 
+  /** Starts a transfer on this node, and waits up to a second for its end. */
   async startTransfer(actor: Actor, request: TransferRequest): Promise<TransferStatus> {
     checkTransfer(request);
     const { broker, nodeName } = this.parts;
@@ -135,20 +139,33 @@ export class MessageService implements MessageOperations {
     return { ...transfer.status };
   }
 
+  /** Lists running and recent transfers on all nodes: the user's own, or all for administrators. */
   async transfers({ user, vhost }: Actor): Promise<readonly TransferStatus[]> {
     const { name, tags } = user ?? OPERATOR;
     const all = await this.clusterTransfers(null);
     return all.filter((status) => status.vhost === vhost && (status.user === name || tags.includes('administrator')));
   }
 
+  /** Stops a transfer after its current batch. */
   async cancelTransfer(actor: Actor, id: string): Promise<void> {
     const isIn = (list: readonly TransferStatus[]): boolean => list.some((status) => status.id === id);
     if (isIn(await this.transfers(actor)) && isIn(await this.clusterTransfers(id))) return;
     throw new Refusal('not-found', `no running node has a transfer '${id}' in vhost '${actor.vhost}'`);
   }
 
+  /** Answers another node with JSON. */
+  async answerPeer(question: Report): Promise<string | null> {
+    try {
+      return JSON.stringify(await this.answer(question));
+    } catch (error) {
+      // A malformed question or a bug must not end the process.
+      this.parts.log.warn('could not answer a question about messages', { error: String(error) });
+      return null;
+    }
+  }
+
   /** Answers a question of this node or another one. Returns null if the question cannot be answered here. */
-  async answer(report: Report): Promise<object | null> {
+  private async answer(report: Report): Promise<object | null> {
     const asked = report as NodeQuestion; // made by `ask`
     if (this.isStopped) return null;
     if (asked.of === 'queue') return this.leaderReads.answer(asked.queueId, asked.question);

@@ -80,6 +80,7 @@ export class ClusterOperations {
     this.view = view;
     this.own = own;
     this.peers = peers;
+    peers?.questions.serveAbout('node', () => JSON.stringify(own()));
   }
 
   async status(): Promise<ClusterStatus> {
@@ -149,7 +150,7 @@ function runningText(name: string): string {
   return `RabbitMQ on node ${name} must be stopped with 'warrenctl -n ${name} stop_app' before it can be removed by another node`;
 }
 
-/** Parses the answer that `report-answers.ts` builds from a `NodeStatus`. */
+/** Parses the answer of another node, which is its `NodeStatus`. */
 function reportOf(answer: Report): MemberReport {
   const { rabbitmqVersion, warrenVersion, runtime, alarms, warnings, listeners } = answer;
   return {

@@ -1,9 +1,9 @@
 /**
  * Sends the questions of admin operations to other nodes, and answers the questions of those nodes. Each question or
- * answer is one frame on the link between the nodes. `report-answers.ts` defines the contents.
+ * answer is one frame on the link between the nodes. The part that registers a subject defines its contents.
  *
- * A missing link or a time-out yields null instead of an error, because a list without one node is still useful. Until
- * `serve` is called, this node answers every question with null.
+ * A missing link or a time-out yields null instead of an error, because a list without one node is still useful. A
+ * question about a subject without an answerer is answered with null.
  */
 import {
   type FrameHandler,
@@ -36,7 +36,6 @@ interface PendingQuestion {
 
 export class PeerQuestions implements PeerListener {
   private readonly network: PeerNetwork;
-  private answerer: ReportAnswerer | null = null;
   private readonly answerersBySubject = new Map<unknown, ReportAnswerer>();
   private readonly questions = new Map<number, PendingQuestion>();
   private lastNumber = 0;
@@ -51,12 +50,7 @@ export class PeerQuestions implements PeerListener {
     network.handle(FrameKind.reportAnswer, onAnswer);
   }
 
-  /** Starts to answer the questions of other nodes. */
-  serve(answerer: ReportAnswerer): void {
-    this.answerer = answerer;
-  }
-
-  /** Sets the answerer for questions whose field `about` is `subject`. It may be called after `serve`. */
+  /** Sets the answerer for questions whose field `about` is `subject`. */
   serveAbout(subject: string, answerer: ReportAnswerer): void {
     this.answerersBySubject.set(subject, answerer);
   }
@@ -89,14 +83,14 @@ export class PeerQuestions implements PeerListener {
     const { number, text } = decodeReport(frame);
     const question = parse(text);
     const { about } = question;
-    const answer = (this.answerersBySubject.get(about) ?? this.answerer)?.(question) ?? null;
+    const answer = this.answerersBySubject.get(about)?.(question) ?? null;
     const send = (result: string | null): void => this.answer(nodeId, link, number, result);
     // A fault, such as code that can't be loaded, must not end the process. The asking node reports a missing answer.
     if (answer instanceof Promise) void answer.then(send, () => send(null));
     else send(answer);
   }
 
-  /** Sends an answer. The answer is null if the question comes from a later release or arrives before `serve`. */
+  /** Sends an answer. The answer is null if the question comes from a later release or arrives before `serveAbout`. */
   private answer(nodeId: string, link: number, number: number, answer: string | null): void {
     this.network.send(nodeId, link, PeerChannel.bulk, encodeReport('answer', { number, text: answer ?? 'null' }));
   }

@@ -28,11 +28,8 @@ export const accessCommands: readonly CliCommand[] = [
       const where = exchange === undefined ? '' : ` on "${exchange}"`;
       return `Clearing topic permissions${where} for user "${user}" in vhost "${vhost}" ...`;
     },
-    run: async ({ link, args, options }) => {
-      const [user, exchange] = args;
-      const request = { vhost: options.vhost, user };
-      await link.call('ClearTopicPermissions', exchange === undefined ? request : { ...request, exchange });
-    },
+    run: ({ link, args: [user, exchange], options: { vhost } }) =>
+      link.call('ClearTopicPermissions', { vhost, user, exchange }),
   }),
   command({
     name: 'list_topic_permissions',

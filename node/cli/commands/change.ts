@@ -1,13 +1,11 @@
 /**
  * warrenctl's commands that change something: users, vhosts,
- * queues, connections, definitions. Texts are rabbitmqctl's.
+ * queues and connections. Texts are rabbitmqctl's.
  */
 import { flagOf, numberOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
-import type { CliOptions } from '../options.ts';
-import { definitionCommands } from './definitions.ts';
 
-const userCommands: readonly CliCommand[] = [
+export const changeCommands: readonly CliCommand[] = [
   command({
     name: 'add_user',
     group: 'Users',
@@ -46,9 +44,6 @@ const userCommands: readonly CliCommand[] = [
       await link.call('SetUserTags', { name: args[0], tags });
     },
   }),
-];
-
-const vhostCommands: readonly CliCommand[] = [
   command({
     name: 'add_vhost',
     group: 'Virtual hosts',
@@ -57,20 +52,49 @@ const vhostCommands: readonly CliCommand[] = [
     args: 1,
     ownOptions: ['description', 'tags', 'defaultQueueType'],
     banner: ([name]) => `Adding vhost "${name}" ...`,
-    run: async ({ link, args, options }) => {
-      const tags = textOption(options, 'tags')
+    run: ({ link, args: [name], options: { own } }) => {
+      const tags = String(own['tags'] ?? '')
         .split(',')
         .map((tag) => tag.trim());
-      await link.call('AddVhost', {
-        name: args[0],
-        description: textOption(options, 'description'),
-        tags: tags.filter((tag) => tag !== ''),
-        defaultQueueType: textOption(options, 'defaultQueueType'),
-      });
+      return link.call('AddVhost', { name, ...own, tags: tags.filter((tag) => tag !== '') });
     },
   }),
   tracing('trace_on', 'Starting', 'enabled', true),
   tracing('trace_off', 'Stopping', 'disabled', false),
+  command({
+    name: 'delete_queue',
+    group: 'Queues',
+    usage: '[--vhost <vhost>] <queue_name> [--if-empty|-e] [--if-unused|-u] [--timeout <timeout>]',
+    summary: 'Deletes a queue',
+    args: 1,
+    ownOptions: ['ifEmpty', 'ifUnused'],
+    banner: ([name], options) => {
+      const conditions = ['ifUnused', 'ifEmpty'].filter((option) => options.own[option] === true);
+      const words = conditions.map((option) => (option === 'ifEmpty' ? 'if queue is empty ' : 'if queue is unused '));
+      return `Deleting queue '${name}' on vhost '${options.vhost}' ${words.join('and ')}...`;
+    },
+    run: async ({ link, args, options, say }) => {
+      const reply = await link.call('DeleteQueue', { vhost: options.vhost, name: args[0], ...options.own });
+      const count = numberOf(reply, 'count');
+      const messages = flagOf(reply, 'isCountUnknown')
+        ? 'an unknown number of messages, because it was down'
+        : `${count} ready message${count === 1 ? '' : 's'}`;
+      say(`Queue was successfully deleted with ${messages}`);
+    },
+  }),
+  command({
+    name: 'close_connection',
+    group: 'Connections',
+    usage: '<connection pid or name> <explanation>',
+    summary: 'Closes a client connection, on whichever node of the cluster it is',
+    args: 2,
+    banner: ([connection, reason]) => `Closing connection ${connection}, reason: ${reason}...`,
+    run: async ({ link, args, say }) => {
+      const [connection, reason] = args;
+      const reply = await link.call('CloseConnection', { connection, reason });
+      if (!flagOf(reply, 'isChanged')) say('There is no such connection: it may have been closed already.');
+    },
+  }),
 ];
 
 /** Creates the command that turns the firehose of a vhost on or off. */
@@ -87,59 +111,6 @@ function tracing(name: string, verb: string, done: string, isTracing: boolean): 
     },
   });
 }
-
-const queueCommands: readonly CliCommand[] = [
-  command({
-    name: 'delete_queue',
-    group: 'Queues',
-    usage: '[--vhost <vhost>] <queue_name> [--if-empty|-e] [--if-unused|-u] [--timeout <timeout>]',
-    summary: 'Deletes a queue',
-    args: 1,
-    ownOptions: ['ifEmpty', 'ifUnused'],
-    banner: ([name], options) => {
-      const conditions = ['ifUnused', 'ifEmpty'].filter((option) => options.own[option] === true);
-      const words = conditions.map((option) => (option === 'ifEmpty' ? 'if queue is empty ' : 'if queue is unused '));
-      return `Deleting queue '${name}' on vhost '${options.vhost}' ${words.join('and ')}...`;
-    },
-    run: async ({ link, args, options, say }) => {
-      const reply = await link.call('DeleteQueue', {
-        vhost: options.vhost,
-        name: args[0],
-        ifEmpty: options.own['ifEmpty'] === true,
-        ifUnused: options.own['ifUnused'] === true,
-      });
-      const count = numberOf(reply, 'count');
-      const messages = flagOf(reply, 'isCountUnknown')
-        ? 'an unknown number of messages, because it was down'
-        : `${count} ready message${count === 1 ? '' : 's'}`;
-      say(`Queue was successfully deleted with ${messages}`);
-    },
-  }),
-];
-
-const connectionCommands: readonly CliCommand[] = [
-  command({
-    name: 'close_connection',
-    group: 'Connections',
-    usage: '<connection pid or name> <explanation>',
-    summary: 'Closes a client connection, on whichever node of the cluster it is',
-    args: 2,
-    banner: ([connection, reason]) => `Closing connection ${connection}, reason: ${reason}...`,
-    run: async ({ link, args, say }) => {
-      const [connection, reason] = args;
-      const reply = await link.call('CloseConnection', { connection, reason });
-      if (!flagOf(reply, 'isChanged')) say('There is no such connection: it may have been closed already.');
-    },
-  }),
-];
-
-export const changeCommands: readonly CliCommand[] = [
-  ...userCommands,
-  ...vhostCommands,
-  ...queueCommands,
-  ...connectionCommands,
-  ...definitionCommands,
-];
 
 async function addUser(context: CommandContext): Promise<void> {
   const name = context.args[0];
@@ -160,9 +131,4 @@ export async function passwordOf(context: Pick<CommandContext, 'args' | 'world'>
   if (argument !== undefined) return argument;
   context.world.writeErr('Password: \n');
   return (await context.world.readStdin()).split(/\r?\n/)[0]!;
-}
-
-function textOption(options: CliOptions, name: string): string {
-  const value = options.own[name];
-  return typeof value === 'string' ? value : '';
 }

@@ -3,6 +3,7 @@
  *
  * Source: the output of rabbitmqctl 3.10 for a cluster of two nodes, one of them stopped.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { votersMissingText } from '../../../cluster/drivers/missing-voters.ts';
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
@@ -103,7 +104,7 @@ async function awaitOnlineNodes({ link, args, options, nodeName }: CommandContex
   const wanted = Number(args[0]);
   const untilMs = performance.now() + options.timeoutSeconds * 1000;
   for (let running = -1; running < wanted; ) {
-    if (running >= 0) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    if (running >= 0) await pause(POLL_MS);
     try {
       running = textsOf(await link.call('RunningNodes', {}), 'names').length;
     } catch (error) {

@@ -3,6 +3,7 @@ import { type Fields, messagesOf, textsOf } from '../../admin/admin-codec.ts';
 import type { Cell } from '../../admin/operations.ts';
 import type { CommandContext, OfflineContext } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { createTableSink } from '../formatters.ts';
 import { type CliOptions, flagOfOwnOption, UsageMistake } from '../options.ts';
 import { cellsOf } from './list.ts';
 
@@ -78,4 +79,17 @@ const UNIT_BYTES: Readonly<Record<string, number>> = {
 export function sizeFormat(options: CliOptions): (bytes: number) => string {
   const unit = choiceOption(options, 'unit', Object.keys(UNIT_BYTES));
   return (bytes) => `${Number((bytes / UNIT_BYTES[unit]!).toFixed(4))} ${unit}`;
+}
+
+/** Prints a table that has borders unless `--formatter` is given, as rabbitmq-queues does. */
+export function printBordered(
+  { options, print, table }: CommandContext,
+  columns: readonly string[],
+  rows: readonly (readonly Cell[])[],
+): void {
+  const { formatter, hasTableHeaders: hasHeaders } = options;
+  const sink = formatter === null ? createTableSink({ formatter: 'pretty_table', hasHeaders, write: print }) : table;
+  sink.begin(columns);
+  for (const row of rows) sink.row(row);
+  sink.end();
 }

@@ -17,51 +17,31 @@ interface Subject {
 }
 
 const subjects: ReadonlyMap<string, Subject> = new Map<string, Subject>([
-  ['cluster', { args: [], ownOptions: [], method: 'ExplainCluster', request: () => ({}) }],
-  ['node', { args: ['node'], ownOptions: [], method: 'ExplainNode', request: ([name]) => ({ name }) }],
-  [
-    'exchange',
-    {
-      args: ['exchange'],
-      ownOptions: [],
-      method: 'ExplainExchange',
-      request: ([name], { vhost }) => ({ vhost, name }),
-    },
-  ],
-  [
-    'queue',
-    {
-      args: ['queue'],
-      ownOptions: ['user'],
-      method: 'ExplainQueue',
-      request: ([name], { vhost, own }) => ({ vhost, name, user: own['user'] ?? '' }),
-    },
-  ],
-  [
-    'connection',
-    { args: ['name or pid'], ownOptions: [], method: 'ExplainConnection', request: ([name]) => ({ name }) },
-  ],
-  [
-    'policy',
-    { args: ['policy'], ownOptions: [], method: 'ExplainPolicy', request: ([name], { vhost }) => ({ vhost, name }) },
-  ],
+  ['cluster', named('ExplainCluster', [])],
+  ['node', named('ExplainNode', ['node'])],
+  ['exchange', named('ExplainExchange', ['exchange'])],
+  ['queue', named('ExplainQueue', ['queue'], ['user'])],
+  ['connection', named('ExplainConnection', ['name or pid'])],
+  ['policy', named('ExplainPolicy', ['policy'])],
   [
     'route',
     {
-      args: ['exchange', 'routing key'],
-      ownOptions: ['user', 'queue', 'header'],
-      method: 'ExplainRoute',
+      ...named('ExplainRoute', ['exchange', 'routing key'], ['user', 'queue', 'header']),
       request: ([exchange, routingKey], { vhost, own }) => ({
         vhost,
         exchange,
         routingKey,
+        ...own,
         headers: headersJson(own['header']),
-        queue: own['queue'] ?? '',
-        user: own['user'] ?? '',
       }),
     },
   ],
 ]);
+
+/** Fields that the message of the method lacks are not sent. */
+function named(method: string, args: readonly string[], ownOptions: readonly string[] = []): Subject {
+  return { method, args, ownOptions, request: ([name], { vhost, own }) => ({ vhost, name, ...own }) };
+}
 
 export const explainCommands = [
   command({

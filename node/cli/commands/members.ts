@@ -5,9 +5,8 @@
  */
 import { type Fields, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
-import { createTableSink } from '../formatters.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
-import { choiceOption } from './command-parts.ts';
+import { choiceOption, printBordered } from './command-parts.ts';
 
 const group = 'Quorum queues';
 const patternOptions = ['vhostPattern', 'queuePattern', 'errorsOnly'];
@@ -66,13 +65,10 @@ export const memberCommands: readonly CliCommand[] = [
   }),
 ];
 
-async function quorumStatus({ link, args, options, print, table }: CommandContext): Promise<void> {
-  const reply = await link.call('QuorumStatus', { vhost: options.vhost, name: args[0] });
-  const { formatter, hasTableHeaders: hasHeaders } = options;
-  const sink = formatter === null ? createTableSink({ formatter: 'pretty_table', hasHeaders, write: print }) : table;
-  sink.begin(['Node Name', 'Raft State', 'Log Index', 'Commit Index', 'Snapshot Index', 'Term', 'Machine Version']);
-  for (const member of messagesOf(reply, 'members')) sink.row(memberCells(member));
-  sink.end();
+async function quorumStatus(context: CommandContext): Promise<void> {
+  const reply = await context.link.call('QuorumStatus', { vhost: context.options.vhost, name: context.args[0] });
+  const columns = ['Node Name', 'Raft State', 'Log Index', 'Commit Index', 'Snapshot Index', 'Term', 'Machine Version'];
+  printBordered(context, columns, messagesOf(reply, 'members').map(memberCells));
 }
 
 /**

@@ -1,4 +1,5 @@
 /** warrenctl's commands for the node itself: ping, version, status, stop, stop_app and start_app. */
+import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, flagOf, messagesOf, numberOf, textOf, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { bold } from '../formatters.ts';
@@ -74,7 +75,7 @@ async function stop({ link, options }: CommandContext): Promise<void> {
   if (options.own['skipWait'] === true) return;
   const untilMs = performance.now() + options.timeoutSeconds * 1000;
   while (performance.now() < untilMs) {
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await pause(100);
     try {
       await link.call('Ping', {});
     } catch {

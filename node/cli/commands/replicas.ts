@@ -3,10 +3,11 @@
  *
  * Source: output of rabbitmqctl and rabbitmq-queues 3.10.8.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, flagOf, messagesOf, numberOf, textOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
-import { createTableSink } from '../formatters.ts';
+import { printBordered } from './command-parts.ts';
 
 const POLL_MS = 200;
 const TYPES: readonly string[] = ['all', 'classic', 'quorum'];
@@ -73,18 +74,14 @@ async function syncQueue({ link, args, options }: CommandContext): Promise<void>
   await link.call('SyncQueue', queue);
   // The connection ends when the command times out. The synchronisation continues.
   while (flagOf(await link.call('IsSynchronising', queue), 'isSynchronising')) {
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await pause(POLL_MS);
   }
 }
 
-async function rebalance({ link, args, options, print, table }: CommandContext): Promise<void> {
-  const { vhostPattern = '', queuePattern = '' } = options.own;
-  const reply = await link.call('Rebalance', { type: args[0], vhostPattern, queuePattern });
-  const { formatter, hasTableHeaders: hasHeaders } = options;
-  const sink = formatter === null ? createTableSink({ formatter: 'pretty_table', hasHeaders, write: print }) : table;
-  sink.begin(['Node name', 'Number of quorum queues', 'Number of replicated classic queues']);
-  for (const node of messagesOf(reply, 'nodes')) sink.row(cellsOf(node));
-  sink.end();
+async function rebalance(context: CommandContext): Promise<void> {
+  const reply = await context.link.call('Rebalance', { type: context.args[0], ...context.options.own });
+  const columns = ['Node name', 'Number of quorum queues', 'Number of replicated classic queues'];
+  printBordered(context, columns, messagesOf(reply, 'nodes').map(cellsOf));
 }
 
 function cellsOf(node: Fields): readonly (string | number)[] {

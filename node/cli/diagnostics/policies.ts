@@ -24,17 +24,9 @@ export const policySearchCommands: readonly CliCommand[] = [
     banner: ([name], options) =>
       `Listing policies that match ${objectType(options)} '${name}' in vhost '${options.vhost}' ...`,
     run: async (context) => {
-      const {
-        link,
-        args: [name],
-        options,
-      } = context;
-      const { vhost } = options;
-      const reply = await link.call('MatchingPolicies', {
-        vhost,
-        name,
-        isExchange: objectType(options) === 'exchange',
-      });
+      const { vhost } = context.options;
+      const isExchange = objectType(context.options) === 'exchange';
+      const reply = await context.link.call('MatchingPolicies', { vhost, name: context.args[0], isExchange });
       const policies = await readRows(context, 'ListPolicies', { vhost });
       const rows = textsOf(reply, 'names').flatMap((found) => policies.filter((policy) => policy['name'] === found));
       printRows(context, COLUMNS, rows);
