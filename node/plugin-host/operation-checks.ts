@@ -39,6 +39,7 @@ function fieldMistake(name: string, field: OperationField): string | null {
   if (field.default !== undefined && !fits(field, field.default)) return `default: expected ${expected(field)}`;
   // Other fields with this name would escape the check of the user's access.
   if (name === 'vhost' && field.type !== 'vhost') return 'expected the type vhost';
+  if (typeof (field.summary ?? '') !== 'string') return 'summary: expected text';
   if (field.isRequired === true || field.type === 'vhost') return null;
   const flag = `--${name.replaceAll('_', '-')}`;
   const isReserved = flag.startsWith('--no-') || COMMON_FLAGS.some((common) => common.split(' ').includes(flag));

@@ -142,6 +142,7 @@ test('the HTTP API checks tag, virtual host and fields, and describes the operat
   const { requestBody, 'x-user-tag': tag } = paths['/api/operations/act'].post;
   assert.deepEqual([tag, requestBody.content['application/json'].schema.required], ['administrator', ['result']]);
   assert.equal(paths['/api/operations/echo/{vhost}'].get.summary, 'Returns its input.');
+  assert.equal(paths['/api/operations/list_operations'].get.parameters.length, 1, 'it has no parameters of lists');
 });
 
 test('the audit log has the changes without their fields, and the log has the text of a fault', async (context) => {
@@ -178,22 +179,25 @@ test('an invalid declaration or a taken name fails the plugin, and only running 
     [{ isChange: undefined }, /isChange: expected/],
     [{ fields: { a: { type: 'date' } } }, /field a: expected one of the types/],
     [{ fields: { a: { type: 'integer', default: 'x' } } }, /default: expected a whole number/],
+    [{ fields: { a: { type: 'string', summary: 1 } } }, /field a: summary: expected text/],
     [{ fields: { timeout: { type: 'integer' } } }, /own meaning for --timeout/],
     [{ fields: { vhost: { type: 'string', isRequired: true } } }, /expected the type vhost/],
   ];
   const plugins = cases.map(([changes], index) =>
-    pluginWith(`bad_${index}`, [
+    pluginWith(`wrong_${index}`, [
       { ...ECHO, name: `good_${index}` },
       { ...ECHO, name: 'other', ...changes },
     ]),
   );
   const { control, logged } = await start(context, plugins);
   for (const [index, [, reason]] of cases.entries()) {
-    assert.match(logged.find((line) => line.includes(`plugin bad_${index} has failed`)) ?? '', reason);
+    assert.match(logged.find((line) => line.includes(`plugin wrong_${index} has failed`)) ?? '', reason);
   }
   assert.match((await control('list_operations -s')).out, /^echo\t.*\nact\t.*\n$/);
   await control('plugins disable sample');
   assert.equal((await control('echo q')).code, 64);
+  await control('plugins enable sample');
+  assert.equal((await control('echo q')).code, 0);
 });
 
 test('an unknown command says that the node could not be asked for the commands of its plugins', async () => {

@@ -68,9 +68,12 @@ export function resourceOf({ path }: Route): string {
   return path.replace(/^\/api\//, '/').split('/')[1] ?? '';
 }
 
-/** Returns whether a route returns a list. By convention, its summary then begins with "Lists". */
-export function isList({ method, summary }: Route): boolean {
-  return method === 'GET' && summary.startsWith('Lists ');
+/**
+ * Returns whether a route takes the parameters of lists. By convention, its summary then begins with "Lists". Declared
+ * operations take only their own fields.
+ */
+export function isList({ method, path, summary }: Route): boolean {
+  return method === 'GET' && summary.startsWith('Lists ') && !path.startsWith('/api/operations/');
 }
 
 function operationOf(route: Route): JsonObject {
