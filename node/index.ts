@@ -66,6 +66,8 @@ export interface StartNodeOptions {
 export interface StartedNode<AmqpPort extends number | null = number> {
   readonly name: string;
   readonly ports: NodePorts & { readonly amqp: AmqpPort };
+  /** Returns the current port of a plugin's listener, or null. With TLS, the protocol is `NAME/ssl`. */
+  portOf(protocol: string): number | null;
   stop(): Promise<void>;
 }
 
@@ -106,8 +108,8 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Started
     await host.stop(); // the admin service may already be listening
     throw error;
   }
-  const { name, ports }: RunningNode = started;
-  return { name, ports, stop: () => host.stop() };
+  const { name, ports, portOf }: RunningNode = started;
+  return { name, ports, portOf, stop: () => host.stop() };
 }
 
 /** @throws StartError for an object whose name cannot be listed. Other mistakes make the plugin fail */

@@ -2,12 +2,14 @@
  * Opens the access control of a node: the backends of its configuration, and the cache for their answers. While access
  * control is open, connections are closed when their login expires.
  */
-import { type KeyObject, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { StartError } from '../base/start-error.ts';
 import type { Basics } from '../config/basics.ts';
 import type { Access, AuthResult } from './access.ts';
 import { AnswerCache } from './answer-cache.ts';
+import type { Backend } from './backends/backend.ts';
+import type { BackendRegistry } from './backends/registry.ts';
 import type { InternalPermissions } from './internal-permissions.ts';
 import { LoginAttempts } from './login-attempts.ts';
 import { LoginLimit } from './login-limit.ts';
@@ -21,10 +23,17 @@ export interface GuardedBroker {
   readonly connections: { closeExpired(wallMs: number): void };
 }
 
+interface AccessParts extends Basics {
+  readonly warnings: { raise(name: string, text: string): void; clear(name: string): void };
+  readonly metadata: MetadataClient;
+  readonly permissions: InternalPermissions;
+  readonly broker: GuardedBroker;
+}
+
 export interface OpenAccess {
   readonly attempts: LoginAttempts;
-  /** Adds or replaces a key that verifies OAuth 2 tokens. */
-  addSigningKey(id: string, key: KeyObject): void;
+  /** The configured backends by name. */
+  readonly backends: ReadonlyMap<string, Backend>;
   /** Returns the access control for the listeners of a protocol. It counts logins and slows down wrong passwords. */
   forProtocol(protocol: string): Access;
   /** Drops all cached answers of other servers, and calls the listeners of `onRevoked`. */
@@ -34,19 +43,15 @@ export interface OpenAccess {
 }
 
 /** @throws StartError for settings of a backend that are missing or contradict each other */
-export async function openAccess(
-  { config, clock, log }: Basics,
-  metadata: MetadataClient,
-  permissions: InternalPermissions,
-  broker: GuardedBroker,
-): Promise<OpenAccess> {
+export async function openAccess(parts: AccessParts, backends: BackendRegistry): Promise<OpenAccess> {
+  const { config, clock, log, warnings, metadata, permissions, broker } = parts;
   const onRightsChanged = (): void => broker.topology.expireRoutes();
   const answers = new AnswerCache(clock, config.values.authCacheTtlMs, onRightsChanged);
   const { view } = metadata;
   const onNote = (note: string): void => log.warn(note);
   const stopping = new AbortController();
   const context = {
-    signingKeys: new Map<string, KeyObject>(),
+    backends,
     stopped: stopping.signal,
     config,
     view,
@@ -63,6 +68,11 @@ export async function openAccess(
     if (!(error instanceof Error)) throw error;
     throw new StartError(error.message, error); // a fault: an invalid setting or file
   }
+  backends.onChange = () => {
+    answers.clear();
+    warnOfMissing(backends, warnings);
+  };
+  warnOfMissing(backends, warnings);
   metadata.subscribe({
     onChanges: (changes) => {
       if (changes.some(({ table }) => table === 'users' || table === 'vhosts')) answers.clear();
@@ -74,10 +84,7 @@ export async function openAccess(
   const revokedListeners: ((user: string) => void)[] = [];
   return {
     attempts,
-    addSigningKey: (id, key) => {
-      context.signingKeys.set(id, key);
-      answers.clear();
-    },
+    backends: backends.created,
     forProtocol: (protocol) => guarded(access, protocol, limit, attempts),
     revoke: (user) => {
       answers.clear();
@@ -85,11 +92,20 @@ export async function openAccess(
     },
     onRevoked: (listener) => void revokedListeners.push(listener),
     stop: () => {
+      backends.onChange = null;
       clearInterval(timer);
       answers.stop();
       stopping.abort();
     },
   };
+}
+
+function warnOfMissing(backends: BackendRegistry, warnings: AccessParts['warnings']): void {
+  for (const name of backends.created.keys()) {
+    const text = `the backend ${name} in auth_backends refuses every login, because no running plugin has it`;
+    if (backends.has(name)) warnings.clear(`backend ${name}`);
+    else warnings.raise(`backend ${name}`, text);
+  }
 }
 
 function guarded(access: Access, protocol: string, limit: LoginLimit, attempts: LoginAttempts): Access {

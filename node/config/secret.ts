@@ -33,9 +33,9 @@ export class Secret {
   }
 }
 
-/** Returns whether the key of a setting, or an option of a command, has a secret as its value. */
+/** Returns whether the key of a setting, or an option of a command, has or may have a secret as its value. */
 export function isSecretName(name: string): boolean {
-  return /(pass|password|secret|cookie|otel\.headers)$|inline_signing_keys/i.test(name);
+  return /(pass|password|secret|cookie|otel\.headers)$|inline_signing_keys|^(--set=)?plugins\./i.test(name);
 }
 
 /** Replaces JSON Web Tokens, and the credentials in URIs: `amqp://user:pass@host` becomes `amqp://***@host`. */

@@ -1,15 +1,22 @@
 /** The interface between Warren and a plugin, exported as `warren-mq/plugin`. This folder imports nothing else. */
+
+import type { AuthBackend } from './auth-backend.ts';
 import type { ExchangeType } from './exchange.ts';
+import type { Listener } from './listener.ts';
 import type { Log } from './log.ts';
 import type { Metric } from './metric.ts';
 import type { Operation, OperationFields } from './operation.ts';
+import type { SettingFields, Settings } from './settings.ts';
 
+export type * from './auth-backend.ts';
 export type * from './exchange.ts';
+export type * from './listener.ts';
 export type * from './log.ts';
 export type * from './metric.ts';
 export type * from './operation.ts';
+export type * from './settings.ts';
 
-export interface Plugin {
+export interface Plugin<Declared extends SettingFields = SettingFields> {
   /** The name in `enabled_plugins`. It equals the name of the package, or that of the file without `.js`. */
   readonly name: string;
   /** The version of this interface. */
@@ -20,17 +27,29 @@ export interface Plugin {
   readonly description?: string;
   /** Plugins that are enabled implicitly with this one. Those of third parties start before it. */
   readonly requires?: readonly string[];
+  /** The keys that operators can set below `plugins.NAME.`. */
+  readonly settings?: Declared;
   /** Registers what the plugin adds, within 10 s. The host removes all of it when the plugin stops. */
-  start(host: Host): Promise<void> | void;
+  start(host: Host<Declared>): Promise<void> | void;
 }
 
-export interface Host {
+export interface Host<Declared extends SettingFields = SettingFields> {
+  /** The checked values of the settings that the plugin declares. */
+  readonly settings: Settings<Declared>;
   readonly log: Log;
   /** Registers a function that is called when the plugin is disabled or fails, or the node stops. */
   onStop(stop: () => Promise<void> | void): void;
   /** Adds an exchange type. @throws Error if it is invalid, or its name is taken */
   exchangeType(type: ExchangeType): void;
-  /** Adds metrics to the Prometheus endpoints. `read` is called for each scrape. */
+  /** Serves a client protocol on the ports in `plugins.NAME.listeners.*`. A plugin can have one listener. */
+  listener(listener: Listener): void;
+  /** Adds a login backend. Operators select it with `auth_backends.1 = NAME`. */
+  authBackend(name: string, backend: AuthBackend): void;
+  /**
+   * Adds metrics to the Prometheus endpoints. `read` is called for each scrape, and may return up to 10,000 samples. If it
+   * throws or returns an invalid metric, the scrape lacks this family, and the log has the reason.
+   * @param family the name for `/metrics/detailed?family=`
+   */
   metrics(family: string, read: () => readonly Metric[]): void;
   /** Adds a command of warrenctl and a route of the HTTP API. An invalid declaration fails the plugin. */
   operation<const Fields extends OperationFields>(operation: Operation<Fields>): void;

@@ -10,6 +10,7 @@ export interface Sample {
 }
 
 export interface MetricHead {
+  /** Unique. Only Warren may use the prefixes `rabbitmq_`, `warren_`, `erlang_`, `process_` and `telemetry_`. */
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'untyped' | 'histogram' | 'summary';
   /** One line without backslashes. */

@@ -5,7 +5,7 @@
  * A built-in plugin always starts, so its `plugin.ts` loads other code on demand. The parts that an operator can switch
  * have the names of RabbitMQ's plugins.
  */
-
+import type { BackendFactories } from '../access/backends/registry.ts';
 import type { AdminMethod } from '../admin/admin-service.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
@@ -31,6 +31,8 @@ export interface BuiltIn extends Pick<Plugin, 'name' | 'description' | 'requires
   embed?(node: Embedding): void;
   /** Returns an addition to the line that says that the node is ready. @param ports those of `NodePorts` */
   startNote?(config: ResolvedConfig, ports: Readonly<Record<string, number | null>>): string | null;
+  /** Login backends, by their name in `auth_backends`. */
+  readonly backends?: BackendFactories;
   /** Loads the commands of `warrenctl`. */
   commands?(): Promise<readonly CliCommand[]>;
   /** Called when the core runs, before definitions are imported and ports open. `start` is called before the broker loads. */

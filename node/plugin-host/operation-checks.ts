@@ -1,14 +1,12 @@
 /** Checks an operation that a plugin declares. The plugin may be plain JavaScript, so no type is taken for granted. */
 import { isObject } from '../../proto/base/json.ts';
-import { expected, fits } from '../admin/declared/input.ts';
+import { fieldMistake, NAME, NAME_RULE } from '../admin/declared/input.ts';
 import { allCommands } from '../cli/all-commands.ts';
 import { COMMON_FLAGS } from '../cli/options.ts';
 import { isKnownName } from '../cli/run.ts';
 import type { Operation, OperationField } from '../plugin-api/operation.ts';
 import type { BuiltIn } from './built-in.ts';
 
-const NAME = /^(?=.{1,64}$)[a-z][a-z0-9]*(_[a-z0-9]+)*$/;
-const NAME_RULE = 'expected up to 64 lower-case letters and digits, with underscores between words';
 const TAGS = ['administrator', 'monitoring', 'policymaker', 'management'];
 const TYPES = ['string', 'integer', 'boolean', 'json', 'vhost'];
 
@@ -26,17 +24,16 @@ export async function operationMistake(operation: Operation, builtIns: readonly 
   if (typeof run !== 'function') return 'run: expected a function';
   if (!isObject(fields)) return 'fields: expected an object';
   for (const [key, field] of Object.entries<OperationField>(fields)) {
-    const mistake = fieldMistake(key, field);
+    const mistake = inputMistake(key, field);
     if (mistake !== null) return `field ${key}: ${mistake}`;
   }
   const vhosts = Object.values<OperationField>(fields).filter(({ type }) => type === 'vhost');
   return vhosts.length > 1 ? 'fields: expected at most one of the type vhost' : null;
 }
 
-function fieldMistake(name: string, field: OperationField): string | null {
-  if (!NAME.test(name)) return NAME_RULE;
-  if (!TYPES.includes(field?.type)) return `expected one of the types ${TYPES.join(', ')}`;
-  if (field.default !== undefined && !fits(field, field.default)) return `default: expected ${expected(field)}`;
+function inputMistake(name: string, field: OperationField): string | null {
+  const mistake = fieldMistake(name, field, TYPES);
+  if (mistake !== null) return mistake;
   // Other fields with this name would escape the check of the user's access.
   if (name === 'vhost' && field.type !== 'vhost') return 'expected the type vhost';
   if (typeof (field.summary ?? '') !== 'string') return 'summary: expected text';

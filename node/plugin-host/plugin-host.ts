@@ -1,5 +1,6 @@
 /** Runs the plugins of a node in three steps: `start` before the broker loads, `serve` after it, and then `ports`. */
 import { invariant } from '../../proto/base/invariant.ts';
+import { BackendRegistry } from '../access/backends/registry.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import type { Warnings } from '../alarms/warnings.ts';
@@ -7,12 +8,18 @@ import { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
 import { SystemTimers, type Timers } from '../base/timers.ts';
 import { ExchangeTypes } from '../broker/exchange/registry.ts';
+import type { Basics } from '../config/basics.ts';
+import { nearest } from '../config/did-you-mean.ts';
+import type { PluginEntries } from '../config/settings/third-parties.ts';
 import { HttpServices } from '../http/http-services.ts';
 import { openPorts, type PortParts } from '../network/ports/protocol-ports.ts';
 import type { PortService } from '../network/ports/service.ts';
-import type { Host, Log, Operation } from '../plugin-api/index.ts';
+import type { Host, Log, Operation, Plugin } from '../plugin-api/index.ts';
 import type { Additions, BuiltIn, BuiltInHost, ClientProtocol } from './built-in.ts';
+import { CheckedMetrics } from './checked-metrics.ts';
 import { DeclaredOperations } from './declared-operations.ts';
+import { Listeners } from './listener/listeners.ts';
+import { ownSettings, warnOfUnusedSettings } from './own-settings.ts';
 import { PluginRun, type RunContext } from './plugin-run.ts';
 import type { Plugins } from './plugins.ts';
 import { Switches } from './switches.ts';
@@ -23,17 +30,25 @@ export class PluginHost {
   readonly ports: Switches;
   readonly added: Additions = { routes: [], metrics: new Map() };
   readonly exchangeTypes = new ExchangeTypes();
+  readonly backends: BackendRegistry;
+  private readonly entries: PluginEntries;
+  private readonly listeners: Listeners;
+  private readonly metrics: CheckedMetrics;
   private readonly builtIns: readonly BuiltIn[];
   private readonly plugins: Plugins;
   private readonly log: Log;
   private readonly declared: DeclaredOperations;
 
-  constructor(builtIns: readonly BuiltIn[], plugins: Plugins, log: Log) {
+  constructor(builtIns: readonly BuiltIn[], plugins: Plugins, { config, log }: Pick<Basics, 'config' | 'log'>) {
     this.builtIns = builtIns;
     this.plugins = plugins;
     this.log = log;
     this.declared = new DeclaredOperations(builtIns);
     this.ports = new Switches(plugins);
+    this.backends = new BackendRegistry(builtIns);
+    this.entries = config.values.pluginEntries;
+    this.listeners = new Listeners(this.ports, this.entries);
+    this.metrics = new CheckedMetrics(this.added.metrics, log);
   }
 
   async start(warnings: Warnings, stops: Stops, timers: Timers = new SystemTimers()): Promise<void> {
@@ -55,13 +70,21 @@ export class PluginHost {
     for (const plugin of this.builtIns)
       await plugin.start?.(this.hostOf(stops.own(new PluginRun(plugin.name, context))));
     await this.declared.checked;
-    const hosts = { of: (run: PluginRun) => this.hostOf(run), checked: () => this.declared.checked };
+    const hosts = {
+      of: (run: PluginRun, plugin: Plugin) => this.hostOf(run, ownSettings(this.entries, run.name, plugin.settings)),
+      checked: () => this.declared.checked,
+    };
     const thirdParties = stops.own(new ThirdParties(this.plugins, context, hosts));
     await thirdParties.start();
+    warnOfUnusedSettings(this.entries, this.plugins.thirdParties(), this.log);
+    // A plugin that is only installed does not excuse what looks like a misspelt built-in name.
+    this.backends.mayArrive = (name, builtInNames) =>
+      thirdParties.idle().some((plugin) => failures.has(plugin) || nearest(name, builtInNames) === null);
   }
 
   async serve(parts: NodeParts & PortParts, operations: BrokerOperations, stops: Stops): Promise<void> {
     operations.pluginOperations = this.declared.byName;
+    this.listeners.node = parts;
     const http = new HttpServices(parts, operations);
     const node = { ...parts, operations, added: this.added };
     const host: BuiltInHost = {
@@ -72,6 +95,7 @@ export class PluginHost {
         fail: (reason) => invariant(false, reason),
       }),
       login: http.login,
+      metrics: (family, read) => void this.added.metrics.set(family, read),
       routes: (load) => void this.added.routes.push(load),
       methods: (methods) => {
         for (const [name, method] of Object.entries(methods)) operations.pluginMethods.set(name, method);
@@ -83,17 +107,17 @@ export class PluginHost {
     for (const plugin of this.builtIns) await plugin.serve?.(node, host);
   }
 
-  private hostOf(plugin: Pick<PluginRun, 'name' | 'stops' | 'onStop' | 'fail'>): Host {
+  private hostOf(plugin: Pick<PluginRun, 'name' | 'stops' | 'onStop' | 'fail'>, settings: Host['settings'] = {}): Host {
     const { stops } = plugin;
     return {
+      settings,
       log: this.log,
       onStop: (stop) => plugin.onStop(stop),
       operation: (operation) => this.declared.add(operation as Operation, plugin), // the transports check the input
       exchangeType: (type) => stops.add(this.exchangeTypes.add(type, (error) => plugin.fail(error.message))),
-      metrics: (family, read) => {
-        this.added.metrics.set(family, read);
-        stops.add(() => void this.added.metrics.delete(family));
-      },
+      listener: (listener) => stops.add(this.listeners.add(plugin.name, listener)),
+      authBackend: (name, backend) => stops.add(this.backends.add(name, backend)),
+      metrics: (family, read) => stops.add(this.metrics.add(family, read)),
     };
   }
 

@@ -1,6 +1,6 @@
 /** Starts and stops parts of a node as their plugins are enabled and disabled. */
 import type { PluginOperations } from '../admin/operations.ts';
-import { Stops } from '../base/stops.ts';
+import { type Stop, Stops } from '../base/stops.ts';
 
 interface Part {
   /** Null for a part that is always on. */
@@ -26,6 +26,21 @@ export class Switches {
     this.parts.push({ plugin, start, stops: null });
   }
 
+  /** Adds a part that is always on, also after `start`. Returns a function that stops and removes it. */
+  addLate(start: (stops: Stops) => Promise<void>): Stop {
+    const part: Part = { plugin: null, start, stops: null };
+    // A part that could not start is tried again by the next change, which reports its error.
+    void this.inOrder(async () => {
+      this.parts.push(part);
+      if (this.unsubscribe !== null) await startPart(part, false);
+    });
+    return () =>
+      this.inOrder(() => {
+        this.parts.splice(this.parts.indexOf(part), 1);
+        return stopPart(part);
+      });
+  }
+
   /** Starts the enabled parts, and follows the changes from then on. @throws the error of a part */
   start(): Promise<void> {
     this.unsubscribe = this.plugins.subscribe(() => this.follow(true));
@@ -41,10 +56,14 @@ export class Switches {
   private follow(isCommand: boolean): Promise<void> {
     const isWanted = ({ plugin }: Part): boolean =>
       this.unsubscribe !== null && (plugin === null || this.plugins.isEnabled(plugin));
-    const done = this.changing.then(async () => {
+    return this.inOrder(async () => {
       for (const part of this.parts.toReversed()) if (!isWanted(part)) await stopPart(part);
       for (const part of this.parts) if (isWanted(part) && part.stops === null) await startPart(part, isCommand);
     });
+  }
+
+  private inOrder(change: () => Promise<void>): Promise<void> {
+    const done = this.changing.then(change);
     this.changing = done.catch(() => {}); // the caller gets the error
     return done;
   }

@@ -3,12 +3,13 @@
  * stops the node: the plugin is listed as failed until it is enabled again, it is disabled, or the broker restarts.
  */
 import { errorText } from '../../proto/base/error-text.ts';
-import type { Host } from '../plugin-api/index.ts';
+import type { Host, Plugin } from '../plugin-api/index.ts';
 import { PluginRun, type RunContext } from './plugin-run.ts';
 import type { PluginRunner, Plugins } from './plugins.ts';
 
 interface Hosts {
-  of(run: PluginRun): Host;
+  /** @throws Error if the settings of the plugin are invalid */
+  of(run: PluginRun, plugin: Plugin): Host;
   /** Resolves when all registrations so far are in effect, or have failed their plugins. */
   checked(): Promise<void>;
 }
@@ -81,7 +82,7 @@ export class ThirdParties implements PluginRunner {
       this.runs.delete(name);
       this.runs.set(name, run);
       // With `bind`, no function of the broker is in the stack of a promise that `start` rejects and does not return.
-      if (!run.isOver) await run.call('start', plugin.start.bind(plugin, guarded(this.hosts.of(run), run)));
+      if (!run.isOver) await run.call('start', plugin.start.bind(plugin, guarded(this.hosts.of(run, plugin), run)));
       await this.hosts.checked();
       if (!run.isOver) this.context.log.info(`plugin ${name} has started`);
     } catch (error) {

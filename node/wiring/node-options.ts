@@ -102,6 +102,7 @@ export interface RunningNode {
   /** name@host. */
   readonly name: string;
   readonly ports: NodePorts;
+  portOf(protocol: string): number | null;
   /** Null without an admin service, or when the cookie came from the environment. */
   readonly cookieFile: string | null;
   /** Returns the bytes of messages that are not yet written to disk. */

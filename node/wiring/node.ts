@@ -40,7 +40,7 @@ export async function runNode(options: NodeOptions): Promise<RunningNode> {
 async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   const { config, clock, log, configFiles, plugins, hostName, adminEndpoint, giveUp, onFatal, testing } = options;
   const basics = { config, clock, log };
-  const pluginHost = new PluginHost(builtInPlugins, plugins, log);
+  const pluginHost = new PluginHost(builtInPlugins, plugins, basics);
 
   const wrapDatabase = testing?.wrapDatabase;
   const data = await openData({ ...basics, hostName, adminEndpoint, onFatal, wrapDatabase }, stops);
@@ -53,7 +53,7 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   const member = { ...data, founding, options: { ...basics, adminEndpoint, giveUp, onFatal } };
   const agreed = { ...basics, ...data, ...(await joinAgreement(member, stops)) };
   const loaded = { ...agreed, ...(await loadBroker(agreed, pluginHost.exchangeTypes, stops, testing?.createQueue)) };
-  const core = { ...loaded, ...(await startGuards(loaded, stops)), configFiles, plugins };
+  const core = { ...loaded, ...(await startGuards(loaded, pluginHost.backends, stops)), configFiles, plugins };
   const frontEnds = stops.own(new FrontEnds(core.warnings, (watch) => contextOf(core, watch)));
   const node = { ...core, frontEnds, sharedCertificates: certificatesOnDemand(core) };
   const operations = adminOperations(node, stops);
@@ -69,7 +69,15 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   testing?.onOperable?.({ admin: operations, alarms: node.alarms.setter, added: pluginHost.added });
   log.info('serving', { node: node.name, ...ports, version: warrenVersion });
   const unwrittenBytes = (): number => node.stores.messages.unwrittenBytes;
-  return { name: node.name, ports, cookieFile: admin?.cookieFile ?? null, unwrittenBytes, stop: () => stops.stop() };
+  const portOf = (protocol: string) => frontEnds.status().find((port) => port.protocol === protocol)?.port ?? null;
+  return {
+    name: node.name,
+    ports,
+    portOf,
+    cookieFile: admin?.cookieFile ?? null,
+    unwrittenBytes,
+    stop: () => stops.stop(),
+  };
 }
 
 /**

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
 import { pooledRandom } from '../../proto/base/random-pool.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
+import type { BackendRegistry } from '../access/backends/registry.ts';
 import { InternalPermissions } from '../access/internal-permissions.ts';
 import { openAccess } from '../access/open-access.ts';
 import type { AdminEndpoint } from '../admin/admin-endpoint.ts';
@@ -99,7 +100,7 @@ export async function loadBroker(
 }
 
 /** Starts what protects the broker: alarms, the scrub and access control. */
-export async function startGuards(node: Loaded, stops: Stops) {
+export async function startGuards(node: Loaded, backends: BackendRegistry, stops: Stops) {
   const { config, clock, log, warnings, stores, metadata, peers, broker } = node;
   const { unfinishedContentBytes, maxMessageBytes, scrubIntervalHours, scrubBytesPerSecond } = config.values;
   const unfinished = new UnfinishedContents((bytes) =>
@@ -122,7 +123,7 @@ export async function startGuards(node: Loaded, stops: Stops) {
   });
   stops.own(scrubber);
   stops.add(referencedTimers.every(SCRUB_TICK_MS, () => void scrubber.tick()));
-  const access = stops.own(await openAccess(node, metadata, node.permissions, broker));
+  const access = stops.own(await openAccess(node, backends));
   return { unfinished, alarms, scrubber, access };
 }
 

@@ -55,6 +55,8 @@ function fieldValue(value: unknown): FieldValue {
   if (typeof value === 'string') return { t: 'S', v: value };
   if (typeof value === 'boolean') return { t: 't', v: value };
   if (typeof value === 'number') return Number.isSafeInteger(value) ? { t: 'l', v: value } : { t: 'd', v: value };
+  if (typeof value === 'bigint') return { t: 'l', v: String(value) };
+  if (value instanceof Uint8Array) return { t: 'x', v: Buffer.from(value).toString('latin1') };
   if (Array.isArray(value)) return { t: 'A', v: value.map(fieldValue) };
   if (typeof value === 'object' && value !== null)
     return { t: 'F', v: fieldTable(Object.fromEntries(Object.entries(value))) };

@@ -1,9 +1,8 @@
 /**
  * What a backend of `auth_backends` does: it authenticates users, authorises users that another backend has
- * authenticated, or both. `internal.ts` is the shortest example, and `registry.ts` lists all backends.
+ * authenticated, or both. `internal.ts` is the shortest example, and plugins add theirs to `registry.ts`.
  */
 
-import type { KeyObject } from 'node:crypto';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
@@ -31,8 +30,7 @@ export interface Backend {
 
 /** The parts of the node that backends use. A backend may replace `config` with the values of its own settings. */
 export interface BackendContext<Config = ResolvedConfig> {
-  /** The static OAuth 2 keys by id. The backend adds the configured ones, and operators may add more. */
-  readonly signingKeys: Map<string, KeyObject>;
+  readonly backends: { open(name: string, context: BackendContext): Promise<Backend> };
   readonly config: Config;
   readonly view: MetadataView;
   readonly permissions: InternalPermissions;

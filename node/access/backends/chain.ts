@@ -3,11 +3,10 @@
  * may authenticate and another one authorise: then both must accept.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
-import type { AuthBackend, BackendName } from '../../config/settings/auth.ts';
+import type { AuthBackend } from '../../config/settings/auth.ts';
 import type { AuthResult } from '../access.ts';
 import { SplitRights } from '../split-rights.ts';
 import type { Backend, BackendContext, Login } from './backend.ts';
-import { backendsByName } from './registry.ts';
 
 export interface Entry {
   readonly name: string;
@@ -16,25 +15,18 @@ export interface Entry {
   readonly authorisation: Backend | null;
 }
 
-/** Creates each backend once, even if several entries name it. */
 export async function createBackends(
   wanted: readonly AuthBackend[],
   context: BackendContext,
 ): Promise<readonly Entry[]> {
-  const created = new Map<BackendName, Backend>();
-  const backendOf = async (name: BackendName): Promise<Backend> => {
-    const backend = created.get(name) ?? (await backendsByName[name](context));
-    created.set(name, backend);
-    return backend;
-  };
   const entries: Entry[] = [];
   for (const { authn, authz } of wanted) {
-    const authentication = await backendOf(authn);
+    const authentication = await context.backends.open(authn, context);
     const isSame = authz === authn;
     entries.push({
       name: isSame ? authn : `${authn}, ${authz}`,
       authentication,
-      authorisation: isSame ? null : await backendOf(authz),
+      authorisation: isSame ? null : await context.backends.open(authz, context),
     });
   }
   return entries;

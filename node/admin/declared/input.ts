@@ -3,6 +3,16 @@ import { JsonError, type JsonObject, parseLimitedJson } from '../../../proto/bas
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Json, OperationField, OperationFields, OperationInput } from '../../plugin-api/operation.ts';
 
+export const NAME = /^(?=.{1,64}$)[a-z][a-z0-9]*(_[a-z0-9]+)*$/;
+export const NAME_RULE = 'expected up to 64 lower-case letters and digits, with underscores between words';
+
+/** Returns what is wrong with a field that a plugin declares, or null. */
+export function fieldMistake(name: string, field: OperationField, types: readonly string[]): string | null {
+  if (!NAME.test(name)) return NAME_RULE;
+  if (!types.includes(field?.type)) return `expected one of the types ${types.join(', ')}`;
+  return field.default === undefined || fits(field, field.default) ? null : `default: expected ${expected(field)}`;
+}
+
 /** Returns a value for every field. Null counts as absent. @throws AdminRefusal invalid */
 export function checkedInput(fields: OperationFields, given: JsonObject): OperationInput {
   const unknown = Object.keys(given).find((name) => !Object.hasOwn(fields, name));

@@ -21,9 +21,6 @@ export const maintenanceMethods: Readonly<Record<string, AdminMethod>> = {
   SetMaintenanceMode: change(async ({ maintenance }, { isOn }: Switch) =>
     (await maintenance()).setMaintenanceMode(isOn),
   ),
-  AddSigningKey: change(async ({ maintenance }, { id, pemOrJson }: Texts<'id' | 'pemOrJson'>) =>
-    (await maintenance()).addSigningKey(id, pemOrJson),
-  ),
   StartScrub: change(async ({ maintenance }) => (await maintenance()).startScrub()),
   ScrubStatus: question(async ({ maintenance }) => (await maintenance()).scrubStatus()),
   CollectGarbage: change(() => garbageCollector().collectAll()),

@@ -1,5 +1,5 @@
 /**
- * Operations that change how this node runs until its broker restarts: alarm limits, signing keys, suspended
+ * Operations that change how this node runs until its broker restarts: alarm limits, suspended
  * listeners and maintenance mode. Also starts the scrub.
  *
  * Source: RabbitMQ's guides on alarms and upgrades.
@@ -14,7 +14,6 @@ import { ListenFault } from '../../base/listen-fault.ts';
 import { Slices } from '../../base/slices.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
 import { byteSize, type ValueType } from '../../config/values.ts';
-import { parseKey } from '../../plugins/oauth2/static-keys.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { NodeParts } from '../node-parts.ts';
 
@@ -57,16 +56,6 @@ export class Maintenance {
 
   scrubStatus(): ScrubStatus {
     return this.parts.scrubber.status();
-  }
-
-  /** @throws AdminRefusal invalid */
-  addSigningKey(id: string, text: string): void {
-    try {
-      this.parts.access.addSigningKey(id, parseKey(text.trim()));
-    } catch {
-      // A refusal. The message of the parser is dropped, because it may quote the key.
-      throw new AdminRefusal('invalid', 'expected a public key or certificate in PEM format, or a JSON Web Key');
-    }
   }
 
   /** Closes or reopens the ports for clients. Connections stay open. @throws AdminRefusal unavailable */

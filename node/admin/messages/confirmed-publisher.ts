@@ -10,8 +10,8 @@ export class ConfirmedPublisher implements PublisherSink {
   whenOpen = Promise.resolve();
   private open: (() => void) | null = null;
 
-  constructor(session: Session) {
-    this.publisher = session.createPublisher(this, 0);
+  constructor(session: Session, channelNumber = 0) {
+    this.publisher = session.createPublisher(this, channelNumber);
   }
 
   get isOpen(): boolean {
@@ -24,6 +24,12 @@ export class ConfirmedPublisher implements PublisherSink {
     const result = this.publisher.publish(route, message, token);
     if (result !== PublishResult.pending) return Promise.resolve(result);
     return new Promise((resolve) => this.pending.set(token, resolve));
+  }
+
+  /** Stops waiting. Unconfirmed messages count as rejected, although they still go to their queues. */
+  close(): void {
+    this.publisher.close();
+    for (const token of this.pending.keys()) this.onPublishDone(token, false);
   }
 
   onPublishDone(token: number, isAccepted: boolean): void {

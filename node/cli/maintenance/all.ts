@@ -4,7 +4,6 @@ import { deprecatedCommands } from './deprecated.ts';
 import { evalCommand } from './eval.ts';
 import { resourceCommands } from './resources.ts';
 import { scrubCommands } from './scrub.ts';
-import { signingKeyCommands } from './signing-keys.ts';
 import { upgradeCommands } from './upgrade.ts';
 import { vhostCommands } from './vhosts.ts';
 
@@ -12,7 +11,6 @@ export const maintenanceCommands = [
   ...clientCommands,
   ...resourceCommands,
   ...scrubCommands,
-  ...signingKeyCommands,
   ...upgradeCommands,
   ...vhostCommands,
   evalCommand,

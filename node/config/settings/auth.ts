@@ -4,25 +4,26 @@
  */
 
 import { family, scalar } from '../setting.ts';
-import { boolean, integer, oneOf, type ValueType } from '../values.ts';
+import { boolean, integer, type ValueType } from '../values.ts';
 
-const backendNames = ['internal', 'http', 'ldap', 'oauth2', 'cache'] as const;
-export type BackendName = (typeof backendNames)[number];
+/** The form of a backend's name. Whether the backend exists is known only after the plugins have started. */
+export const BACKEND_NAME = /^(?!rabbit_)[a-z][a-z0-9_-]{0,63}$/;
+const RABBITMQ_MODULE = /^rabbit_auth_backend_(internal|http|ldap|oauth2?|cache)$/;
 
 /** One entry of `auth_backends`. */
 export interface AuthBackend {
   /** The number in its key. */
   readonly place: number;
-  readonly authn: BackendName;
-  readonly authz: BackendName;
+  readonly authn: string;
+  readonly authz: string;
 }
 
 /** Accepts `http` and the name of RabbitMQ's module, `rabbit_auth_backend_http`. */
-const backendName: ValueType<BackendName> = {
-  expected: `one of ${backendNames.join(', ')}`,
+const backendName: ValueType<string> = {
+  expected: 'one of internal, http, ldap, oauth2, cache, or the backend of a plugin',
   parse: (text) => {
-    const name = text.replace(/^rabbit_auth_backend_/, '');
-    return oneOf(...backendNames).parse(name === 'oauth' ? 'oauth2' : name);
+    const name = text.replace(RABBITMQ_MODULE, '$1').replace(/^oauth$/, 'oauth2');
+    return BACKEND_NAME.test(name) ? name : null;
   },
 };
 

@@ -4,6 +4,7 @@
  */
 import { scalar } from '../setting.ts';
 import { boolean, byteSize, filledText, integer, nodeName, secret, type ValueType } from '../values.ts';
+import { pluginEntries } from './third-parties.ts';
 
 const scrubRate: ValueType<number> = {
   expected: 'a size of at least 64KiB, such as 8MiB',
@@ -44,6 +45,7 @@ export const nodeSettings = {
     environment: 'RABBITMQ_PLUGINS_DIR',
     doc: 'Directories with the plugins of third parties, separated as in PATH.',
   }),
+  pluginEntries,
   pidFile: scalar({
     key: 'warren.pid_file',
     type: filledText,

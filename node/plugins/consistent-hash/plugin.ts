@@ -2,9 +2,9 @@
 import type { Plugin } from '../../plugin-api/index.ts';
 import { consistentHashType } from './exchange.ts';
 
-export const consistentHash: Plugin = {
+export const consistentHash = {
   name: 'rabbitmq_consistent_hash_exchange',
   api: 1,
   description: 'Exchange type x-consistent-hash',
   start: (host) => host.exchangeType(consistentHashType),
-};
+} satisfies Plugin;

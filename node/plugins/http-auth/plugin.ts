@@ -7,4 +7,5 @@ export const httpAuth: BuiltIn = {
   name: 'rabbitmq_auth_backend_http',
   description: 'Authentication by an HTTP server',
   settings,
+  backends: { http: async (context) => new (await import('./backend.ts')).HttpBackend(context) },
 };

@@ -7,4 +7,5 @@ export const ldap: BuiltIn = {
   name: 'rabbitmq_auth_backend_ldap',
   description: 'Authentication by LDAP',
   settings,
+  backends: { ldap: async (context) => (await import('./ldap.ts')).createLdap(context) },
 };

@@ -2,8 +2,8 @@
 import type { Plugin } from '../../plugin-api/index.ts';
 import { localRandomType } from './exchange.ts';
 
-export const localRandom: Plugin = {
+export const localRandom = {
   name: 'local_random_exchange',
   api: 1,
   start: (host) => host.exchangeType(localRandomType),
-};
+} satisfies Plugin;

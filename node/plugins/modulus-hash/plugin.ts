@@ -2,9 +2,9 @@
 import type { Plugin } from '../../plugin-api/index.ts';
 import { modulusHashType } from './exchange.ts';
 
-export const modulusHash: Plugin = {
+export const modulusHash = {
   name: 'rabbitmq_sharding',
   api: 1,
   description: 'Exchange type x-modulus-hash, without the policy shards-per-node',
   start: (host) => host.exchangeType(modulusHashType),
-};
+} satisfies Plugin;

@@ -4,7 +4,7 @@
  *
  * Source: the documented behaviour of RabbitMQ's rabbit_auth_backend_oauth2.
  */
-
+import type { KeyObject } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, type JWTVerifyOptions, jwtVerify } from 'jose';
 import type { AuthResult, PermissionKind, RefusedLogin, Rights } from '../../access/access.ts';
@@ -29,16 +29,29 @@ interface Token {
 /** @throws Error for missing or invalid settings */
 export async function createOauth2(node: BackendContext): Promise<Backend> {
   const context = { ...node, config: node.config.read(oauth2Settings) };
-  return new Oauth2Backend(context, await resourceServersOf(context));
+  const signingKeys = new Map<string, KeyObject>();
+  return new Oauth2Backend(context, await resourceServersOf(context, signingKeys), signingKeys);
 }
 
-class Oauth2Backend implements Backend {
+export class Oauth2Backend implements Backend {
   readonly context: BackendContext<Oauth2Settings>;
   private readonly servers: readonly ResourceServer[];
+  private readonly signingKeys: Map<string, KeyObject>;
 
-  constructor(context: BackendContext<Oauth2Settings>, servers: readonly ResourceServer[]) {
+  constructor(
+    context: BackendContext<Oauth2Settings>,
+    servers: readonly ResourceServer[],
+    signingKeys: Map<string, KeyObject>,
+  ) {
     this.context = context;
     this.servers = servers;
+    this.signingKeys = signingKeys;
+  }
+
+  /** Adds or replaces a static key. */
+  addSigningKey(id: string, key: KeyObject): void {
+    this.signingKeys.set(id, key);
+    this.context.answers.clear();
   }
 
   async authenticate({ password }: Login): Promise<AuthResult> {

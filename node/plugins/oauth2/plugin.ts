@@ -1,5 +1,5 @@
 /** The login backend `oauth2`: authentication by OAuth 2 tokens. */
-
+import { change, type Texts } from '../../admin/method-kinds.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
 import { settings } from './settings.ts';
 
@@ -11,4 +11,13 @@ export const oauth2: BuiltIn = {
   name: 'rabbitmq_auth_backend_oauth2',
   description: 'Authentication by OAuth 2 tokens',
   settings,
+  backends: { oauth2: async (context) => (await import('./oauth2.ts')).createOauth2(context) },
+  commands: async () => (await import('./commands.ts')).signingKeyCommands,
+  serve({ access }, host) {
+    host.methods({
+      AddSigningKey: change(async (_operations, { id, pemOrJson }: Texts<'id' | 'pemOrJson'>) =>
+        (await import('./methods.ts')).addSigningKey(access, id, pemOrJson),
+      ),
+    });
+  },
 };

@@ -29,8 +29,14 @@ const SERVER_FIELD =
   /^(id|oauth_provider_id|resource_server_type|scope_prefix|additional_scopes_key|scope_aliases\..+|preferred_username_claims.*)$/;
 const PROVIDER_FIELD = /^(issuer|jwks_uri|discovery_endpoint_(path|params\..+))$/;
 
-/** @throws Error for missing or invalid settings */
-export async function resourceServersOf(context: BackendContext<Oauth2Settings>): Promise<readonly ResourceServer[]> {
+/**
+ * @param signingKeys gets the configured static keys. Operators may add more later.
+ * @throws Error for missing or invalid settings
+ */
+export async function resourceServersOf(
+  context: BackendContext<Oauth2Settings>,
+  signingKeys: Map<string, KeyObject>,
+): Promise<readonly ResourceServer[]> {
   const { config } = context;
   const groups = new Map([...groupsOf(config.oauthResourceServers)].map(([name, own]) => [own.get('id') ?? name, own]));
   const mainId = config.oauthResourceServerId;
@@ -38,14 +44,15 @@ export async function resourceServersOf(context: BackendContext<Oauth2Settings>)
   if (groups.size === 0) throw new Error('auth_backends has oauth2: expected auth_oauth2.resource_server_id');
   const texts = new Map(config.oauthInlineSigningKeys.map(([id, key]) => [id, key.expose()]));
   const mainKeys = await readStaticKeys('auth_oauth2', { files: config.oauthSigningKeyFiles, texts }, context.onNote);
-  for (const [id, key] of mainKeys) context.signingKeys.set(id, key);
+  for (const [id, key] of mainKeys) signingKeys.set(id, key);
   noteUnusedFields(context);
-  return Promise.all([...groups].map(([id, own]) => resourceServerOf(context, id, own)));
+  return Promise.all([...groups].map(([id, own]) => resourceServerOf(context, signingKeys, id, own)));
 }
 
 /** A setting of the resource server overrides that of its provider, which overrides the general one. */
 async function resourceServerOf(
   context: BackendContext<Oauth2Settings>,
+  signingKeys: ReadonlyMap<string, KeyObject>,
   id: string,
   own: TextMap,
 ): Promise<ResourceServer> {
@@ -64,7 +71,7 @@ async function resourceServerOf(
   const sources = { files: texts('signing_keys') ?? new Map(), texts: texts('inline_signing_keys') ?? new Map() };
   const hasMainKeys = providerName === null && sources.files.size + sources.texts.size === 0;
   const prefix = `auth_oauth2.${providerName === null ? `resource_servers.${id}` : `oauth_providers.${providerName}`}`;
-  const staticKeys = hasMainKeys ? context.signingKeys : await readStaticKeys(prefix, sources, context.onNote);
+  const staticKeys = hasMainKeys ? signingKeys : await readStaticKeys(prefix, sources, context.onNote);
   const published = provider.issuer === null && provider.jwksUrl === null ? null : new ProviderKeys(context, provider);
   if (published === null && staticKeys.size === 0) {
     throw new Error('auth_backends has oauth2: expected auth_oauth2.issuer, jwks_url or signing_keys');

@@ -67,7 +67,10 @@ export class Scraper {
   private async *aggregatedPieces(): AsyncGenerator<string> {
     const totals = await this.slicer.run(this.totals.read());
     const aggregates = allObjectMetrics.map((metric) => metricOf(metric, aggregateOf(metric, totals)));
-    yield await aggregatedText([...this.nodeMetrics(this.readNode(), totals), ...aggregates]);
+    const added = this.addedMetrics().filter(({ samples }) => samples.length > 0);
+    const own = await aggregatedText([...this.nodeMetrics(this.readNode(), totals), ...aggregates]);
+    // prom-client would throw for some valid metrics of plugins, such as samples with different labels.
+    yield own + added.flatMap((metric) => [...metricLines(metric)]).join('');
   }
 
   private async *perObjectPieces(): AsyncGenerator<string> {
@@ -77,7 +80,8 @@ export class Scraper {
 
   private *perObjectLines(totals: Totals): Generator<string> {
     const node = this.readNode();
-    for (const metric of [...this.nodeMetrics(node, totals), ...loginSourceMetrics(node)]) yield* metricLines(metric);
+    for (const metric of [...this.nodeMetrics(node, totals), ...this.addedMetrics(), ...loginSourceMetrics(node)])
+      yield* metricLines(metric);
     for (const metric of allObjectMetrics) yield* metric.lines(metric.name, node, EVERYTHING);
   }
 
@@ -113,9 +117,12 @@ export class Scraper {
       ...healthMetrics(node),
       ...[...nodeFamilies.values()].flatMap((family) => family(node)),
       ...globalMetrics(node, totals),
-      ...[...node.added.metrics.values()].flatMap((read) => read()),
       ...this.eventLoop.metrics(),
     ];
+  }
+
+  private addedMetrics(): Metric[] {
+    return [...this.sources.added.metrics.values()].flatMap((read) => read());
   }
 
   private readNode(): NodeReading {

@@ -2,9 +2,12 @@
 
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AnswerCache } from '../../../node/access/answer-cache.ts';
+import { BackendRegistry } from '../../../node/access/backends/registry.ts';
 import { InternalPermissions } from '../../../node/access/internal-permissions.ts';
 import { NodeAccess } from '../../../node/access/node-access.ts';
 import { Layer } from '../../../node/config/setting.ts';
+import type { AuthBackend } from '../../../node/plugin-api/index.ts';
+import { builtInPlugins } from '../../../node/wiring/built-in-plugins.ts';
 import { parseClassicConfig, resolveConfig } from '../../support/config.ts';
 
 export interface TestAccess {
@@ -16,11 +19,15 @@ export interface TestAccess {
   readonly changes: { count: number };
 }
 
-/** @param settings keys and values of rabbitmq.conf */
+/**
+ * @param settings keys and values of rabbitmq.conf
+ * @param added the backends of third parties
+ */
 export async function openTestAccess(
   view: MetadataView,
   settings: Readonly<Record<string, string>> = {},
   stopped: AbortSignal = new AbortController().signal,
+  added: Readonly<Record<string, AuthBackend>> = {},
 ): Promise<TestAccess> {
   const entries = Object.entries(settings).map(([key, text]) => ({ key, text, layer: Layer.set, origin: '--set' }));
   const time = { nowMs: 1_800_000_000_000 };
@@ -32,6 +39,8 @@ export async function openTestAccess(
   const config = resolveConfig(entries);
   const answers = new AnswerCache(clock, config.values.authCacheTtlMs, onRightsChanged);
   const permissions = new InternalPermissions(view, onNote);
+  const backends = new BackendRegistry(builtInPlugins);
+  for (const [name, backend] of Object.entries(added)) backends.add(name, backend);
   const access = await NodeAccess.create({
     config,
     view,
@@ -41,7 +50,7 @@ export async function openTestAccess(
     stopped,
     onNote,
     onRightsChanged,
-    signingKeys: new Map(),
+    backends,
   });
   return { access, answers, clock: time, notes, changes };
 }

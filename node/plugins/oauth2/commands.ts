@@ -1,9 +1,9 @@
 /** The commands that add a key for verifying OAuth 2 tokens. Unlike in RabbitMQ, they do not print the key. */
 
-import { NodeRefusal } from '../admin-link.ts';
-import { type CliCommand, type CliWorld, command } from '../command.ts';
-import { CommandFailure, ExitCode } from '../exit-code.ts';
-import type { CliOptions } from '../options.ts';
+import { NodeRefusal } from '../../cli/admin-link.ts';
+import { type CliCommand, type CliWorld, command } from '../../cli/command.ts';
+import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
+import type { CliOptions } from '../../cli/options.ts';
 
 export const signingKeyCommands: readonly CliCommand[] = ['add_signing_key', 'add_uaa_key'].map((name) =>
   command({

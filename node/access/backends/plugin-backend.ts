@@ -1,0 +1,99 @@
+/**
+ * Passes logins and permissions to the backend of a third party. Whatever goes wrong there is a refusal.
+ *
+ * The plugin can start and stop at any time, so its backend is looked up for each question.
+ */
+import { isObject } from '../../../proto/base/json.ts';
+import { within } from '../../base/within.ts';
+import type { Account, AuthBackend, User } from '../../plugin-api/auth-backend.ts';
+import type { AuthResult } from '../access.ts';
+import { AskedRights, type PermissionServer } from '../asked-rights.ts';
+import { type Backend, type BackendContext, type Login, messageOf } from './backend.ts';
+
+const ANSWER_MS_MAX = 10_000;
+const ACCOUNT_EXPECTED = 'expected null, or an object with an optional name and an optional array of tags';
+
+export class PluginBackend implements Backend {
+  private readonly context: BackendContext;
+  private readonly name: string;
+  private readonly current: () => AuthBackend | null;
+
+  /** @param current returns null while no running plugin has the backend */
+  constructor(context: BackendContext, name: string, current: () => AuthBackend | null) {
+    this.context = context;
+    this.name = name;
+    this.current = current;
+  }
+
+  authenticate(login: Login): Promise<AuthResult> {
+    return this.logIn(login, []);
+  }
+
+  authorise(login: Login, tags: readonly string[]): Promise<AuthResult> {
+    return this.logIn({ ...login, password: null }, tags);
+  }
+
+  private async logIn(login: Login, knownTags: readonly string[]): Promise<AuthResult> {
+    const { user, password, peerAddress, vhost = null, clientId = null } = login;
+    const refused = (reason: string): AuthResult => ({ type: 'refused', reason: `user '${user}': ${reason}` });
+    const question = { user, peerAddress, vhost, clientId };
+    try {
+      const account = await this.ask((backend) =>
+        password === null ? backend.find?.(question) : backend.authenticate({ ...question, password }),
+      );
+      if (!account) return refused(`denied by the backend ${this.name}`);
+      if (!isAccount(account)) throw new Error(ACCOUNT_EXPECTED);
+      const name = account.name ?? user;
+      const tags = Object.freeze([...new Set([...knownTags, ...(account.tags ?? [])])]);
+      const who = [this.name, name, JSON.stringify(tags), peerAddress, clientId ?? ''];
+      const permissions = this.permissionsOf(Object.freeze({ name, tags, peerAddress, clientId }));
+      return { type: 'accepted', user: name, tags, rights: new AskedRights(this.context.answers, who, permissions) };
+    } catch (fault) {
+      return refused(this.textOf(fault));
+    }
+  }
+
+  private permissionsOf(user: User): PermissionServer {
+    const decide = (question: (backend: AuthBackend) => unknown): Promise<boolean> =>
+      this.ask(question).then(
+        (answer) => answer === true,
+        (fault: unknown) => {
+          this.context.onNote(`a permission of user '${user.name}' is refused: ${this.textOf(fault)}`);
+          return false;
+        },
+      );
+    return {
+      mayEnterVhost: (vhost) => decide((backend) => backend.mayEnterVhost?.(user, vhost)),
+      isAllowed: (vhost, permission, resource, name) =>
+        decide((backend) => backend.mayUseResource?.(user, { vhost, resource, name, permission })),
+      isTopicAllowed: ({ vhost, exchange, routingKey, kind: permission }) =>
+        decide((backend) =>
+          backend.mayUseTopic === undefined
+            ? true
+            : backend.mayUseTopic(user, { vhost, exchange, routingKey, permission }),
+        ),
+    };
+  }
+
+  /** @throws the error of the plugin, or an Error if it has not answered */
+  private async ask(question: (backend: AuthBackend) => unknown): Promise<unknown> {
+    const backend = this.current();
+    if (backend === null) throw new Error('its plugin does not run');
+    const reply = await within(ANSWER_MS_MAX, Promise.all([question(backend)]));
+    if (reply === null) throw new Error(`no answer within ${ANSWER_MS_MAX / 1000} s`);
+    if (this.current() !== backend) throw new Error('its plugin has stopped');
+    return reply[0];
+  }
+
+  private textOf(fault: unknown): string {
+    return `the backend ${this.name} failed: ${messageOf(fault)}`;
+  }
+}
+
+/** Other keys are refused, so that a result such as `{ ok: false }`, an array or an Error accepts no login. */
+function isAccount(value: unknown): value is Account {
+  if (!isObject(value) || Object.getPrototypeOf(value) !== Object.prototype) return false;
+  const { name = 'any', tags = [], ...others } = value;
+  const areTags = Array.isArray(tags) && tags.every((tag) => typeof tag === 'string');
+  return typeof name === 'string' && name !== '' && areTags && Object.keys(others).length === 0;
+}
