@@ -12,7 +12,7 @@ import { PREDECLARED_EXCHANGES, vhostText } from './apply-vhost.ts';
 import type { CommandReply } from './commands.ts';
 import { type BindingDefinition, type ExchangeDefinition, groupKey, rowKey } from './definitions.ts';
 import type { MetadataState } from './state.ts';
-import { subscriberOf } from './subscription-queue.ts';
+import { noteLostSubscription } from './subscription-queue.ts';
 
 export function declareExchange(state: MetadataState, exchange: ExchangeDefinition, index: number): CommandReply {
   if (state.get('vhosts', exchange.vhost) === null) return { type: 'not-found', what: vhostText(exchange.vhost) };
@@ -85,13 +85,10 @@ export function* removeIfUnused(state: MetadataState, vhost: string, name: strin
   if (exchange !== null) yield* removeExchange(state, exchange);
 }
 
-/** Removes a binding whose source or destination is being deleted. If it is an MQTT subscription, marks its session. */
+/** Removes a binding whose source or destination is being deleted. */
 function removeOrphan(state: MetadataState, binding: BindingDefinition): void {
   state.remove('bindings', binding);
-  const clientId = subscriberOf(binding);
-  const session = clientId === null ? null : state.get('mqttSessions', rowKey(binding.vhost, clientId));
-  if (session === null || session.hasLostSubscriptions === true) return;
-  state.put('mqttSessions', { ...session, hasLostSubscriptions: true });
+  noteLostSubscription(state, binding);
 }
 
 function unusedAutoDelete(state: MetadataState, vhost: string, name: string): ExchangeDefinition | null {

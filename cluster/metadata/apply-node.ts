@@ -24,10 +24,10 @@ import type { Command, CommandReply } from './commands.ts';
 import type { NodeDefinition } from './definitions.ts';
 import { isOlderCopy, olderCopyText } from './disk-starts.ts';
 import { electAfterNodeDown, electAfterNodeUp, electAfterRegister, removeNodeFromQueues } from './election.ts';
-import { FIRST_FEATURE_LEVEL, featureLevelOf, hasFeature } from './features.ts';
+import { FIRST_FEATURE_LEVEL, featureLevelOf } from './features.ts';
 import { CLUSTER_KEY } from './keys.ts';
 import type { MetadataState } from './state.ts';
-import { isSubscriptionQueue } from './subscription-queue.ts';
+import { cleanSessionQueues } from './subscription-queue.ts';
 
 type RegisterNode = Extract<Command, { type: 'register-node' }>;
 
@@ -108,17 +108,8 @@ export function nodeDown(state: MetadataState, nodeId: string, incarnation: numb
  */
 function* markDown(state: MetadataState, node: NodeDefinition): Removal {
   yield* electAfterNodeDown(state, node.nodeId);
-  if (hasFeature(state, 'mqtt_sessions')) yield* removeCleanSessionQueues(state, node.nodeId);
+  for (const queue of cleanSessionQueues(state, node.nodeId)) yield* removeQueue(state, queue);
   state.put('nodes', { ...node, isUp: false });
-}
-
-/**
- * Deletes the transient queues of MQTT subscribers. Otherwise these queues would reject every publish to their topics
- * until `end-life`. If the node is only isolated, it disconnects these subscribers when it returns.
- */
-function* removeCleanSessionQueues(state: MetadataState, nodeId: string): Removal {
-  const queues = [...state.queuesByOwner.list(nodeId)].filter(isSubscriptionQueue);
-  for (const queue of queues) yield* removeQueue(state, queue);
 }
 
 /**

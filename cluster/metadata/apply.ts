@@ -12,7 +12,6 @@
 import { BatchApplication, type SimpleCommand } from './apply-batch.ts';
 import { declareBinding, deleteBinding } from './apply-binding.ts';
 import { declareExchange, deleteExchange } from './apply-exchange.ts';
-import { endMqttSession, putMqttSession } from './apply-mqtt-session.ts';
 import {
   drainNode,
   endLife,
@@ -43,6 +42,7 @@ import type { Command, CommandReply } from './commands.ts';
 import type { Change } from './definitions.ts';
 import { toJson } from './json-text.ts';
 import { CLUSTER_KEY } from './keys.ts';
+import { endMqttSession, putMqttSession } from './mqtt/apply-session.ts';
 import type { MetadataState } from './state.ts';
 
 export interface Applied {

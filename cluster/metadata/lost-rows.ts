@@ -5,24 +5,13 @@
  * Vhosts and their predeclared exchanges cannot be dropped, because they could not be created again. Neither
  * can the cluster's identity and the rows of the state machine itself.
  */
+
 import { PREDECLARED_EXCHANGES } from './apply-vhost.ts';
 import { type MetadataTables, rowKey, type TableName } from './definitions.ts';
 import { fromJson } from './json-text.ts';
+import { TABLE_NAMES } from './keys.ts';
 
-const LOSABLE: readonly string[] = [
-  'users',
-  'permissions',
-  'topicPermissions',
-  'exchanges',
-  'queues',
-  'bindings',
-  'policies',
-  'operatorPolicies',
-  'parameters',
-  'sessions',
-  'mqttSessions',
-  'nodes',
-] satisfies TableName[];
+const LOSABLE: readonly string[] = TABLE_NAMES.filter((table) => table !== 'vhosts' && table !== 'cluster');
 
 type Rows = ReadonlyMap<string, ReadonlyMap<string, string>>;
 

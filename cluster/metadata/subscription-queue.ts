@@ -1,6 +1,8 @@
 /** Recognises the queues of MQTT subscriptions by their names, which are those of RabbitMQ, and their bindings. */
 import { findField } from '../../proto/amqp091/field-table.ts';
-import type { BindingDefinition } from './definitions.ts';
+import { type BindingDefinition, type QueueDefinition, rowKey } from './definitions.ts';
+import { hasFeature } from './features.ts';
+import type { MetadataState } from './state.ts';
 
 /** The argument of a binding that contains the topic filter. */
 export const FILTER_ARGUMENT = 'x-mqtt-filter';
@@ -37,4 +39,26 @@ export function subscriberOf(binding: BindingDefinition): string | null {
   if (binding.destinationKind !== 'queue' || !isSubscriptionQueue({ name })) return null;
   if (findField(binding.arguments, FILTER_ARGUMENT) === null) return null;
   return sessionOfQueue(name)?.clientId ?? memberOf(binding);
+}
+
+/** Marks the session of a subscription whose binding is deleted with its source or destination. */
+export function noteLostSubscription(state: MetadataState, binding: BindingDefinition): void {
+  const clientId = subscriberOf(binding);
+  const session = clientId === null ? null : state.get('mqttSessions', rowKey(binding.vhost, clientId));
+  if (session === null || session.hasLostSubscriptions === true) return;
+  state.put('mqttSessions', { ...session, hasLostSubscriptions: true });
+}
+
+/**
+ * Returns the transient queues of the subscribers on a node, which are deleted when it is down. Otherwise they would
+ * reject every publish to their topics until `end-life`. If the node is only isolated, it disconnects these subscribers
+ * when it returns.
+ */
+export function cleanSessionQueues(state: MetadataState, nodeId: string): readonly QueueDefinition[] {
+  return hasFeature(state, 'mqtt_sessions') ? [...state.queuesByOwner.list(nodeId)].filter(isSubscriptionQueue) : [];
+}
+
+/** Returns whether the consumers of a protocol, named as in metrics, use only subscription queues. */
+export function usesSubscriptionQueues(protocol: string): boolean {
+  return protocol.startsWith('mqtt');
 }

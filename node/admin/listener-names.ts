@@ -1,26 +1,22 @@
 /** The names by which health checks ask for the protocol of a listener. */
 
-const ALIASES: ReadonlyMap<string, string> = new Map([
-  ['amqp091', 'amqp'],
-  ['amqp0-9-1', 'amqp'],
-  ['amqps', 'amqp/ssl'],
-  ['mqtts', 'mqtt/ssl'],
-  ['mqtt/tls', 'mqtt/ssl'],
-  ['web-mqtt', 'http/web-mqtt'],
-  ['web-mqtt/ssl', 'https/web-mqtt'],
-  ['web-mqtt/tls', 'https/web-mqtt'],
-  ['stomps', 'stomp/ssl'],
-  ['stomp/tls', 'stomp/ssl'],
-  ['web-stomp', 'http/web-stomp'],
-  ['web-stomp/ssl', 'https/web-stomp'],
-  ['web-stomp/tls', 'https/web-stomp'],
-  ['http-publish', 'http/publish'],
-  ['https-publish', 'https/publish'],
-  ['prometheus', 'http/prometheus'],
-]);
+/** Pairs of a protocol, as lists of listeners name it, and another name for it. */
+const ALIASES: readonly (readonly [protocol: RegExp, alias: string])[] = [
+  [/^amqp$/, 'amqp091'],
+  [/^amqp$/, 'amqp0-9-1'],
+  [/^(\w+)\/ssl$/, '$1s'],
+  [/^(\w+)\/ssl$/, '$1/tls'],
+  [/^http\/(prometheus|web-\w+)$/, '$1'],
+  [/^https\/(web-\w+)$/, '$1/ssl'],
+  [/^https\/(web-\w+)$/, '$1/tls'],
+  [/^(https?)\/publish$/, '$1-publish'],
+];
 
-/** Returns the name that lists of listeners use for a protocol. */
-export function listenerProtocolOf(name: string): string {
+/** Returns the protocol among those of the listeners that `name` stands for, or null. */
+export function listenerProtocolOf(name: string, protocols: readonly string[]): string | null {
   const plain = name.toLowerCase().replaceAll('_', '-');
-  return ALIASES.get(plain) ?? plain;
+  const hasName = (protocol: string): boolean =>
+    protocol.replaceAll('_', '-') === plain ||
+    ALIASES.some(([form, alias]) => form.test(protocol) && protocol.replace(form, alias) === plain);
+  return protocols.find(hasName) ?? null;
 }

@@ -1,12 +1,12 @@
 /**
- * Queues in which the broker keeps its own data, such as the retained messages of MQTT.
+ * Queues in which the broker keeps its own data, such as retained messages.
  *
  * An internal queue is a quorum queue, so it stores every message and gets up to three replicas as the cluster grows.
  * It belongs to a vhost and is deleted with it. Clients cannot reach it, policies and the queue limit do not apply to
  * it, and lists and exported definitions omit it. Its users must limit its size.
  * If a single node has stored a body above 64 KiB, new replicas cannot join until that message is settled.
  *
- * Names in this interface have no prefix: `mqtt-retained` is the queue `amq.warren.mqtt-retained`.
+ * Names in this interface have no prefix: `NAME` is the queue `amq.warren.NAME`.
  */
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../cluster/metadata/features.ts';

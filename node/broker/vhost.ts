@@ -21,7 +21,7 @@ export class QueueDestination {
   isGone: boolean;
   /** Address of the last route that led only to this queue. Routes with the same exchange and key share it. */
   lastAddress: Address | null;
-  /** True if the queue serves only MQTT subscriptions with QoS 0. See best-effort.ts. */
+  /** True if the queue serves only subscriptions that promise "at most once". See best-effort.ts. */
   isBestEffort: boolean;
   bestEffortInput: BestEffortInput | null;
   private qos0Members: number;

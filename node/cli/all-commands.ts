@@ -17,7 +17,6 @@ import { membershipCommands } from './commands/membership.ts';
 import { messageCommands } from './commands/messages.ts';
 import { nodeCommands } from './commands/node.ts';
 import { podCommands } from './commands/pod.ts';
-import { connectionCommands } from './commands/protocol-connections.ts';
 import { replicaCommands } from './commands/replicas.ts';
 import { reportCommands } from './commands/report.ts';
 import { tlsCommands } from './commands/tls.ts';
@@ -26,7 +25,7 @@ import { diagnosticsCommands } from './diagnostics/all.ts';
 import { maintenanceCommands } from './maintenance/all.ts';
 import { waitCommands } from './reach/wait-commands.ts';
 
-/** Returns the commands of the core together with `added`. */
+/** Returns the commands of the core together with `added`. The deprecated ones come last. */
 export function allCommands(added: readonly CliCommand[]): readonly CliCommand[] {
   const commands: readonly CliCommand[] = [
     ...nodeCommands,
@@ -42,7 +41,6 @@ export function allCommands(added: readonly CliCommand[]): readonly CliCommand[]
     ...replicaCommands,
     ...memberCommands,
     ...listCommands,
-    ...connectionCommands,
     ...accessCommands,
     ...loginCommands,
     ...logCommands,
@@ -56,5 +54,6 @@ export function allCommands(added: readonly CliCommand[]): readonly CliCommand[]
     ...maintenanceCommands,
     autocompleteCommand(() => commands),
   ];
-  return commands;
+  const rankOf = ({ group }: CliCommand): number => (group === 'Deprecated' ? 1 : 0);
+  return commands.toSorted((a, b) => rankOf(a) - rankOf(b));
 }

@@ -5,9 +5,6 @@ const FLAGS = new Map([
   ['add_vhost -d', '--description'],
   ['update_vhost_metadata -d', '--description'],
   ['enable_feature_flag -e', '--experimental'],
-  ['list_mqtt_connections -V', '--verbose'],
-  ['list_stomp_connections -V', '--verbose'],
-  ['list_web_mqtt_connections -V', '--verbose'],
   ['shutdown --no-wait', '--skip-wait'],
   ['resolve_hostname -a', '--address-family'],
   ['check_port_connectivity -a', '--listener-address'],
@@ -20,6 +17,7 @@ export function withLongFlags(command: string, words: readonly string[]): readon
     // Here, `--address` with an IP address and no port means the address of listeners, not that of the admin service.
     const address = word === '--address' ? words[index + 1] : /^--address=(.*)/.exec(word)?.[1];
     if (command === 'check_port_connectivity' && isIP(address ?? '') !== 0) return word.replace('--', '--listener-');
+    if (word === '-V' && /^list_\w+_connections$/.test(command)) return '--verbose';
     return FLAGS.get(`${command} ${word}`) ?? word;
   });
 }

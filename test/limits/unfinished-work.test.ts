@@ -61,7 +61,7 @@ for (const [clients, count] of [
   });
 }
 
-test('a STOMP transaction of 200 MB ends in an error', NEEDS_STOMP, async () => {
+test('[160] a STOMP transaction of 200 MB ends in an error', NEEDS_STOMP, async () => {
   const client = await RawStompClient.connect(ports.stomp);
   client.send('BEGIN', { transaction: 't' });
   const body = Buffer.alloc(1_000_000, 'x');

@@ -24,23 +24,6 @@ export type DefinitionChange = {
   readonly fields: readonly string[];
 };
 
-const KINDS: Readonly<Record<TableName, string>> = {
-  vhosts: 'vhost',
-  users: 'user',
-  permissions: 'permission',
-  topicPermissions: 'topic_permission',
-  exchanges: 'exchange',
-  queues: 'queue',
-  bindings: 'binding',
-  policies: 'policy',
-  operatorPolicies: 'operator_policy',
-  parameters: 'parameter',
-  sessions: 'session',
-  mqttSessions: 'mqtt_session',
-  nodes: 'node',
-  cluster: 'cluster',
-};
-
 /** Names of fields in a definitions file, where they differ from those in the metadata. */
 const FIELD_NAMES: Readonly<Record<string, string>> = {
   applyTo: 'apply-to',
@@ -87,7 +70,7 @@ function describe({ table, before, after }: Change): DefinitionChange {
       : Object.entries(row).filter(([name, value]) => !isDeepStrictEqual(Reflect.get(before, name), value));
   return {
     action: before === null ? 'create' : 'update',
-    kind: KINDS[table],
+    kind: kindOf(table),
     vhost: 'vhost' in row && row.vhost !== '' ? row.vhost : null,
     name: nameOf(row),
     fields: changed.map(([name]) => FIELD_NAMES[name] ?? name),
@@ -100,4 +83,9 @@ function nameOf(row: NonNullable<Change['after']>): string {
   if ('name' in row) return row.name;
   if ('clientId' in row) return row.clientId;
   return 'exchange' in row ? `${row.user} on ${row.exchange}` : row.user;
+}
+
+/** Returns the name of a table in the singular: `operator_policy` for `operatorPolicies`. */
+function kindOf(table: TableName): string {
+  return table.replace(/[A-Z]/g, '_$&').toLowerCase().replace(/ies$/, 'y').replace(/s$/, '');
 }

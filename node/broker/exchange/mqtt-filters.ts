@@ -5,8 +5,9 @@
  *
  * Nothing here is stored. The filter is an argument of the binding, which the first release with MQTT already wrote.
  */
-import { sessionQueueName } from '../../../cluster/metadata/apply-mqtt-session.ts';
+
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
+import { sessionQueueName } from '../../../cluster/metadata/mqtt/apply-session.ts';
 import { FILTER_ARGUMENT, isSubscriptionQueue, subscriberOf } from '../../../cluster/metadata/subscription-queue.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { filterProblem, matchesFilter, splitSharedFilter, withPlusForStar } from '../../../proto/mqtt/topics.ts';

@@ -74,7 +74,7 @@ export class QueueTypeMeters {
   readonly discarded = noDeaths();
   /** The counters of queues that were deleted, or that another node took over. */
   readonly ended = sumsOf(new QueueCounters());
-  /** Like `ended`, but without the queues of MQTT subscriptions, whose deliveries belong to another protocol. */
+  /** Like `ended`, but without subscription queues (`isSubscriptionQueue`), whose deliveries belong to another protocol. */
   readonly endedOfDefaultProtocol = sumsOf(new QueueCounters());
   private readonly broker: BrokerMeters;
 

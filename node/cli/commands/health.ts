@@ -62,11 +62,11 @@ export const healthCommands = [
     name: 'check_protocol_listener',
     group,
     usage: '<protocol>',
-    summary: 'Health check that fails if the target node has no listener for the protocol, such as mqtt',
+    summary: 'Health check that fails if the target node has no listener for the protocol, such as amqp/ssl',
     args: 1,
     banner: ([name], _options, nodeName) =>
       `Asking node ${nodeName} if there's an active listener for protocol ${name} ...`,
-    run: (context) => checkListener(context, 'protocol', listenerProtocolOf(context.args[0]!)),
+    run: (context) => checkListener(context, 'protocol', context.args[0]!),
   }),
   command({
     name: 'check_port_listener',
@@ -79,9 +79,10 @@ export const healthCommands = [
   }),
 ];
 
-async function checkListener(context: CommandContext, key: 'protocol' | 'port', wanted: string): Promise<void> {
+async function checkListener(context: CommandContext, key: 'protocol' | 'port', name: string): Promise<void> {
   const { link, nodeName } = context;
   const values = messagesOf(await link.call('Status', {}), 'listeners').map((listener) => listener[key]);
+  const wanted = (key === 'protocol' ? listenerProtocolOf(name, values.map(String)) : null) ?? name;
   const found = values.find((value) => String(value) === wanted);
   if (found === undefined) {
     const others = `Found listeners for the following ${key}s: ${[...new Set(values)].sort().join(', ')}`;

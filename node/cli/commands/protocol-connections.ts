@@ -1,6 +1,6 @@
 /**
- * The lists of MQTT and STOMP connections. They select rows of the list of all connections, and have the columns of
- * RabbitMQ 3.13.
+ * Makes the command that lists the connections of a protocol plugin. It selects rows of the list of all connections, and
+ * has the columns of RabbitMQ 3.13.
  */
 import { messagesOf, textsOf } from '../../admin/admin-codec.ts';
 import type { Cell } from '../../admin/operations.ts';
@@ -8,7 +8,7 @@ import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { type CliOptions, UsageMistake } from '../options.ts';
 import { cellsOf } from './list.ts';
 
-interface ColumnSet {
+export interface ColumnSet {
   /** Columns of `list_connections`. */
   readonly common: readonly string[];
   /** Other names for columns of `list_connections`. */
@@ -20,39 +20,14 @@ interface ColumnSet {
   readonly usual: readonly string[];
 }
 
-const SOCKET = [
+export const SOCKET_COLUMNS = [
   ...['protocol', 'host', 'port', 'peer_host', 'peer_port'],
   ...['ssl', 'ssl_cipher', 'ssl_hash', 'ssl_key_exchange', 'ssl_protocol'],
 ];
-const RENAMED = { conn_name: 'name', connection_state: 'state' };
-
-const MQTT: ColumnSet = {
-  common: [...SOCKET, 'pid', 'user', 'vhost', 'recv_cnt', 'recv_oct', 'send_cnt', 'send_oct', 'send_pend'],
-  renamed: RENAMED,
-  details: [
-    ...['client_id', 'clean_sess', 'will_msg', 'exchange', 'prefetch', 'user_property', 'ssl_login_name'],
-    ...['messages_unacknowledged', 'messages_unconfirmed', 'retainer_pid'],
-  ],
-  onRequest: ['subscriptions'],
-  usual: ['client_id', 'conn_name'],
-};
-
-const STOMP: ColumnSet = {
-  common: [...SOCKET, 'auth_mechanism', 'channels', 'channel_max', 'frame_max', 'client_properties'],
-  renamed: { ...RENAMED, connection: 'pid', peer_addr: 'peer_host' },
-  details: ['session_id', 'version', 'implicit_connect', 'auth_login', 'channel'],
-  onRequest: ['name', 'user', 'vhost'],
-  usual: ['session_id', 'conn_name'],
-};
-
-export const connectionCommands = [
-  listCommand('list_mqtt_connections', ['MQTT'], MQTT),
-  listCommand('list_web_mqtt_connections', ['Web MQTT'], MQTT),
-  listCommand('list_stomp_connections', ['STOMP', 'Web STOMP'], STOMP),
-];
+export const RENAMED_COLUMNS = { conn_name: 'name', connection_state: 'state' };
 
 /** @param protocols beginnings of the column `protocol` */
-function listCommand(name: string, protocols: readonly string[], set: ColumnSet): CliCommand {
+export function connectionsCommand(name: string, protocols: readonly string[], set: ColumnSet): CliCommand {
   return command({
     name,
     group: 'Monitoring, observability and health checks',

@@ -30,7 +30,7 @@ export const clientCommands: readonly CliCommand[] = [
   command({
     name: 'suspend_listeners',
     group,
-    summary: "Closes the node's ports for AMQP, MQTT, STOMP and HTTP publishing. Connections stay open",
+    summary: "Closes the node's ports for all messaging protocols. Connections stay open",
     banner: (_args, _options, nodeName) =>
       `Will suspend client connection listeners on node ${nodeName}. The node will no longer accept client connections!`,
     run: ({ link }) => link.call('SetListening', { isOn: false }),

@@ -1,8 +1,6 @@
 /** Commands that RabbitMQ 3.13 keeps for old scripts. They have no effect in RabbitMQ or in Warren. */
-import { messagesOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, command, localCommand } from '../command.ts';
 import { pass } from '../commands/health.ts';
-import { CommandFailure, ExitCode } from '../exit-code.ts';
 
 const group = 'Deprecated';
 
@@ -39,21 +37,5 @@ export const deprecatedCommands: readonly CliCommand[] = [
     summary: 'Passes if the broker runs, as in RabbitMQ 3.13',
     banner: () => 'This command is DEPRECATED and is a no-op. Use check_running and check_local_alarms',
     run: async (context) => pass(context, 'Health check passed', {}),
-  }),
-  command({
-    name: 'decommission_mqtt_node',
-    group,
-    usage: '<node>',
-    summary: 'Checks that the node is a member; MQTT has no separate list of nodes',
-    args: 1,
-    banner: (args) => `Removing node ${args[0]} from the list of MQTT nodes...`,
-    run: async (context) => {
-      const [node] = context.args;
-      const members = messagesOf(await context.link.call('ClusterStatus', {}), 'members');
-      if (!members.some(({ name }) => name === node)) {
-        throw new CommandFailure(ExitCode.unavailable, `node ${node} is not a member of the cluster`);
-      }
-      pass(context, `MQTT has no separate list of nodes; forget_cluster_node removes ${node} completely`, {});
-    },
   }),
 ];

@@ -1,5 +1,5 @@
 /**
- * The deliveries that a client has not settled, by delivery tag: those of an AMQP channel, or of a STOMP subscription.
+ * The deliveries that a client has not settled, by delivery tag: those of an AMQP channel, or of a subscription.
  * `Holding` is the type of the consumers that hold them.
  *
  *              base                          pagesFrom                  next
@@ -19,7 +19,7 @@
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 
-/** Unsettled deliveries that one channel or STOMP client may hold (about 300 bytes each): normally, and while memory is critical. */
+/** Unsettled deliveries that one channel or client may hold (about 300 bytes each): normally, and while memory is critical. */
 export const UNSETTLED_MAX = 1_000_000;
 export const UNSETTLED_CRITICAL_MAX = 2000;
 /** Maximum number of deliveries that one cumulative acknowledgement settles per turn, so that it does not block the event loop. */

@@ -69,10 +69,7 @@ export function eventsOfChange(change: Change): readonly BrokerEvent[] {
       return [policyEvent(change.before, change.after, 'operator.policy.cleared')];
     case 'parameters':
       return parameterEvents(change.before, change.after);
-    case 'sessions':
-    case 'mqttSessions':
-    case 'nodes':
-    case 'cluster':
+    default:
       return [];
   }
 }

@@ -1,11 +1,33 @@
-/** warrenctl commands for retained MQTT messages. RabbitMQ does not have them. */
-import { numberOf } from '../../admin/admin-codec.ts';
+/** warrenctl commands of MQTT. RabbitMQ does not have those for retained messages. */
+
+import { messagesOf, numberOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, command } from '../../cli/command.ts';
+import { pass } from '../../cli/commands/health.ts';
 import { printWhole } from '../../cli/commands/list.ts';
+import {
+  type ColumnSet,
+  connectionsCommand,
+  RENAMED_COLUMNS,
+  SOCKET_COLUMNS,
+} from '../../cli/commands/protocol-connections.ts';
+import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
 
 const group = 'MQTT';
 
-export const retainedCommands: readonly CliCommand[] = [
+const columns: ColumnSet = {
+  common: [...SOCKET_COLUMNS, 'pid', 'user', 'vhost', 'recv_cnt', 'recv_oct', 'send_cnt', 'send_oct', 'send_pend'],
+  renamed: RENAMED_COLUMNS,
+  details: [
+    ...['client_id', 'clean_sess', 'will_msg', 'exchange', 'prefetch', 'user_property', 'ssl_login_name'],
+    ...['messages_unacknowledged', 'messages_unconfirmed', 'retainer_pid'],
+  ],
+  onRequest: ['subscriptions'],
+  usual: ['client_id', 'conn_name'],
+};
+
+export const mqttCommands: readonly CliCommand[] = [
+  connectionsCommand('list_mqtt_connections', ['MQTT'], columns),
+  connectionsCommand('list_web_mqtt_connections', ['Web MQTT'], columns),
   command({
     name: 'list_retained_messages',
     group,
@@ -26,6 +48,22 @@ export const retainedCommands: readonly CliCommand[] = [
     run: async ({ link, args, options, print }) => {
       const reply = await link.call('ClearRetainedMessages', { vhost: options.vhost, filter: args[0] });
       print(`Deleted messages: ${numberOf(reply, 'count')}\n`);
+    },
+  }),
+  command({
+    name: 'decommission_mqtt_node',
+    group: 'Deprecated',
+    usage: '<node>',
+    summary: 'Checks that the node is a member; MQTT has no separate list of nodes',
+    args: 1,
+    banner: (args) => `Removing node ${args[0]} from the list of MQTT nodes...`,
+    run: async (context) => {
+      const [node] = context.args;
+      const members = messagesOf(await context.link.call('ClusterStatus', {}), 'members');
+      if (!members.some(({ name }) => name === node)) {
+        throw new CommandFailure(ExitCode.unavailable, `node ${node} is not a member of the cluster`);
+      }
+      pass(context, `MQTT has no separate list of nodes; forget_cluster_node removes ${node} completely`, {});
     },
   }),
 ];

@@ -28,7 +28,7 @@ export const mqtt: BuiltIn = {
     rabbitmq_web_mqtt_examples: alwaysOn('Page /examples/ on port 15675', 'rabbitmq_web_mqtt'),
   },
   embed: (node) => embedProtocol('mqtt', node),
-  commands: async () => (await import('./commands.ts')).retainedCommands,
+  commands: async () => (await import('./commands.ts')).mqttCommands,
   serve: (node, host) => serveClients(node, host, serveRetained(node, host)),
 };
 

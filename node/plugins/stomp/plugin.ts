@@ -27,6 +27,7 @@ export const stomp: BuiltIn = {
     rabbitmq_web_stomp_examples: alwaysOn('Page /examples/ on port 15674', 'rabbitmq_web_stomp'),
   },
   embed: (node) => embedProtocol('stomp', node),
+  commands: async () => (await import('./commands.ts')).stompCommands,
   serve(node, host) {
     host.protocol({
       name: 'stomp',

@@ -1,11 +1,13 @@
 /**
  * Explains why the consumers of a queue do not get its messages. Pure.
  */
+
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import { SLOW_MS } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
+import { sessionOffline } from './explain-session.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 
 /** A consumer whose deliveries are all younger than this is assumed to be working. */
@@ -28,10 +30,7 @@ const rules: readonly Rule[] = [noConsumers, blocked, unread, nearTimeout, slow,
 function noConsumers({ name, numbers, consumers, settings, isDeadLetterStore }: QueueState): Finding | null {
   if (consumers.length > 0) return null;
   const ready = numbers?.ready ?? 0;
-  if (isSubscriptionQueue({ name })) {
-    const text = `The queue keeps ${count(ready, 'message')} for an MQTT subscriber that is offline.`;
-    return note('session-offline', text, [], 'The client gets them if it reconnects before its session expires.');
-  }
+  if (isSubscriptionQueue({ name })) return sessionOffline(ready);
   if (ready === 0) return note('no-consumers', 'The queue has no consumers and no messages to deliver.');
   if (isDeadLetterStore) {
     const advice = 'Look at them, and return them to their queues when the cause is fixed.';

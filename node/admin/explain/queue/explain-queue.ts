@@ -3,7 +3,6 @@
  * In: the state of the queue. Out: findings. Pure.
  */
 
-import { sessionOfQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, names } from '../../../base/words.ts';
 import { explainAlarms } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
@@ -11,6 +10,7 @@ import { synchronise } from '../fixes.ts';
 import { explainConsumers } from './explain-consumers.ts';
 import { explainLimits } from './explain-limits.ts';
 import { explainPermission, explainPolicies } from './explain-policies.ts';
+import { sessionDown } from './explain-session.ts';
 import type { QueueState, ReplicaState } from './queue-state.ts';
 
 export function explainQueue(queue: QueueState): Explanation {
@@ -53,16 +53,8 @@ export function availability({
         : `Start one of the nodes that have all of its messages: ${names(synced)}.`;
     return problem('no-leader', text, holders, advice);
   }
-  const session = replicas.length > 1 ? null : sessionOfQueue(name);
-  if (session !== null) {
-    const text = `The session of MQTT client '${session.clientId}' has its only copy on '${leader}', which does not answer.`;
-    const effect = session.isQos0
-      ? 'the client cannot resume its session, and loses the messages of its QoS 0 subscriptions'
-      : 'the client cannot resume its session, and publishes that match its subscriptions are not acknowledged';
-    const advice =
-      'Start the node, or delete the queue to give up its messages. Sessions have replicas unless a policy with ha-mode or mqtt.durable_queue_type = classic prevents it.';
-    return problem('session-down', text, [effect], advice);
-  }
+  const ofSession = replicas.length > 1 ? null : sessionDown(name, leader);
+  if (ofSession !== null) return ofSession;
   const text = `The node that leads the queue, '${leader}', does not answer: the queue cannot take or deliver messages.`;
   const advice =
     replicas.length > 1

@@ -55,7 +55,7 @@ export const healthRoutes: readonly Route[] = [
     'Checks that this node has a listener for the protocol, such as amqp or http.',
     ({ node }, { protocol = '' }) => {
       const protocols = [...new Set(node.status().listeners.map((listener) => listener.protocol))];
-      if (protocols.includes(listenerProtocolOf(protocol))) return json({ ...OK, protocol });
+      if (listenerProtocolOf(protocol, protocols) !== null) return json({ ...OK, protocol });
       return json({ status: 'failed', reason: 'No active listener', missing: protocol, protocols }, 503);
     },
   ),

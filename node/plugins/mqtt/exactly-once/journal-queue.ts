@@ -2,7 +2,7 @@
  * Requests to the internal queue that contains the journal of a session.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
+import { journalName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import type { InternalQueues } from '../../../broker/internal-queues.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import { replyTo } from '../../../network/consuming/ask-queue.ts';

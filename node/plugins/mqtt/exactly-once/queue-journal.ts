@@ -2,7 +2,7 @@
  * The journal of a persistent session, in an internal queue. Most sessions never use QoS 2, so the first `put` creates
  * the queue. Changes wait here until it is open.
  */
-import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
+import { journalName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { Refusal } from '../../../broker/refusal.ts';
 import type { Identity } from '../../../broker/session.ts';
 import type { Journal, JournalRow } from './journal.ts';

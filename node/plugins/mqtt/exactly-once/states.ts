@@ -2,7 +2,7 @@
  * Gives each connection the state of its QoS 2 exchanges. A persistent session keeps it in a journal; other sessions
  * keep it in memory.
  */
-import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
+import { journalName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import type {

@@ -2,8 +2,9 @@
  * Declares, finds and deletes the queues of sessions. They are not exclusive, so that AMQP clients and operators can
  * bind and inspect them.
  */
-import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
+
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import type { FieldTable } from '../../../../proto/amqp091/field-table.ts';
 import { whenDecided } from '../../../access/access.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';

@@ -2,10 +2,11 @@
  * Performs SUBSCRIBE and UNSUBSCRIBE for one connection: opens queues, gives them to the connection, and changes their
  * bindings. A session creates it with its first subscription. All methods reject with a `Refusal`.
  */
-import { sessionQueueName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
+
 import type { Command } from '../../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
+import { sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { whenDecided } from '../../../access/access.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { Refusal } from '../../../broker/refusal.ts';

@@ -5,7 +5,7 @@
  * A message that matches subscriptions with QoS 0 and with a higher QoS is in both queues of the session. The copy in
  * the QoS 0 queue is discarded. Keys decide this, because AMQP publishers and older nodes route by keys.
  */
-import type { SessionQueueKind } from '../../../../cluster/metadata/apply-mqtt-session.ts';
+import type { SessionQueueKind } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { coversTopic, filterOf, levelsOf } from '../../../broker/exchange/mqtt-filters.ts';
 import type { SubscriptionMatch } from '../interfaces/sessions.ts';
 import type { Subscription } from './subscription.ts';

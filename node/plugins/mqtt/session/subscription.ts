@@ -3,8 +3,8 @@
  * the options, so any node can restore the subscriptions of a session from the metadata.
  */
 import { createHash } from 'node:crypto';
-import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import { type BindingDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import {
   FILTER_ARGUMENT,
   MEMBER_ARGUMENT,

@@ -1,5 +1,6 @@
 /** The counts of objects and messages of a whole node. Source of the `rabbitmq_` names: RabbitMQ 3.13.7. */
 
+import { usesSubscriptionQueues } from '../../../../cluster/metadata/subscription-queue.ts';
 import { bucketSamples, counter, gauge, histogram } from '../../../base/metric.ts';
 import { type BrokerMeters, DEFAULT_PROTOCOL } from '../../../broker/meters/broker-meters.ts';
 import type { DeathReason } from '../../../broker/queue/context.ts';
@@ -63,20 +64,20 @@ function publishMetrics(meters: BrokerMeters, totals: Totals): Metric[] {
 type DeliveryKey = keyof Totals['queues']['classic'] & keyof ProtocolTotals['channels'];
 
 /**
- * Returns the delivery counters by protocol. A queue does not know the protocol of a consumer on another node. MQTT has
- * its own queues, so its deliveries are counted by its connections. Other protocols share queues with AMQP, so their
- * deliveries are labelled as AMQP.
+ * Returns the delivery counters by protocol. A queue does not know the protocol of a consumer on another node. If a
+ * protocol has its own queues, its deliveries are counted by its connections. Other protocols share queues with AMQP, so
+ * their deliveries are labelled as AMQP.
  */
 function deliveryMetrics(
   { queueTypes }: BrokerMeters,
   { amqpQueues, protocols }: Totals,
-  mqttQueueType: string,
+  sessionQueueType: string,
 ): Metric[] {
   const series = [
     ...Object.entries(amqpQueues).map(([type, counters]) => ({ protocol: DEFAULT_PROTOCOL, type, counters })),
     ...[...protocols]
-      .filter(([protocol]) => protocol.startsWith('mqtt'))
-      .map(([protocol, { channels }]) => ({ protocol, type: mqttQueueType, counters: channels })),
+      .filter(([protocol]) => usesSubscriptionQueues(protocol))
+      .map(([protocol, { channels }]) => ({ protocol, type: sessionQueueType, counters: channels })),
   ];
   const total = (name: string, help: string, ...keys: DeliveryKey[]): Metric => {
     const samples = series.map(({ protocol, type, counters }) => ({

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { journalName } from '../../../../cluster/metadata/apply-mqtt-session.ts';
 import { FEATURE_LEVEL } from '../../../../cluster/metadata/features.ts';
+import { journalName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { replyTo } from '../../../../node/network/consuming/ask-queue.ts';
 import type { JournalRow } from '../../../../node/plugins/mqtt/exactly-once/journal.ts';
 import { JournalLog } from '../../../../node/plugins/mqtt/exactly-once/journal-log.ts';

@@ -4,15 +4,15 @@
  * Each command names the version of the record that it is based on. If a session expires on one node while its client
  * resumes it on another, only one of the two commands takes effect.
  */
-import { removeIfUnused } from './apply-exchange.ts';
-import { removeQueue } from './apply-queue.ts';
-import { type Removal, removeAtOnce } from './apply-removal.ts';
-import { vhostText } from './apply-vhost.ts';
-import type { Command, CommandReply } from './commands.ts';
-import { type MqttSessionRecord, rowKey } from './definitions.ts';
-import { INTERNAL_QUEUE_PREFIX } from './internal-queue.ts';
-import type { MetadataState } from './state.ts';
-import { memberOf } from './subscription-queue.ts';
+import { removeIfUnused } from '../apply-exchange.ts';
+import { removeQueue } from '../apply-queue.ts';
+import { type Removal, removeAtOnce } from '../apply-removal.ts';
+import { vhostText } from '../apply-vhost.ts';
+import type { Command, CommandReply } from '../commands.ts';
+import { type MqttSessionRecord, rowKey } from '../definitions.ts';
+import { INTERNAL_QUEUE_PREFIX } from '../internal-queue.ts';
+import type { MetadataState } from '../state.ts';
+import { memberOf } from '../subscription-queue.ts';
 
 export const SESSION_QUEUE_KINDS = ['qos0', 'qos1'] as const;
 export type SessionQueueKind = (typeof SESSION_QUEUE_KINDS)[number];
