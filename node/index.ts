@@ -136,10 +136,11 @@ function pluginsOf(options: StartNodeOptions, config: ResolvedConfig, builtIn: r
 function settingsOf(options: StartNodeOptions): { entries: readonly Entry[]; enabled: readonly string[] } {
   const entry = (key: string, text: string): Entry => ({ key, text, layer: Layer.set, origin: 'startNode' });
   const entries = Object.entries(options.config ?? {}).map(([key, value]) => entry(key, String(value)));
-  const has = (keys: RegExp): boolean => entries.some(({ key }) => keys.test(key));
+  const has = (...starts: readonly string[]): boolean =>
+    entries.some(({ key }) => starts.some((start) => key.startsWith(start)));
   const host = options.host ?? '127.0.0.1';
   const address = host.includes(':') ? `[${host}]` : host;
-  if (!has(/^listeners\.tcp/) || options.port !== undefined || options.host !== undefined) {
+  if (!has('listeners.tcp') || options.port !== undefined || options.host !== undefined) {
     entries.push(entry('listeners.tcp.default', `${address}:${options.port ?? 0}`));
   }
   const enabled: string[] = [];
@@ -148,8 +149,8 @@ function settingsOf(options: StartNodeOptions): { entries: readonly Entry[]; ena
     host,
     address,
     has,
-    setDefault: (key, text, replacements) => {
-      if (!entries.some((set) => set.key === key || replacements?.test(set.key))) entries.push(entry(key, text));
+    setDefault: (key, text, replacement = key) => {
+      if (!has(key, replacement)) entries.push(entry(key, text));
     },
     enable: (...names) => void enabled.push(...names),
   };

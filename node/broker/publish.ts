@@ -44,7 +44,7 @@ class PublisherRoute implements Route {
   /** Empty when `isPerMessage`. */
   readonly targets: readonly PublishTarget[];
   readonly isPerMessage: boolean;
-  readonly mqttTopic: string | null;
+  readonly topic: string | null;
 
   constructor(
     generation: number,
@@ -53,7 +53,7 @@ class PublisherRoute implements Route {
     exchange: Exchange,
     targets: readonly PublishTarget[],
     isPerMessage: boolean,
-    mqttTopic: string | null,
+    topic: string | null,
   ) {
     this.generation = generation;
     this.address = address;
@@ -61,7 +61,7 @@ class PublisherRoute implements Route {
     this.exchange = exchange;
     this.targets = targets;
     this.isPerMessage = isPerMessage;
-    this.mqttTopic = mqttTopic;
+    this.topic = topic;
   }
 }
 
@@ -91,19 +91,19 @@ export class BrokerPublisher implements Publisher {
     this.writer = new QueueWriter(context, sink);
   }
 
-  route(exchangeName: string, routingKey: string, mqttTopic: string | null = null): Route | Refusal {
+  route(exchangeName: string, routingKey: string, topic: string | null = null): Route | Refusal {
     const denied = permissionRefusal(this.identity, 'write', 'exchange', exchangeName);
-    return denied ?? this.findRoute(exchangeName, routingKey, mqttTopic, true);
+    return denied ?? this.findRoute(exchangeName, routingKey, topic, true);
   }
 
-  routeAgain(exchangeName: string, routingKey: string, mqttTopic: string | null = null): Route | Refusal {
-    return this.findRoute(exchangeName, routingKey, mqttTopic, false);
+  routeAgain(exchangeName: string, routingKey: string, topic: string | null = null): Route | Refusal {
+    return this.findRoute(exchangeName, routingKey, topic, false);
   }
 
   private findRoute(
     exchangeName: string,
     routingKey: string,
-    mqttTopic: string | null,
+    topic: string | null,
     isChecked: boolean,
   ): Route | Refusal {
     const { topology, router } = this.context;
@@ -116,15 +116,15 @@ export class BrokerPublisher implements Publisher {
       const refusal = unknownTypeRefusal(exchange) ?? topicRefusal(this.identity, 'write', exchange, routingKey);
       if (refusal !== null) return refusal;
     }
-    const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null, mqttTopic);
+    const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null, topic);
     // Starting or stopping a trace increases the generation of routes, so this flag is never stale.
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
     const targets = isPerMessage ? [] : matches.queues.map((queue) => this.writer.target(queue));
-    // Topics with the same key must not share an Address, because its identity tells an MQTT publisher the route.
-    const address = mqttTopic?.includes('.')
+    // Topics with the same key must not share an Address, because its identity tells the publisher the route.
+    const address = topic?.includes('.')
       ? new Address(exchangeName, routingKey)
       : addressOf(targets, exchangeName, routingKey);
-    return new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage, mqttTopic);
+    return new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage, topic);
   }
 
   isCurrent(route: Route): boolean {
@@ -200,8 +200,8 @@ export class BrokerPublisher implements Publisher {
   }
 
   private walk(route: PublisherRoute, message: Message): Matches {
-    const { vhost, exchange, address, mqttTopic } = route;
-    return this.context.router.route(vhost, exchange, address.routingKey, message.extraRoutingKeys, message, mqttTopic);
+    const { vhost, exchange, address, topic } = route;
+    return this.context.router.route(vhost, exchange, address.routingKey, message.extraRoutingKeys, message, topic);
   }
 }
 

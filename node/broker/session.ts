@@ -20,7 +20,7 @@ import type { Refusal } from './refusal.ts';
 
 /** The authenticated user of a connection, and its vhost. */
 export interface Identity {
-  /** The label in metrics, such as `mqtt311`. Default: `amqp091`. */
+  /** The label of the protocol and its version in metrics. Default: `amqp091`. */
   readonly protocol?: string;
   readonly user: string;
   readonly tags: readonly string[];
@@ -105,15 +105,15 @@ export interface Publisher {
   /**
    * Finds the exchange and its queues, and checks the write permission and the topic permission. This is slow, so cache
    * the route by the raw bytes of exchange and routing key. A refusal is returned, not thrown.
-   * @param mqttTopic the topic of an MQTT publisher, which the filters of MQTT subscribers match instead of the key
+   * @param topic for a protocol that derives keys from topics. Bindings with a topic filter match it instead of the key.
    * @throws Undecided
    */
-  route(exchange: string, routingKey: string, mqttTopic?: string | null): Route | Refusal;
+  route(exchange: string, routingKey: string, topic?: string | null): Route | Refusal;
   /**
    * Like `route`, without permission checks. Used when a transaction commits a message that `route` has already
    * allowed.
    */
-  routeAgain(exchange: string, routingKey: string, mqttTopic?: string | null): Route | Refusal;
+  routeAgain(exchange: string, routingKey: string, topic?: string | null): Route | Refusal;
   /** Returns false after a change of users, permissions, policies or the topology. Call `route` again then. */
   isCurrent(route: Route): boolean;
   /**

@@ -11,13 +11,18 @@ export const EMPTY = /^$/;
 const ANY = /^/;
 
 /** A key and a form of value. If the setting refuses a value of this form, the value is ignored. */
-export type Tolerated = readonly [key: RegExp, text: RegExp];
+export type Tolerated = readonly [key: Pick<RegExp, 'test'>, text: RegExp];
+
+/** Matches the keys that begin with `group` and a dot, and whose remainder matches `rest`. */
+export function keysOf(group: string, rest: RegExp): Tolerated[0] {
+  return { test: (key) => key.startsWith(`${group}.`) && rest.test(key.slice(group.length + 1)) };
+}
 
 /** Returns the tolerated values of the TLS options whose keys begin with `group`. */
 export function toleratedTls(group: string): readonly Tolerated[] {
   return [
-    [RegExp(`^${group}\\.(.+\\.)?versions\\.`), /^sslv3$/],
-    [RegExp(`^${group}\\.(.+\\.)?(password$|ciphers\\.)`), EMPTY],
+    [keysOf(group, /(^|\.)versions\./), /^sslv3$/],
+    [keysOf(group, /(^|\.)(password$|ciphers\.)/), EMPTY],
   ];
 }
 

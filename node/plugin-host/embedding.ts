@@ -6,17 +6,17 @@ export interface Embedding {
   /** The interface of the listeners, and the same in the form that precedes `:PORT`. */
   readonly host: string;
   readonly address: string;
-  /** Returns whether one of these keys is set. */
-  has(keys: RegExp): boolean;
-  /** Sets a key, unless it or one of `replacements` is set. */
-  setDefault(key: string, text: string, replacements?: RegExp): void;
+  /** Returns whether a key is set that begins with one of these texts. */
+  has(...starts: readonly string[]): boolean;
+  /** Sets a key, unless it is set, or a key that begins with `replacement`. */
+  setDefault(key: string, text: string, replacement?: string): void;
   enable(...plugins: readonly string[]): void;
 }
 
 /** For a protocol with a WebSocket variant. The option that has its name enables both. */
 export function embedProtocol(name: string, node: Embedding): void {
-  node.setDefault(`${name}.listeners.tcp.default`, `${node.address}:0`, RegExp(`^${name}\\.listeners\\.tcp`));
+  node.setDefault(`${name}.listeners.tcp.default`, `${node.address}:0`, `${name}.listeners.tcp`);
   node.setDefault(`web_${name}.tcp.ip`, node.host);
-  node.setDefault(`web_${name}.tcp.port`, '0', RegExp(`^web_${name}\\.port`));
+  node.setDefault(`web_${name}.tcp.port`, '0', `web_${name}.port`);
   if (node.options[name] === true) node.enable(`rabbitmq_${name}`, `rabbitmq_web_${name}`);
 }

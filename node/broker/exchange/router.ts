@@ -23,7 +23,7 @@ export class Router {
    *
    * @param extraRoutingKeys the keys in the CC and BCC headers
    * @param message null to prepare a route from the key alone. That route is usable only if `isPerMessage` is false.
-   * @param mqttTopic the topic, if the publisher is an MQTT client
+   * @param topic the topic from which the publisher's protocol has derived the routing key
    */
   route(
     vhost: Vhost,
@@ -31,10 +31,10 @@ export class Router {
     routingKey: string,
     extraRoutingKeys: readonly string[],
     message: Message | null,
-    mqttTopic: string | null = null,
+    topic: string | null = null,
   ): Matches {
     const matches = this.matches;
-    matches.begin(exchange, message, mqttTopic);
+    matches.begin(exchange, message, topic);
     for (let i = 0; i < matches.exchanges.length; i++) {
       const current = matches.exchanges[i]!;
       matches.ask(current, routingKey, extraRoutingKeys);

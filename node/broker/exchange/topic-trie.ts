@@ -13,13 +13,13 @@
  * As in RabbitMQ, the empty key has no words, and `a..b` has an empty word in the middle. Adding or removing a binding
  * takes one step per word.
  *
- * If the topic of an MQTT publisher or a matching filter has a dot, `mqtt-filters.ts` chooses among the bindings.
+ * If the topic of an MQTT publisher or a matching filter has a dot, `mqtt/filters.ts` chooses among the bindings.
  */
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Binding } from './binding.ts';
 import { Bucket } from './binding.ts';
 import type { Matches } from './matches.ts';
-import { bindingsForTopic, filterOf, levelsOf } from './mqtt-filters.ts';
+import { bindingsForTopic, filterOf, levelsOf } from './mqtt/filters.ts';
 import { WordTable } from './word-table.ts';
 
 /** Special values of `TrieNode.word`. All other values are ids from the `WordTable`. */
@@ -104,7 +104,7 @@ export class TopicTrie {
         start = i + 1;
       }
     }
-    const topic = matches.mqttTopic;
+    const topic = matches.topic;
     if (topic !== null && (topic.includes('.') || this.hasDottedMatch())) {
       const byKey = this.activeBindings();
       this.walkLevels(levelsOf(routingKey, topic));

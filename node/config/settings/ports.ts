@@ -3,7 +3,7 @@
 import { ERLANG_REASON, ignoredTlsKeys, type KnownKeys } from '../known-keys.ts';
 import { family, type Setting, scalar, type ValuesOf } from '../setting.ts';
 import { textList } from '../setting-collections.ts';
-import { EMPTY, LIMIT, type Tolerated, toleratedTls } from '../unusable-values.ts';
+import { EMPTY, keysOf, LIMIT, type Tolerated, toleratedTls } from '../unusable-values.ts';
 import {
   addListener,
   boolean,
@@ -119,9 +119,11 @@ export function ignoredProtocolKeys(name: string): readonly KnownKeys[] {
 }
 
 export function toleratedProtocolValues(name: string): readonly Tolerated[] {
+  const limits = /(timeout|backlog|max_\w+|_ttl|_limit|_maximum|^prefetch)$/;
   return [
-    [RegExp(`^(web_)?${name}\\.(.*(timeout|backlog|max_\\w+|_ttl|_limit|_maximum)|prefetch)$`), LIMIT],
-    [RegExp(`^web_${name}\\.ws_path$`), EMPTY],
+    [keysOf(name, limits), LIMIT],
+    [keysOf(`web_${name}`, limits), LIMIT],
+    [keysOf(`web_${name}`, /^ws_path$/), EMPTY],
     ...toleratedTls(`web_${name}`),
   ];
 }

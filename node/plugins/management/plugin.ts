@@ -18,7 +18,8 @@ export const management: BuiltIn = {
     },
   },
   embed(node) {
-    if (node.has(/^management\.(tcp|listener|ssl)\.port$/)) node.enable('rabbitmq_management');
+    if (node.has('management.tcp.port', 'management.listener.port', 'management.ssl.port'))
+      node.enable('rabbitmq_management');
   },
   startNote: (config, { management: port = null }) =>
     port === null ? null : `web UI at ${webUiAddress(config.read(managementSettings), port)}`,

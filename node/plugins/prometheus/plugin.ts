@@ -18,7 +18,7 @@ export const prometheus: BuiltIn = {
     },
   },
   embed(node) {
-    if (node.has(/^prometheus\.(tcp|ssl)\.port$/)) node.enable('rabbitmq_prometheus');
+    if (node.has('prometheus.tcp.port', 'prometheus.ssl.port')) node.enable('rabbitmq_prometheus');
   },
   serve(node, host) {
     const values = node.config.read(prometheusSettings);

@@ -6,7 +6,7 @@
  * the QoS 0 queue is discarded. Keys decide this, because AMQP publishers and older nodes route by keys.
  */
 import type { SessionQueueKind } from '../../../../cluster/metadata/mqtt/apply-session.ts';
-import { coversTopic, filterOf, levelsOf } from '../../../broker/exchange/mqtt-filters.ts';
+import { coversTopic, filterOf, levelsOf } from '../../../broker/exchange/mqtt/filters.ts';
 import type { SubscriptionMatch } from '../interfaces/sessions.ts';
 import type { Subscription } from './subscription.ts';
 

@@ -6,12 +6,12 @@
  * Nothing here is stored. The filter is an argument of the binding, which the first release with MQTT already wrote.
  */
 
-import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
-import { sessionQueueName } from '../../../cluster/metadata/mqtt/apply-session.ts';
-import { FILTER_ARGUMENT, isSubscriptionQueue, subscriberOf } from '../../../cluster/metadata/subscription-queue.ts';
-import { findField } from '../../../proto/amqp091/field-table.ts';
-import { filterProblem, matchesFilter, splitSharedFilter, withPlusForStar } from '../../../proto/mqtt/topics.ts';
-import type { Binding } from './binding.ts';
+import type { BindingDefinition } from '../../../../cluster/metadata/definitions.ts';
+import { sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
+import { FILTER_ARGUMENT, isSubscriptionQueue, subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
+import { findField } from '../../../../proto/amqp091/field-table.ts';
+import { filterProblem, matchesFilter, splitSharedFilter, withPlusForStar } from '../../../../proto/mqtt/topics.ts';
+import type { Binding } from '../binding.ts';
 
 /** Returns the topic filter of a subscription's binding. Null if the binding has only its key. */
 export function filterOf({ destinationKind, destination, arguments: table }: BindingDefinition): string | null {
