@@ -16,7 +16,7 @@ import type { MetadataProgress } from './maintenance/diagnostics.ts';
 import type { PluginOperations } from './operations.ts';
 import type { ClusterPeers } from './peers/cluster-operations.ts';
 import type { PeerQuestions } from './peers/peer-questions.ts';
-import type { PolicyNames } from './table-operations.ts';
+import type { PolicyNames } from './tables/table-operations.ts';
 
 export interface NodeParts extends Basics {
   readonly log: NodeLog;

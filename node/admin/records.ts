@@ -11,7 +11,7 @@ import type {
   VhostDefinition,
 } from '../../cluster/metadata/definitions.ts';
 import type { PlainValue } from '../../proto/amqp091/plain-table.ts';
-import { namedUserLimits } from './limits.ts';
+import { namedUserLimits } from './vhosts/limits.ts';
 
 type RecordTable = 'users' | 'vhosts' | 'permissions' | 'topicPermissions' | 'policies' | 'operatorPolicies' | 'nodes';
 

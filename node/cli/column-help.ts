@@ -1,5 +1,5 @@
 /** The part of `help list_queues` and similar that names the columns. It is loaded on demand. */
-import * as sets from '../admin/columns.ts';
+import * as sets from '../admin/tables/columns.ts';
 
 const setByCommand: Readonly<Record<string, sets.ColumnSet<never>>> = {
   list_queues: sets.queueColumns,

@@ -7,8 +7,8 @@ import { Client, connectivityState, credentials, Metadata, type ServiceError, st
 import { keepGrpcQuiet } from '../../cluster/drivers/peer/quiet-grpc.ts';
 import { deriveKey, isProofOf, makeProof } from '../../cluster/drivers/peer-auth.ts';
 import { invariant } from '../../proto/base/invariant.ts';
-import { adminChallenge } from '../admin/admin-auth.ts';
 import { type AdminMethodDefinition, bytesOf, type Fields, loadAdminMethods, textOf } from '../admin/admin-codec.ts';
+import { adminChallenge } from '../admin/service/admin-auth.ts';
 import type { AdminRefusalKind } from '../base/admin-refusal.ts';
 import { type AdminLink, LinkFault, type LinkOptions, NodeRefusal } from './admin-link.ts';
 

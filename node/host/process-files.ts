@@ -4,8 +4,8 @@
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import type { AdminContact } from '../admin/admin-endpoint.ts';
 import { isProcessRunning, parsePid, RECORD_FILE_NAME, registerNode } from '../admin/reach/node-records.ts';
+import type { AdminContact } from '../admin/service/admin-endpoint.ts';
 import type { NodeConfig } from '../config/config.ts';
 import type { Log } from '../plugin-api/log.ts';
 

@@ -1,6 +1,6 @@
 /** Opens the ports of the parts of a node that are served over HTTP. Their routes are loaded with the first request. */
 import { ownDescriptorLimits } from '../../cluster/drivers/peer/descriptors.ts';
-import { AuditLog } from '../admin/audit.ts';
+import { AuditLog } from '../admin/audit/audit.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import { ListenFault } from '../base/listen-fault.ts';

@@ -6,9 +6,9 @@
  * have the names of RabbitMQ's plugins.
  */
 import type { BackendFactories } from '../access/backends/registry.ts';
-import type { AdminMethod } from '../admin/admin-service.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
+import type { AdminMethod } from '../admin/service/admin-service.ts';
 import type { OnDemand } from '../base/on-demand.ts';
 import type { Stops } from '../base/stops.ts';
 import type { CliCommand } from '../cli/command.ts';

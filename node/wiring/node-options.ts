@@ -3,8 +3,8 @@
  * process (`main`), the embedding program (`index`) and the wiring (`node`).
  */
 import type { KeyValueDatabase } from '../../storage/database/key-value.ts';
-import type { AdminEndpoint } from '../admin/admin-endpoint.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
+import type { AdminEndpoint } from '../admin/service/admin-endpoint.ts';
 import type { AlarmSetter } from '../alarms/alarm-setter.ts';
 import type { Timers } from '../base/timers.ts';
 import type { QueueFactory } from '../broker/queue/registry.ts';

@@ -4,10 +4,10 @@
  * The command line and the process are handled by `node/main.ts` and `node/index.ts`.
  */
 import { randomBytes } from 'node:crypto';
-import type { AdminEndpoint } from '../admin/admin-endpoint.ts';
 import { readRules } from '../admin/defaults/rules.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
+import type { AdminEndpoint } from '../admin/service/admin-endpoint.ts';
 import { StartError } from '../base/start-error.ts';
 import { Stops } from '../base/stops.ts';
 import { warrenVersion } from '../base/version.ts';

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
 import { noRights, type Rights } from '../../node/access/access.ts';
 import type { OpenAccess } from '../../node/access/open-access.ts';
-import { LoginOperations } from '../../node/admin/login-operations.ts';
+import { LoginOperations } from '../../node/admin/access/login-operations.ts';
 import { Churn } from '../../node/broker/churn.ts';
 import { BrokerConnectionRegistry } from '../../node/broker/connection-registry.ts';
 import type { ClientConnection } from '../../node/broker/front-end.ts';

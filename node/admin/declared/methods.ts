@@ -2,12 +2,12 @@
 import { isObject, type JsonObject } from '../../../proto/base/json.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Operation, OperationInput } from '../../plugin-api/operation.ts';
-import { describeCall } from '../admin-audit.ts';
 import { type Fields, textOf } from '../admin-codec.ts';
-import type { AdminMethod } from '../admin-service.ts';
+import { describeCall } from '../audit/admin-audit.ts';
 import { change, question } from '../method-kinds.ts';
 import type { BrokerOperations } from '../operations.ts';
 import type { Preview, PreviewedObject } from '../previews/preview.ts';
+import type { AdminMethod } from '../service/admin-service.ts';
 import { coreOperations, genericOperations } from './all.ts';
 import { callOperation } from './call.ts';
 import type { CoreOperation } from './declaration.ts';

@@ -22,8 +22,8 @@ import type { DestinationType, ExchangeType } from '../../broker/exchange/exchan
 import { missingFeature } from '../../broker/exchange/registry.ts';
 import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
 import { Refusal } from '../../broker/refusal.ts';
+import { checkUserName, invalidPatternText } from '../access/user-operations.ts';
 import { clusterNameOf } from '../parameters/parameter-operations.ts';
-import { checkUserName, invalidPatternText } from '../user-operations.ts';
 
 /** AMQP 0-9-1 cannot transmit longer names and routing keys. */
 const NAME_BYTES_MAX = 255;

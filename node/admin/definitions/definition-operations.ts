@@ -15,7 +15,7 @@ import { withDefaults } from '../defaults/imported-vhosts.ts';
 import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Preview } from '../previews/preview.ts';
-import { checkVhostMax } from '../vhost-max.ts';
+import { checkVhostMax } from '../vhosts/vhost-max.ts';
 import { contentHash, isStoredHash, putHash } from './content-hash.ts';
 import { type ImportPlan, planImport, reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionChange, previewChanges } from './preview.ts';

@@ -3,7 +3,7 @@
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { isObject } from '../../../proto/base/json.ts';
-import { storedLimit } from '../limits.ts';
+import { storedLimit } from '../vhosts/limits.ts';
 import type { Json } from './document.ts';
 
 const SHOWN_CHARS_MAX = 300;

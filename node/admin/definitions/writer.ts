@@ -16,7 +16,6 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { rabbitmqVersion } from '../../base/version.ts';
-import { namedVhostLimits } from '../limits.ts';
 import {
   type GlobalParameter,
   globalParameters,
@@ -24,6 +23,7 @@ import {
   withoutCredentials,
 } from '../parameters/stored-parameters.ts';
 import { type PlainObject, permissionJson, policyJson, topicPermissionJson, userJson, vhostJson } from '../records.ts';
+import { namedVhostLimits } from '../vhosts/limits.ts';
 
 const ROWS_PER_PIECE = 250;
 

@@ -1,7 +1,7 @@
 /** The methods of the admin service for maintenance and diagnostics. */
 import { garbageCollector } from '../../base/garbage-collector.ts';
-import type { AdminMethod } from '../admin-service.ts';
 import { change, type InVhost, type Named, question, type Texts } from '../method-kinds.ts';
+import type { AdminMethod } from '../service/admin-service.ts';
 
 /** Maximum number of queues named in a reply. The reply is one gRPC message, whose size is limited. */
 const QUEUES_NAMED_MAX = 1000;

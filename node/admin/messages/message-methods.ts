@@ -3,7 +3,7 @@
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Refusal } from '../../broker/refusal.ts';
 import { type Fields, flagOf, numberOf, textOf, textsOf } from '../admin-codec.ts';
-import type { AdminMethod } from '../admin-service.ts';
+import type { AdminMethod } from '../service/admin-service.ts';
 import { peekedJson } from './content.ts';
 import { type Actor, headerCondition, type Selection, type Target, TRANSFER_ACTIONS } from './message-operations.ts';
 import type { MessageService } from './message-service.ts';

@@ -9,10 +9,10 @@ import { Slices } from '../../base/slices.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { PeerQuestions } from '../peers/peer-questions.ts';
-import type { QueueFinder } from '../queue-operations.ts';
-import type { LocalTables, PolicyNames } from '../table-operations.ts';
+import type { LocalTables, PolicyNames } from '../tables/table-operations.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import { byVhostAndName } from './order.ts';
+import type { QueueFinder } from './queue-operations.ts';
 import { type ActingUser, UserDeclarations } from './user-declarations.ts';
 
 export interface ObjectParts {

@@ -6,8 +6,8 @@ import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queu
 import { queueProblem } from '../../broker/definition-problems.ts';
 import { effectiveSettings } from '../../broker/queue/arguments.ts';
 import type { ConsumerStatus, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
-import type { QueueRow } from '../columns.ts';
-import { replicaState } from '../replica-rows.ts';
+import type { QueueRow } from '../tables/columns.ts';
+import { replicaState } from './replica-rows.ts';
 
 /** A consumer that has left a delivery unacknowledged for this long counts as slow. */
 export const SLOW_MS = 60_000;

@@ -8,8 +8,8 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { preconditionFailed, resourceText } from '../../broker/refusal.ts';
 import type { BindingRequest, DeclareExchange, DeclareQueue, Session } from '../../broker/session.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
-import { QueueOperations } from '../queue-operations.ts';
 import type { ObjectParts } from './object-operations.ts';
+import { QueueOperations } from './queue-operations.ts';
 
 export interface ActingUser {
   readonly name: string;

@@ -10,8 +10,8 @@ import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { propose } from '../metadata-proposer.ts';
 import { parseOperatorJson } from '../operator-json.ts';
-import { PolicyOperations, policyFromJson, validationFailed } from '../policy-operations.ts';
-import { VhostOperations } from '../vhost-operations.ts';
+import { PolicyOperations, policyFromJson, validationFailed } from '../vhosts/policy-operations.ts';
+import { VhostOperations } from '../vhosts/vhost-operations.ts';
 import {
   CLUSTER_ID,
   CLUSTER_NAME,

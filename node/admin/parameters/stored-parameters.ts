@@ -8,8 +8,8 @@ import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { PlainValue } from '../../../proto/amqp091/plain-table.ts';
 import { HIDDEN, hideCredentials } from '../../config/secret.ts';
-import { namedVhostLimits } from '../limits.ts';
 import { policyValue, storedJson } from '../records.ts';
+import { namedVhostLimits } from '../vhosts/limits.ts';
 
 /** Names of global parameters. */
 export const CLUSTER_NAME = 'cluster_name';

@@ -9,8 +9,8 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 import { featureFlags } from '../feature-operations.ts';
-import type { MemberPlacement } from '../member-operations.ts';
-import type { ReplicaControl } from '../replica-operations.ts';
+import type { MemberPlacement } from '../replicas/member-operations.ts';
+import type { ReplicaControl } from '../replicas/replica-operations.ts';
 import type { PeerQuestions, Report } from './peer-questions.ts';
 
 const notAMember = "{:not_a_cluster_node, 'The node selected is not in the cluster.'}";

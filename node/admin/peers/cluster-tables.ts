@@ -10,9 +10,9 @@
  */
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { QueueFinder } from '../objects/queue-operations.ts';
 import type { Cell, QueueScope, Table, TableKind, TableOperations } from '../operations.ts';
-import type { QueueFinder } from '../queue-operations.ts';
-import type { LocalTables } from '../table-operations.ts';
+import type { LocalTables } from '../tables/table-operations.ts';
 import { type PeerQuestions, REPORT_TIMEOUT_MS, type Report } from './peer-questions.ts';
 
 type Cells = readonly Cell[];

@@ -7,11 +7,11 @@ import type { Command, CommandReply } from '../../../cluster/metadata/commands.t
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { Slices } from '../../base/slices.ts';
+import { type AccessRules, UserOperations } from '../access/user-operations.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { BrokerOperations } from '../operations.ts';
-import { PolicyOperations } from '../policy-operations.ts';
-import { type AccessRules, UserOperations } from '../user-operations.ts';
-import { VhostOperations } from '../vhost-operations.ts';
+import { PolicyOperations } from '../vhosts/policy-operations.ts';
+import { VhostOperations } from '../vhosts/vhost-operations.ts';
 import { compareUserLimits, compareVhostLimits } from './limit-preview.ts';
 import { type Comparison, NO_CHANGE, type Outcome, previewOf } from './outcome.ts';
 import { comparePermissions } from './permission-preview.ts';

@@ -4,7 +4,7 @@
  */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
-import { type NamedLimits, namedUserLimits, namedVhostLimits } from '../limits.ts';
+import { type NamedLimits, namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
 import { type Comparison, differences, effect, NO_CHANGE, type Outcome } from './outcome.ts';
 import type { Effect } from './preview.ts';
 

@@ -7,7 +7,7 @@ import { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.
 import { detectTunnel } from '../../../cluster/drivers/peer/tool-tunnel.ts';
 import type { PeerListening } from '../../discovery/cluster-settings.ts';
 import type { Log } from '../../plugin-api/log.ts';
-import { adminStrangers } from '../admin-server.ts';
+import { adminStrangers } from '../service/admin-server.ts';
 
 export interface StandbyPlace extends PeerListening {
   /**

@@ -5,7 +5,7 @@
 
 import { delimiter } from 'node:path';
 import type { PluginAction } from '../../admin/operations.ts';
-import { PLUGIN_ACTIONS } from '../../admin/plugin-methods.ts';
+import { PLUGIN_ACTIONS } from '../../admin/service/plugin-methods.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { type CliCommand, command, type OfflineContext } from '../../cli/command.ts';
 import { printResult } from '../../cli/commands/command-parts.ts';

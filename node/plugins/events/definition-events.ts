@@ -12,9 +12,9 @@ import type {
   VhostDefinition,
 } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
-import { namedUserLimits, namedVhostLimits } from '../../admin/limits.ts';
 import { withoutCredentials } from '../../admin/parameters/stored-parameters.ts';
 import { storedJson } from '../../admin/records.ts';
+import { namedUserLimits, namedVhostLimits } from '../../admin/vhosts/limits.ts';
 import { argumentsOf, type BrokerEvent, event, plain, texts } from './event.ts';
 
 const LIMITS = 'limits';

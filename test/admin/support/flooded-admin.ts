@@ -2,8 +2,8 @@
  * The admin service in a process of its own, for `Flooded`.
  */
 import { randomBytes } from 'node:crypto';
-import { AdminAuth } from '../../../node/admin/admin-auth.ts';
-import { AdminServer, adminStrangers } from '../../../node/admin/admin-server.ts';
+import { AdminAuth } from '../../../node/admin/service/admin-auth.ts';
+import { AdminServer, adminStrangers } from '../../../node/admin/service/admin-server.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { SystemClock } from '../../../proto/base/clock.ts';
 import { createFakeOperations } from '../../cli/support/fake-operations.ts';

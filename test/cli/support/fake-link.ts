@@ -2,8 +2,8 @@
  * A link from warrenctl directly to the service's table of methods: the same messages, without gRPC.
  */
 import { cellToMessage, type Fields, loadAdminMethods } from '../../../node/admin/admin-codec.ts';
-import { adminMethods } from '../../../node/admin/admin-service.ts';
 import type { AdminOperations } from '../../../node/admin/operations.ts';
+import { adminMethods } from '../../../node/admin/service/admin-service.ts';
 import { AdminRefusal } from '../../../node/base/admin-refusal.ts';
 import { type AdminLink, NodeRefusal } from '../../../node/cli/admin-link.ts';
 

@@ -5,11 +5,11 @@
  */
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { JsonObject } from '../../../../proto/base/json.ts';
-import { channelColumns, connectionColumns, consumerColumns } from '../../../admin/columns.ts';
 import { connectionOf } from '../../../admin/connection-operations.ts';
 import type { Fields } from '../../../admin/objects/cluster-survey.ts';
 import { byVhostAndName } from '../../../admin/objects/order.ts';
 import { PROVIDED_NAME_COLUMNS, providedNameOf } from '../../../admin/objects/provided-names.ts';
+import { channelColumns, connectionColumns, consumerColumns } from '../../../admin/tables/columns.ts';
 import { Slices } from '../../../base/slices.ts';
 import type { Wanted } from '../../../http/list-query.ts';
 import { asJson, GARBAGE_COLLECTION, type ObjectReader, REDUCTIONS } from './object-reader.ts';

@@ -1,6 +1,6 @@
 /** Routes about logins: how a browser gets a token, and the counters of login attempts. */
 
-import { attemptRows } from '../../../admin/login-operations.ts';
+import { attemptRows } from '../../../admin/access/login-operations.ts';
 import { hideCredentials } from '../../../config/secret.ts';
 import { json, NO_CONTENT, type Route } from '../../../http/route.ts';
 import { loginSettingsOf } from '../sessions/oauth-resources.ts';

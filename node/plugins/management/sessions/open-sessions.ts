@@ -1,7 +1,7 @@
 /** Creates the parts of the web UI's login. Loaded with the first request to the management port. */
 
 import { CLUSTER_KEY } from '../../../../cluster/metadata/keys.ts';
-import { AuditLog } from '../../../admin/audit.ts';
+import { AuditLog } from '../../../admin/audit/audit.ts';
 import type { NodeParts } from '../../../admin/node-parts.ts';
 import type { Login } from '../../../http/login.ts';
 import type { Route } from '../../../http/route.ts';

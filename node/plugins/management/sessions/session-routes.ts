@@ -3,7 +3,7 @@
  * are not part of the API reference.
  */
 
-import type { AuditLog } from '../../../admin/audit.ts';
+import type { AuditLog } from '../../../admin/audit/audit.ts';
 import {
   type Answer,
   ApiError,

@@ -1,12 +1,13 @@
 /** Routes for the limits of virtual hosts and users. Lists contain only the entries that have a limit. */
+
+import type { BrokerOperations } from '../../../../admin/operations.ts';
 import {
   type NamedLimits,
   namedUserLimits,
   namedVhostLimits,
   parseVhostLimit,
   withoutVhostLimit,
-} from '../../../../admin/limits.ts';
-import type { BrokerOperations } from '../../../../admin/operations.ts';
+} from '../../../../admin/vhosts/limits.ts';
 import {
   type Answer,
   type ApiRequest,

@@ -1,8 +1,8 @@
 /** Routes for policies and operator policies. Both have the same form, but need different tags. */
 import { rowKey } from '../../../../../cluster/metadata/definitions.ts';
 import { POLICY_SUBJECTS } from '../../../../../cluster/metadata/policy-rules.ts';
-import { policyFromJson } from '../../../../admin/policy-operations.ts';
 import { policyJson } from '../../../../admin/records.ts';
+import { policyFromJson } from '../../../../admin/vhosts/policy-operations.ts';
 import { json, NO_CONTENT, type Route } from '../../../../http/route.ts';
 import { checkUnrestricted } from '../../restrictions.ts';
 import { existing, putAnswer, sortedByName, unpagedList } from './answers.ts';

@@ -4,9 +4,9 @@
  */
 
 import type { JsonObject, JsonValue } from '../../../../../proto/base/json.ts';
-import { parseVhostLimit, withoutVhostLimit } from '../../../../admin/limits.ts';
-import { policyFromJson } from '../../../../admin/policy-operations.ts';
 import type { PreviewableOperations } from '../../../../admin/previews/dry-run.ts';
+import { parseVhostLimit, withoutVhostLimit } from '../../../../admin/vhosts/limits.ts';
+import { policyFromJson } from '../../../../admin/vhosts/policy-operations.ts';
 import { parseJson } from '../../../../http/json-input.ts';
 import { type ApiRequest, json, type Route, type UserTag } from '../../../../http/route.ts';
 import { checkUnrestricted } from '../../restrictions.ts';

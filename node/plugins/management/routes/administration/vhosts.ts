@@ -3,7 +3,7 @@ import type { VhostDefinition } from '../../../../../cluster/metadata/definition
 import type { JsonObject } from '../../../../../proto/base/json.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { vhostJson } from '../../../../admin/records.ts';
-import type { VhostChanges } from '../../../../admin/vhost-operations.ts';
+import type { VhostChanges } from '../../../../admin/vhosts/vhost-operations.ts';
 import { type ListSource, listAnswer, objectAnswer } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, type Route } from '../../../../http/route.ts';
 import { counterFields, historyOf, historyParameters } from '../../../../http/statistics-json.ts';

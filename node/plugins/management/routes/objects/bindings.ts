@@ -6,7 +6,7 @@ import type { JsonObject } from '../../../../../proto/base/json.ts';
 import { compareTexts } from '../../../../admin/objects/order.ts';
 import { hasPropertiesKey, propertiesKey } from '../../../../admin/objects/properties-key.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
-import { defaultBinding } from '../../../../admin/table-operations.ts';
+import { defaultBinding } from '../../../../admin/tables/table-operations.ts';
 import { Slices } from '../../../../base/slices.ts';
 import { listAnswer, objectAnswer, withoutPaging } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';

@@ -1,0 +1,204 @@
+/**
+ * Changes users, their permissions and their limits. Error messages are those of rabbitmqctl.
+ */
+
+import { rowKey, type TopicPermissionDefinition, type UserDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
+import {
+  DEFAULT_HASHING_ALGORITHM,
+  hashMistake,
+  isHashingAlgorithm,
+  newPasswordHash,
+  type PasswordHash,
+} from '../../access/password-hash.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { propose } from '../metadata-proposer.ts';
+import { givenUserLimits, parseUserLimits } from '../vhosts/limits.ts';
+
+/** How this node hashes passwords and compiles patterns. */
+export interface AccessRules {
+  hashPassword(password: string): PasswordHash;
+  /** Returns the error in the regular expression of a permission, or null. */
+  patternMistake(pattern: string): string | null;
+}
+
+/** If both `password` and `passwordHash` are empty, the user cannot log in with a password. */
+export interface UserSettings {
+  readonly tags: readonly string[];
+  readonly password: string;
+  readonly passwordHash: string;
+  /** Empty for the configured algorithm. */
+  readonly hashingAlgorithm: string;
+}
+
+const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
+
+export interface NewPassword {
+  readonly password: string | null;
+  /** RabbitMQ's base64 form, instead of a password. */
+  readonly passwordHash: string | null;
+}
+
+export class UserOperations {
+  private readonly metadata: MetadataClient;
+  private readonly rules: AccessRules;
+
+  constructor(metadata: MetadataClient, rules: AccessRules) {
+    this.metadata = metadata;
+    this.rules = rules;
+  }
+
+  async add(name: string, password: NewPassword): Promise<void> {
+    checkUserName(name);
+    const secret = this.secretOf(password);
+    const user = { name, ...secret, tags: [], maxConnections: -1, maxChannels: -1 };
+    const reply = await propose(this.metadata, { type: 'put-user', user, mode: 'create' });
+    if (reply.type === 'exists') throw new AdminRefusal('exists', `User "${name}" already exists`);
+  }
+
+  /** Creates a user, or replaces its password and tags. @returns whether the user is new */
+  async put(name: string, settings: UserSettings): Promise<boolean> {
+    checkUserName(name);
+    const changes = { ...this.hashOf(settings), tags: settings.tags };
+    const user = { name, ...changes, maxConnections: -1, maxChannels: -1 };
+    const reply = await propose(this.metadata, { type: 'put-user', user, mode: 'create' });
+    if (reply.type === 'exists') await this.change(name, changes);
+    return reply.type === 'created';
+  }
+
+  async clearPassword(name: string): Promise<void> {
+    await this.change(name, { passwordHash: '' });
+  }
+
+  /** Returns a salted hash, made with the configured algorithm. */
+  hashPassword(password: string): string {
+    return this.rules.hashPassword(password).passwordHash;
+  }
+
+  async delete(name: string): Promise<void> {
+    const reply = await propose(this.metadata, { type: 'delete-user', name });
+    if (reply.type === 'not-found') throw noUser(name);
+  }
+
+  async changePassword(name: string, password: string): Promise<void> {
+    await this.change(name, this.secretOf({ password, passwordHash: null }));
+  }
+
+  async setTags(name: string, tags: readonly string[]): Promise<void> {
+    await this.change(name, { tags });
+  }
+
+  async setPermissions(
+    vhost: string,
+    user: string,
+    patterns: { readonly configure: string; readonly write: string; readonly read: string },
+  ): Promise<void> {
+    this.checkUserAndVhost(user, vhost);
+    this.checkPatterns(patterns.configure, patterns.write, patterns.read);
+    await propose(this.metadata, { type: 'put-permission', permission: { user, vhost, ...patterns } });
+  }
+
+  async clearPermissions(vhost: string, user: string): Promise<void> {
+    this.checkUserAndVhost(user, vhost);
+    if (this.metadata.view.get('permissions', rowKey(user, vhost)) === null) return;
+    await propose(this.metadata, { type: 'delete-permission', user, vhost });
+  }
+
+  async setTopicPermissions(permission: TopicPermissionDefinition): Promise<void> {
+    this.checkUserAndVhost(permission.user, permission.vhost);
+    this.checkPatterns(permission.write, permission.read);
+    await propose(this.metadata, { type: 'put-topic-permission', permission });
+  }
+
+  /** Also succeeds if the user has no topic permissions. @param exchange null for all exchanges */
+  async clearTopicPermissions(vhost: string, user: string, exchange: string | null): Promise<void> {
+    this.checkUserAndVhost(user, vhost);
+    await propose(this.metadata, { type: 'delete-topic-permission', user, vhost, exchange });
+  }
+
+  /** Sets the limits in the JSON object and keeps the user's other limits. */
+  async setLimits(name: string, json: string): Promise<void> {
+    const given = parseUserLimits(json);
+    listedUser(this.metadata.view, name);
+    await this.change(name, givenUserLimits(given));
+  }
+
+  /** Removes the named limit, or every limit for `all`. An unknown name is ignored. */
+  async clearLimits(name: string, limit: string): Promise<void> {
+    listedUser(this.metadata.view, name);
+    const none = { 'max-connections': null, 'max-channels': null };
+    await this.change(name, givenUserLimits(limit === 'all' ? none : { [limit]: null }));
+  }
+
+  private async change(name: string, changes: Partial<Omit<UserDefinition, 'name'>>): Promise<void> {
+    const reply = await propose(this.metadata, { type: 'change-user', name, changes });
+    if (reply.type === 'not-found') throw noUser(name);
+  }
+
+  /**
+   * Returns the password hash to store. Like RabbitMQ, it accepts a hash of the wrong length. The node then shows a
+   * warning that names the user.
+   */
+  private hashOf({ password, passwordHash, hashingAlgorithm }: UserSettings): PasswordHash {
+    const configured = this.rules.hashPassword(password);
+    if (password !== '')
+      return isHashingAlgorithm(hashingAlgorithm) ? newPasswordHash(password, hashingAlgorithm) : configured;
+    const algorithm = hashingAlgorithm === '' ? configured.hashingAlgorithm : hashingAlgorithm;
+    const mistake = hashMistake(passwordHash, algorithm);
+    const isWellFormed = isHashingAlgorithm(algorithm) && BASE64.test(passwordHash);
+    if (mistake !== null && !isWellFormed) throw new AdminRefusal('invalid', mistake);
+    return { passwordHash, hashingAlgorithm: algorithm };
+  }
+
+  private secretOf({ password, passwordHash }: NewPassword): PasswordHash {
+    if (passwordHash === null) {
+      if (password === null || password === '') throw new AdminRefusal('invalid', 'password cannot be empty');
+      return this.rules.hashPassword(password);
+    }
+    const isHash = BASE64.test(passwordHash) && Buffer.from(passwordHash, 'base64').length === 36;
+    if (!isHash) {
+      throw new AdminRefusal(
+        'invalid',
+        'password hash: expected base64 of 36 bytes (salt and SHA-256), got another form',
+      );
+    }
+    return { passwordHash, hashingAlgorithm: DEFAULT_HASHING_ALGORITHM };
+  }
+
+  private checkPatterns(...patterns: readonly string[]): void {
+    for (const pattern of patterns) {
+      const mistake = this.rules.patternMistake(pattern);
+      if (mistake !== null) throw new AdminRefusal('invalid', invalidPatternText(pattern, mistake));
+    }
+  }
+
+  /** Checks that the user and the vhost exist. As in rabbitmqctl, the error messages do not quote the names. */
+  private checkUserAndVhost(user: string, vhost: string): void {
+    if (this.metadata.view.get('vhosts', vhost) === null) {
+      throw new AdminRefusal('no-vhost', `Virtual host ${vhost} does not exist`);
+    }
+    if (this.metadata.view.get('users', user) === null) {
+      throw new AdminRefusal('no-user', `User ${user} does not exist`);
+    }
+  }
+}
+
+/** Returns a user. @throws AdminRefusal no-user, with rabbitmqctl's message for limits and lists */
+export function listedUser(view: MetadataView, name: string): UserDefinition {
+  const user = view.get('users', name);
+  if (user === null) throw new AdminRefusal('no-user', `{:no_such_user, "${name}"}`);
+  return user;
+}
+
+/** @throws AdminRefusal invalid */
+export function checkUserName(name: string): void {
+  if (name.trim() === '') throw new AdminRefusal('invalid', 'user cannot be empty');
+}
+
+export function invalidPatternText(pattern: string, mistake: string): string {
+  return `{:invalid_regexp, '${pattern}', ${mistake}}`;
+}
+
+function noUser(name: string): AdminRefusal {
+  return new AdminRefusal('no-user', `User "${name}" does not exist`);
+}

@@ -1,0 +1,178 @@
+/**
+ * Drains a node before it stops or leaves the cluster.
+ *
+ * Before a stop, the node waits until its queues have enough other replicas in sync. In a rolling restart, the previous
+ * node may still be catching up, and its queues would otherwise become unavailable. The node then marks itself as
+ * drained in the metadata and hands over its leaderships (`HandOver`).
+ *
+ * Before it leaves, the node marks itself as leaving and waits until the controller has moved its replicas. It also
+ * waits for nodes that began to leave earlier, so that a majority of the voters is always available.
+ *
+ * Both procedures have a time limit. A node that could not leave remains a member, and stays drained until its next
+ * start.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { membersOf } from '../../../cluster/metadata/members.ts';
+import type { MetadataClient } from '../../../cluster/metadata-client.ts';
+import type { Clock } from '../../../proto/base/clock.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { within } from '../../base/within.ts';
+import type { Log } from '../../plugin-api/log.ts';
+import { propose } from '../metadata-proposer.ts';
+import type { ReplicaStatusSource } from '../objects/replica-rows.ts';
+import type { ClusterPeers } from '../peers/cluster-operations.ts';
+
+const PAUSE_MS = 200;
+/**
+ * Maximum wait for the metadata log to mark the node. The limit is needed because there is no majority when the whole
+ * cluster stops.
+ */
+const AGREEMENT_MS = 2000;
+/**
+ * Maximum wait for a node that began to leave earlier and is down. Such a node is either being removed or has failed.
+ */
+const LEAVING_MS_MAX = 30_000;
+/** Maximum wait for replicas that make no progress. */
+const STANDSTILL_MS = 30_000;
+
+export interface DrainParts {
+  readonly nodeId: string;
+  readonly incarnation: number;
+  readonly metadata: MetadataClient;
+  /** Null on a standalone node. */
+  readonly peers: (Pick<ClusterPeers, 'handOver'> & { readonly replicas: ReplicaStatusSource }) | null;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly log: Pick<Log, 'info' | 'warn'>;
+}
+
+export interface DrainRequest {
+  /** True if the node leaves the cluster permanently. Its replicas then move to other nodes too. */
+  readonly isLeaving: boolean;
+  /** Time after which the drain ends, even if it is incomplete. */
+  readonly patienceMs: number;
+  /** For the log. */
+  readonly reason: string;
+}
+
+/** Prepares a shutdown: moves the queue leaders to other nodes, and accepts no new ones until the next start. */
+export class DrainOperations {
+  private readonly parts: DrainParts;
+
+  constructor(parts: DrainParts) {
+    this.parts = parts;
+  }
+
+  /** Returns null, or the reason why this node cannot leave the cluster and remains a member. */
+  async drain({ isLeaving, patienceMs, reason }: DrainRequest): Promise<string | null> {
+    const { peers, log } = this.parts;
+    log.info(`this node is drained before it ${isLeaving ? 'leaves the cluster for good' : 'stops'}: ${reason}`);
+    if (peers === null) return isLeaving ? 'there is no other node' : null;
+    const untilMs = this.nowMs() + patienceMs;
+    const whyNot = isLeaving ? await this.giveAwayAll(untilMs) : null;
+    if (isLeaving && whyNot === null) {
+      log.info('other nodes have everything this one had');
+      return null;
+    }
+    if (whyNot !== null) log.warn(`this node stays a member of the cluster: ${whyNot}`);
+    if (!isLeaving) await this.untilOthersSuffice(untilMs, peers.replicas);
+    await within(AGREEMENT_MS, this.mark(false));
+    await within(Math.max(0, untilMs - this.nowMs()), peers.handOver());
+    return whyNot;
+  }
+
+  private async untilOthersSuffice(untilMs: number, source: ReplicaStatusSource): Promise<void> {
+    let before = '';
+    let sinceMs = this.nowMs();
+    for (;;) {
+      const queues = this.queuesThatNeedThisNode();
+      const nowMs = this.nowMs();
+      if (queues.length === 0 || nowMs >= untilMs) return;
+      const shares = queues.flatMap((queue) => source.status(queue)?.replicas.map(({ synced }) => synced) ?? []);
+      const state = `${queues.length} ${shares.join()}`;
+      if (before === '') this.parts.log.info(`${queues.length} queues need this node until a replica has caught up`);
+      if (state !== before) sinceMs = nowMs;
+      else if (nowMs - sinceMs >= STANDSTILL_MS) return;
+      before = state;
+      await pause(PAUSE_MS);
+    }
+  }
+
+  /**
+   * Returns the queues that would have too few replicas in sync without this node, and that have a running replica that
+   * can catch up.
+   */
+  private queuesThatNeedThisNode(): readonly QueueDefinition[] {
+    const { metadata, nodeId: self } = this.parts;
+    const isThere = (nodeId: string): boolean => metadata.view.get('nodes', nodeId)?.isUp !== false;
+    return [...metadata.view.rows('queues')].filter(({ replication }) => {
+      if (replication === null) return false;
+      const { inSync, marked, minInSync, replicas } = replication;
+      const complete = inSync.filter((nodeId) => !marked.includes(nodeId));
+      if (!complete.includes(self)) return false;
+      const others = complete.filter((nodeId) => nodeId !== self && isThere(nodeId));
+      if (others.length >= Math.max(1, minInSync)) return false;
+      return replicas.some(({ nodeId }) => !complete.includes(nodeId) && isThere(nodeId));
+    });
+  }
+
+  /** Waits until all replicas have moved to other nodes. Returns null, or the reason why this node cannot leave. */
+  private async giveAwayAll(untilMs: number): Promise<string | null> {
+    const refusal = await this.mark(true);
+    if (refusal !== null) return refusal;
+    const downSinceMs = new Map<string, number>();
+    for (;;) {
+      const heldCount = this.countHeld();
+      const earlier = this.earlier(downSinceMs);
+      if (heldCount === 0 && earlier === null) return null;
+      if (this.nowMs() >= untilMs) {
+        return heldCount > 0
+          ? `${heldCount} of its queues could not be moved in time`
+          : `${earlier?.name} leaves before it and was not gone in time`;
+      }
+      await pause(PAUSE_MS);
+    }
+  }
+
+  /** Marks this node as drained in the metadata. Returns null, or the reason for the failure. */
+  private async mark(isLeaving: boolean): Promise<string | null> {
+    const { metadata, nodeId, incarnation } = this.parts;
+    try {
+      await propose(metadata, { type: 'drain-node', nodeId, incarnation, isLeaving });
+      return null;
+    } catch (error) {
+      if (error instanceof AdminRefusal) return error.message;
+      throw error;
+    }
+  }
+
+  /** Counts the queues that have a replica on this node, except transient and exclusive ones. */
+  private countHeld(): number {
+    const { metadata, nodeId } = this.parts;
+    let count = 0;
+    for (const queue of metadata.view.rows('queues')) {
+      if (queue.owner === null && membersOf(queue).includes(nodeId)) count++;
+    }
+    return count;
+  }
+
+  /** Returns a member that began to leave before this node and must be waited for, or null. */
+  private earlier(downSinceMs: Map<string, number>): NodeDefinition | null {
+    const { metadata, nodeId } = this.parts;
+    const own = metadata.view.get('nodes', nodeId)?.drain?.since ?? Number.POSITIVE_INFINITY;
+    const nowMs = this.nowMs();
+    for (const node of metadata.view.rows('nodes')) {
+      if (node.nodeId === nodeId || node.drain?.isLeaving !== true || node.drain.since > own) continue;
+      if (node.isUp !== false) return node;
+      const sinceMs = downSinceMs.get(node.nodeId) ?? nowMs;
+      downSinceMs.set(node.nodeId, sinceMs);
+      if (nowMs - sinceMs < LEAVING_MS_MAX) return node;
+    }
+    return null;
+  }
+
+  private nowMs(): number {
+    return this.parts.clock.monotonicMs();
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * Purges and deletes queues for operators. Makes the same calls on the queue as a channel does, wrapped in promises.
+ */
+
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import type { Queue, QueueReply, QueueReplySink } from '../../broker/queue/queue.ts';
+import type { Refusal } from '../../broker/refusal.ts';
+
+/** Where live queues are found. */
+export interface QueueFinder {
+  /** Returns null if the queue does not exist. */
+  find(vhost: string, name: string): Queue | null;
+}
+
+const answerTimeoutMs = 30_000;
+/** A queue gets about 5 s to find a new leader, as for AMQP clients. */
+const attemptsMax = 100;
+const retryMs = 50;
+
+export class QueueOperations {
+  private readonly queues: QueueFinder;
+
+  constructor(queues: QueueFinder) {
+    this.queues = queues;
+  }
+
+  /** Removes the ready messages and returns their number. */
+  async purge(vhost: string, name: string): Promise<number> {
+    const reply = await this.ask(vhost, name, 'not_found', (queue, sink) => queue.purge(sink, 0));
+    return reply.type === 'purged' ? reply.count : 0;
+  }
+
+  /** Returns the number of ready messages, or null if it is unknown because the queue was down. */
+  async delete(
+    vhost: string,
+    name: string,
+    conditions: { readonly ifEmpty: boolean; readonly ifUnused: boolean },
+  ): Promise<number | null> {
+    const reply = await this.ask(vhost, name, 'Queue not found', (queue, sink) => queue.remove(conditions, sink, 0));
+    if (reply.type !== 'removed') return 0;
+    return reply.isCountUnknown === true ? null : reply.count;
+  }
+
+  /** Calls the queue, and repeats the call if the leader has moved. */
+  private async ask(
+    vhost: string,
+    name: string,
+    missing: string,
+    put: (queue: Queue, sink: QueueReplySink) => void,
+  ): Promise<QueueReply> {
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      const queue = this.queues.find(vhost, name);
+      if (queue === null) throw new AdminRefusal('no-queue', missing);
+      const reply = await answer(queue, put);
+      if (reply.type === 'gone') throw new AdminRefusal('no-queue', missing);
+      if (reply.type === 'refused') throw refusalOf(reply.refusal);
+      if (reply.type !== 'moved') return reply;
+      await new Promise((resolve) => setTimeout(resolve, retryMs));
+    }
+    throw new AdminRefusal('unavailable', `queue '${name}' in vhost '${vhost}' has no leader at the moment`);
+  }
+}
+
+function answer(queue: Queue, put: (queue: Queue, sink: QueueReplySink) => void): Promise<QueueReply> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      const text = `the leader of queue '${queue.definition.name}' did not answer in ${answerTimeoutMs} ms`;
+      reject(new AdminRefusal('unavailable', text));
+    }, answerTimeoutMs);
+    put(queue, {
+      onQueueReply: (_queue, _token, reply) => {
+        clearTimeout(timer);
+        resolve(reply);
+      },
+    });
+  });
+}
+
+/** Converts a refusal of the queue. The text of a failed condition ends with `in use` or `not empty`. */
+function refusalOf({ kind, message }: Refusal): AdminRefusal {
+  if (message.endsWith('in use')) return new AdminRefusal('in-use', 'Queue is in use');
+  if (message.endsWith('not empty')) return new AdminRefusal('not-empty', 'Queue is not empty');
+  return new AdminRefusal(kind === 'unavailable' ? 'unavailable' : 'invalid', message);
+}

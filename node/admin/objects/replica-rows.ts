@@ -1,0 +1,95 @@
+/**
+ * The replicas of a queue as lists show them: their nodes, whether the nodes are running, and whether the replicas are
+ * in sync. The progress of a synchronisation is known only on the leader's node. The resulting state of the queue is
+ * one of:
+ *
+ *   minority         too few replicas run: messages are accepted but not confirmed
+ *   {syncing, 1234}  a replica is being synchronised, and has about this many messages
+ *   unsynchronised   a replica lacks messages, and is down or is not being synchronised
+ *
+ * Source: rabbitmqctl(8), list_queues; `unsynchronised` exists only in Warren.
+ */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.ts';
+
+export interface ReplicaRow {
+  readonly nodeName: string;
+  readonly isLeader: boolean;
+  readonly isInSync: boolean;
+  /** Whether the replica's node is running, as seen from this node. */
+  readonly isRunning: boolean;
+  /** The share of the log that the replica has, from 0 to 1. Null if this node does not know it. */
+  readonly synced: number | null;
+  /** The number of committed log entries that the replica lacks. Null if this node does not know it. */
+  readonly lag: number | null;
+}
+
+export interface QueueReplicas {
+  /** Includes the leader. */
+  readonly rows: readonly ReplicaRow[];
+  readonly minInSync: number;
+  readonly isSyncStopped: boolean;
+}
+
+/** Implemented by `ReplicationDriver`. */
+export interface ReplicaStatusSource {
+  /** Null: the queue has no record of replicas. */
+  status(queue: QueueDefinition): ReplicasStatus | null;
+}
+
+export class ReplicaRows {
+  private readonly view: MetadataView;
+  private readonly source: ReplicaStatusSource;
+  private readonly isRunning: (nodeId: string) => boolean;
+
+  constructor(view: MetadataView, source: ReplicaStatusSource, isRunning: (nodeId: string) => boolean) {
+    this.view = view;
+    this.source = source;
+    this.isRunning = isRunning;
+  }
+
+  of(queue: QueueDefinition): QueueReplicas | null {
+    const status = this.source.status(queue);
+    if (status === null) return null;
+    const { minInSync, isSyncStopped, committed } = status;
+    const rows = status.replicas.map(({ nodeId, isInSync, synced, end }) => ({
+      nodeName: this.view.get('nodes', nodeId)?.name ?? nodeId,
+      isLeader: nodeId === status.leader,
+      isInSync,
+      isRunning: this.isRunning(nodeId),
+      synced,
+      lag: committed === null || end === null ? null : Math.max(0, committed - end),
+    }));
+    return { rows, minInSync, isSyncStopped };
+  }
+}
+
+/** Returns whether a queue is mirrored. As in RabbitMQ, a policy is enough, even if there is no other node. */
+export function isMirrored(
+  { type, owner }: QueueDefinition,
+  policy: Readonly<Record<string, unknown>>,
+  replicas: QueueReplicas | null,
+): boolean {
+  if (type !== 'classic' || owner !== null) return false;
+  return policy['ha-mode'] !== undefined || (replicas !== null && replicas.rows.length > 1);
+}
+
+/**
+ * Returns the state that the replicas give the queue, or null if they need no attention.
+ * @param messages the length of the queue
+ */
+export function replicaState(
+  { rows, minInSync, isSyncStopped }: QueueReplicas,
+  { type }: QueueDefinition,
+  messages: number,
+): string | null {
+  const members = rows.filter(({ isInSync }) => isInSync);
+  const present = members.filter(({ isRunning }) => isRunning);
+  if (present.length < members.length && present.length < minInSync) return 'minority';
+  // A quorum queue synchronises automatically. Its column `online` shows missing members.
+  if (type !== 'classic' || members.length === rows.length) return null;
+  const shares = rows.flatMap(({ isInSync, synced }) => (isInSync || synced === null || synced === 0 ? [] : [synced]));
+  if (shares.length === 0 || isSyncStopped) return 'unsynchronised';
+  return `{syncing, ${Math.floor(Math.min(...shares) * messages)}}`;
+}

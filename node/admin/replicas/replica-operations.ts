@@ -1,0 +1,178 @@
+/**
+ * Operations on replicas: start or cancel their synchronisation, resolve a dispute, and rebalance the leaders. Any node
+ * may be asked. That node sends the request to all members, and the nodes that lead the queues carry it out.
+ *
+ * Texts are rabbitmqctl's and rabbitmq-queues'.
+ */
+import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
+import { compilePattern, type Pattern } from '../../../proto/base/pattern.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { Refusal } from '../../broker/refusal.ts';
+import type { MessageSource } from '../../broker/republishing.ts';
+import { isMirrored, type ReplicaRows, type ReplicaStatusSource } from '../objects/replica-rows.ts';
+import type { PolicyNames } from '../tables/table-operations.ts';
+
+/** `ReplicationDriver`, as operators use it. */
+export interface ReplicaControl extends ReplicaStatusSource {
+  synchronise(queueId: number, isWanted: boolean): void;
+  rebalance(isMeant: (queue: QueueDefinition) => boolean, done: () => void): void;
+  readonly disputes: DisputeControl;
+  moveLeaders(moves: readonly PlannedMove[]): void;
+  repair(queueId: number, text: string): void;
+  readonly damaged: { readonly repairCount: number };
+}
+
+/** Replicas on this node with messages that their leaders lack. */
+export interface DisputeControl {
+  find(queueId: number): MessageSource | null;
+  /** @returns how many messages are deleted */
+  discard(queueId: number): number;
+}
+
+/** Publishes messages to their queue again. Resolves with their number. @throws Refusal */
+export type Republish = (queueId: number, source: MessageSource) => Promise<number>;
+
+export const REBALANCE_TYPES: readonly string[] = ['all', 'classic', 'quorum'];
+
+export interface RebalanceRequest {
+  /** all, classic or quorum. */
+  readonly type: string;
+  /** Regular expressions, matched anywhere; empty for all. */
+  readonly vhostPattern: string;
+  readonly queuePattern: string;
+}
+
+/** The number of replicated queues that a node leads. */
+export interface LeaderCount {
+  readonly nodeName: string;
+  readonly quorum: number;
+  readonly classic: number;
+}
+
+/**
+ * Operations on replicated queues, whose leader may be on any node. Methods that take a queue name throw the
+ * AdminRefusal no-queue or unavailable.
+ */
+export class ReplicaOperations {
+  private readonly view: MetadataView;
+  private readonly policyNames: PolicyNames;
+  /** `rows` and `control` are null if the node is not part of a cluster. */
+  private readonly rows: ReplicaRows | null;
+  private readonly control: ReplicaControl | null;
+  private readonly republish: Republish;
+  /** Logs whose messages are being published. */
+  private readonly recovering = new WeakSet<MessageSource>();
+
+  constructor(
+    view: MetadataView,
+    policyNames: PolicyNames,
+    rows: ReplicaRows | null,
+    control: ReplicaControl | null,
+    republish: Republish,
+  ) {
+    this.republish = republish;
+    this.view = view;
+    this.policyNames = policyNames;
+    this.rows = rows;
+    this.control = control;
+  }
+
+  /** Tells the replicas that lack messages to fetch them. Does not wait for the result. */
+  synchronise(vhost: string, name: string): void {
+    const queue = this.classic(vhost, name);
+    const { definition } = this.policyNames.namesOfQueue(queue);
+    if (!isMirrored(queue, definition, this.rows?.of(queue) ?? null)) {
+      throw new AdminRefusal('unavailable', 'not_mirrored');
+    }
+    this.control?.synchronise(queue.id, true);
+  }
+
+  /** Stops the synchronisation. Returns false if no replica was synchronising. */
+  cancelSynchronisation(vhost: string, name: string): boolean {
+    const queue = this.classic(vhost, name);
+    if (!this.isSynchronising(vhost, name)) return false;
+    this.control?.synchronise(queue.id, false);
+    return true;
+  }
+
+  /** Returns true if a replica on a running node lacks messages and its synchronisation was not cancelled. */
+  isSynchronising(vhost: string, name: string): boolean {
+    const replicas = this.rows?.of(this.classic(vhost, name)) ?? null;
+    if (replicas === null || replicas.isSyncStopped) return false;
+    return replicas.rows.some(({ isInSync, isRunning }) => isRunning && !isInSync);
+  }
+
+  /** @throws AdminRefusal no-queue, unavailable for a quorum queue */
+  private classic(vhost: string, name: string): QueueDefinition {
+    const queue = this.view.get('queues', rowKey(vhost, name));
+    if (queue === null) throw new AdminRefusal('no-queue', 'not_found');
+    if (queue.type === 'quorum') throw new AdminRefusal('unavailable', 'quorum_queue_not_supported');
+    return queue;
+  }
+
+  /**
+   * Resolves a dispute: the replica on this node has confirmed messages that the queue's leader lacks. Afterwards, the
+   * replica follows the leader again.
+   * @param isRecovered true to publish the messages to the queue again, false to delete them
+   * @returns the number of messages
+   * @throws AdminRefusal if there are no such messages, or the queue refuses them
+   */
+  async resolveDispute(vhost: string, name: string, isRecovered: boolean): Promise<number> {
+    const queue = this.view.get('queues', rowKey(vhost, name));
+    if (queue === null) throw new AdminRefusal('no-queue', 'not_found');
+    const disputes = this.control?.disputes;
+    const log = disputes?.find(queue.id) ?? null;
+    if (log === null)
+      throw new AdminRefusal('unavailable', 'this node has no messages that the leader of the queue lacks');
+    if (this.recovering.has(log)) throw new AdminRefusal('unavailable', 'its messages are being recovered already');
+    if (!isRecovered) return disputes?.discard(queue.id) ?? 0;
+    this.recovering.add(log);
+    try {
+      const count = await this.republish(queue.id, log);
+      disputes?.discard(queue.id);
+      return count;
+    } catch (error) {
+      throw error instanceof Refusal ? new AdminRefusal('unavailable', error.message) : error;
+    } finally {
+      this.recovering.delete(log);
+    }
+  }
+
+  /** Spreads the leaders over the nodes and returns the new distribution. @throws AdminRefusal invalid */
+  async rebalance({ type, vhostPattern, queuePattern }: RebalanceRequest): Promise<readonly LeaderCount[]> {
+    if (!REBALANCE_TYPES.includes(type)) {
+      throw new AdminRefusal('invalid', `type ${type} is not supported. Try one of all, classic, quorum.`);
+    }
+    const [vhosts, queues] = [patternOf(vhostPattern), patternOf(queuePattern)];
+    const meant = new Set<number>();
+    for (const { id, type: own, vhost, name, replication } of this.view.rows('queues')) {
+      if (replication === null || replication.replicas.length < 2 || (type !== 'all' && type !== own)) continue;
+      if (vhosts.test(vhost) === 'match' && queues.test(name) === 'match') meant.add(id);
+    }
+    const isMeant = ({ id }: QueueDefinition): boolean => meant.has(id);
+    const { control } = this;
+    if (control !== null) await new Promise<void>((resolve) => control.rebalance(isMeant, resolve));
+    return this.leaderCounts(isMeant);
+  }
+
+  private leaderCounts(isMeant: (queue: QueueDefinition) => boolean): readonly LeaderCount[] {
+    const counts = new Map<string, { nodeName: string; quorum: number; classic: number }>();
+    for (const queue of this.view.rows('queues')) {
+      const nodeName = this.view.get('nodes', queue.leader)?.name;
+      if (nodeName === undefined || !isMeant(queue)) continue;
+      const count = counts.get(nodeName) ?? { nodeName, quorum: 0, classic: 0 };
+      count[queue.type === 'quorum' ? 'quorum' : 'classic']++;
+      counts.set(nodeName, count);
+    }
+    return [...counts.values()].sort((a, b) => (a.nodeName < b.nodeName ? -1 : 1));
+  }
+}
+
+/** @throws AdminRefusal invalid */
+export function patternOf(text: string): Pattern {
+  const pattern = compilePattern(text === '' ? '.*' : text);
+  if (pattern.type === 'pattern') return pattern;
+  throw new AdminRefusal('invalid', `not a valid regular expression: ${text}: ${pattern.message}`);
+}

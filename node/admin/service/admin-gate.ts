@@ -1,0 +1,127 @@
+/**
+ * Decides whether a call may reach the admin service. A call needs a token, which is obtained with the cookie. On a
+ * listener with TLS, the name and password of an administrator are also accepted:
+ *
+ *   warren-token: TOKEN
+ *   authorization: Basic base64(name:password)
+ *
+ * The decision uses only the headers, before grpc-js sees the call or its message is read. A refusal is a single
+ * frame. The two methods that prove the cookie are open to everyone; their messages must be small and uncompressed.
+ */
+
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import { status } from '@grpc/grpc-js';
+import type { GuardedListener } from '../../../cluster/drivers/peer/guarded-listener.ts';
+import { addressOf, cut, isCompressed, type StreamGate } from '../../../cluster/drivers/peer/stream-gate.ts';
+import { type Credentials, parseAuthorization } from '../../access/authorization.ts';
+import { refusedLoginText } from '../../logging/refused-login.ts';
+import type { Log } from '../../plugin-api/log.ts';
+import type { AdminOperations } from '../operations.ts';
+import type { AdminAuth } from './admin-auth.ts';
+import { failureOf, NotAdmitted } from './admin-failures.ts';
+
+export const tokenKey = 'warren-token';
+/** Header that the gate sets for the handlers: the URL-encoded name of the administrator, or '' for the cookie. */
+export const userKey = 'warren-user';
+
+export interface AdminGateOptions {
+  readonly listener: Pick<GuardedListener, 'strangerAt' | 'admit'>;
+  /** Paths of the methods that need no authentication. */
+  readonly openPaths: ReadonlySet<string>;
+  readonly auth: AdminAuth;
+  readonly operations: Pick<AdminOperations, 'logins'>;
+  /** Passwords are accepted only if this is true. */
+  readonly isEncrypted: boolean;
+  readonly log: Log;
+}
+
+export class AdminGate {
+  private readonly options: AdminGateOptions;
+  /** Addresses of the open connections that have begun to prove the cookie. */
+  private readonly challenged = new Set<string>();
+
+  constructor(options: AdminGateOptions) {
+    this.options = options;
+  }
+
+  readonly decide: StreamGate = (stream, headers, serve) => {
+    const { listener, openPaths, auth } = this.options;
+    const address = addressOf(stream);
+    if (auth.hasProved(address)) listener.admit(address);
+    const stranger = listener.strangerAt(address);
+    if (stranger !== null && !stranger.countStream()) return cut(stream);
+    stream.on('error', () => {}); // the caller may disconnect before grpc-js takes over
+    headers[userKey] = '';
+    const token = headers[tokenKey];
+    if (typeof token === 'string' && auth.isValid(address, token)) {
+      serve();
+    } else if (!openPaths.has(headers[':path'] ?? '')) {
+      this.askForPassword(stream, headers, serve);
+    } else if (isCompressed(headers)) {
+      this.refuse(stream, new NotAdmitted('a proof is not compressed', status.UNIMPLEMENTED));
+    } else {
+      stranger?.countBytes(stream);
+      if (stranger !== null) this.challenged.add(address);
+      serve();
+    }
+  };
+
+  /**
+   * Handles a closed connection. A client with the wrong cookie disconnects when it sees the node's proof, so its
+   * failed login is detected here.
+   */
+  onClosed(address: string): void {
+    const { auth, log } = this.options;
+    if (this.challenged.delete(address) && !auth.hasProved(address)) {
+      log.warn(
+        `${address}: admin ${refusedLoginText('', 'the client did not prove that it has the cookie of this node')}`,
+      );
+    }
+    auth.forget(address);
+  }
+
+  private askForPassword(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, serve: () => void): void {
+    const { authorization = '' } = headers;
+    const login = /^basic /i.test(authorization) ? parseAuthorization(authorization) : null;
+    if (login === null) {
+      const text = 'authenticate first: this call has no token that is valid for this connection';
+      this.refuse(stream, new NotAdmitted(text));
+      return;
+    }
+    const address = addressOf(stream);
+    this.checkPassword(address, login).then(
+      () => {
+        this.options.listener.admit(address);
+        headers[userKey] = encodeURIComponent(login.name);
+        if (!stream.destroyed) serve();
+      },
+      (error: unknown) => this.refuse(stream, error), // a refusal; a bug is logged
+    );
+  }
+
+  /** @throws NotAdmitted; AdminRefusal app-stopped while the broker is stopped */
+  private async checkPassword(peer: string, login: Credentials): Promise<void> {
+    const { operations, isEncrypted, log } = this.options;
+    if (!isEncrypted) throw new NotAdmitted('passwords are taken on the listener with TLS only');
+    const address = peer.slice(0, peer.lastIndexOf(':'));
+    const refusal = await operations.logins.refuse(login.name, login.password, address);
+    if (refusal === null) return;
+    if (refusal.retryAfterMs !== undefined) throw new NotAdmitted(refusal.reason, status.RESOURCE_EXHAUSTED);
+    log.warn(`${peer}: admin ${refusedLoginText(login.name, refusal.reason)}`);
+    throw new NotAdmitted('name or password are wrong, or this user is no administrator');
+  }
+
+  /** Sends a status without a message, as grpc-js does. Node.js then ends the stream and discards further input. */
+  private refuse(stream: ServerHttp2Stream, error: unknown): void {
+    const { code, details, metadata } = failureOf(error, this.options.log);
+    if (stream.destroyed) return;
+    const answer = {
+      ':status': 200,
+      'content-type': 'application/grpc+proto',
+      ...metadata.toHttp2Headers(),
+      'grpc-status': code,
+      'grpc-message': encodeURI(details),
+    };
+    stream.respond(answer, { endStream: true });
+  }
+}

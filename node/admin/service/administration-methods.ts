@@ -1,0 +1,102 @@
+/** The methods of the admin service for users, logins, virtual hosts, parameters, features and definitions. */
+
+import { sortedJson } from '../../../proto/amqp091/plain-table.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { attemptRows } from '../access/login-operations.ts';
+import { type Fields, flagOf } from '../admin-codec.ts';
+import { summaryLines } from '../declared/methods.ts';
+import type { ImportOptions } from '../definitions/definition-operations.ts';
+import type { DefinitionChange } from '../definitions/preview.ts';
+import { change, list, type Named, question, type Texts, tableOf } from '../method-kinds.ts';
+import type { GlobalParameter } from '../parameters/stored-parameters.ts';
+import type { NewVhost } from '../vhosts/vhost-operations.ts';
+import type { AdminMethod } from './admin-service.ts';
+
+/** Maximum number of lines in the reply to a dry run. The reply is one gRPC message, whose size is limited. */
+const PREVIEW_LINES_MAX = 1000;
+const ATTEMPT_COLUMNS = ['protocol', 'auth_attempts', 'auth_attempts_failed', 'auth_attempts_succeeded'];
+const DEPRECATED_COLUMNS = ['name', 'deprecation_phase', 'desc', 'doc_url', 'provided_by'];
+
+export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
+  AddUser: change(({ users }, { name, password, passwordHash }: Texts<'name' | 'password' | 'passwordHash'>) =>
+    users.add(name, { password, passwordHash: passwordHash || null }),
+  ),
+  ChangePassword: change(({ users }, { name, password }: Texts<'name' | 'password'>) =>
+    users.changePassword(name, password),
+  ),
+  HashPassword: question(({ users }, { password }: Texts<'password'>) => ({
+    passwordHash: users.hashPassword(password),
+  })),
+  SetUserTags: change(({ users }, { name, tags }: Named & { tags: string[] }) => users.setTags(name, tags)),
+  ClearTopicPermissions: change(({ users }, request: Texts<'vhost' | 'user'> & { exchange?: string }) =>
+    users.clearTopicPermissions(request.vhost, request.user, request.exchange ?? null),
+  ),
+
+  RevokeLogin: change(({ logins }, { name }: Named) => logins.revoke(name)),
+  TrackLoginAttempts: change(({ logins }, { bySource }: { bySource: boolean }) => logins.trackSources(bySource)),
+  ListLoginAttempts: list(({ logins }, { bySource }: { bySource: boolean }) => {
+    const columns = bySource ? ['remote_address', 'username', ...ATTEMPT_COLUMNS] : ATTEMPT_COLUMNS;
+    return tableOf(columns, attemptRows(logins.attempts(), bySource ? 'source' : 'protocol'));
+  }),
+
+  AddVhost: change(({ vhosts }, vhost: NewVhost) =>
+    vhosts.add({ ...vhost, defaultQueueType: vhost.defaultQueueType || null }),
+  ),
+  UpdateVhost: change(({ vhosts }, { name, tags, ...changes }: Named & { tags?: string }) => {
+    const parsed = tags?.split(',').map((tag) => tag.trim());
+    return vhosts.update(
+      name,
+      parsed === undefined ? changes : { ...changes, tags: parsed.filter((tag) => tag !== '') },
+    );
+  }),
+  SetTracing: change(({ vhosts }, { vhost, isTracing }: { vhost: string; isTracing: boolean }) =>
+    vhosts.setTracing(vhost, isTracing),
+  ),
+
+  ListParameters: list(({ parameters }, { vhost }: Texts<'vhost'>) =>
+    tableOf(['component', 'name', 'value'], parameters.list(vhost).map(withJsonValue)),
+  ),
+  ListGlobalParameters: list(({ parameters }) =>
+    tableOf(['name', 'value'], parameters.listGlobal().map(withJsonValue)),
+  ),
+  ListDeprecatedFeatures: list(({ features }, { columns, onlyUsed }: { columns: string[]; onlyUsed: boolean }) => {
+    const unknown = columns.filter((column) => !DEPRECATED_COLUMNS.includes(column));
+    if (unknown.length > 0) throw new AdminRefusal('bad-columns', `Info key(s) ${unknown.join(',')} are not supported`);
+    const rows = features.deprecated(onlyUsed ? 'used' : 'all');
+    return tableOf(columns.length === 0 ? ['name', 'deprecation_phase'] : columns, rows);
+  }),
+
+  ExportDefinitions: { kind: 'export', handle: ({ definitions }) => definitions.export() },
+  ImportDefinitions: {
+    kind: 'import',
+    handle: async ({ definitions }, json, firstPart) => {
+      const skipped = await definitions.import(json, importOptionsOf(firstPart));
+      return { notes: skipped ?? [], isUnchanged: skipped === null };
+    },
+  },
+  PreviewDefinitions: {
+    kind: 'import',
+    handle: async ({ definitions }, json, firstPart) => {
+      const { changes, skipped, policies } = await definitions.preview(json, importOptionsOf(firstPart));
+      return {
+        changes: changes.slice(0, PREVIEW_LINES_MAX).map(lineOf),
+        notes: skipped.slice(0, PREVIEW_LINES_MAX),
+        changeCount: changes.length,
+        effects: policies === undefined ? [] : summaryLines(policies),
+      };
+    },
+  },
+};
+
+function withJsonValue(parameter: GlobalParameter): Readonly<Record<string, string>> {
+  return { ...parameter, value: sortedJson(parameter.value) };
+}
+
+function lineOf({ action, kind, name, vhost, fields }: DefinitionChange): string {
+  const place = vhost === null ? '' : ` in vhost ${JSON.stringify(vhost)}`;
+  return `${action} ${kind} ${JSON.stringify(name)}${place}${fields.length === 0 ? '' : `: ${fields.join(', ')}`}`;
+}
+
+function importOptionsOf(part: Fields): ImportOptions {
+  return { skipsUnsupported: flagOf(part, 'skipUnsupported'), skipsUnchanged: flagOf(part, 'skipIfUnchanged') };
+}

@@ -1,0 +1,378 @@
+/**
+ * The columns of all lists, with rabbitmqctl's names. Each is a function that reads a definition or a live object.
+ *
+ * Source: rabbitmqctl(8), 3.13.
+ */
+import type {
+  BindingDefinition,
+  ExchangeDefinition,
+  PermissionDefinition,
+  PolicyDefinition,
+  QueueDefinition,
+  TopicPermissionDefinition,
+  UserDefinition,
+  VhostDefinition,
+} from '../../../cluster/metadata/definitions.ts';
+import type { FeatureStatus } from '../../../cluster/metadata/features.ts';
+import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
+import { plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { exchangeProblem, queueProblem } from '../../broker/definition-problems.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
+import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end.ts';
+import type { ConsumerStatus, Queue, QueueCounters, QueueStatus } from '../../broker/queue/queue.ts';
+import { acknowledged, conditionOf } from '../objects/queue-condition.ts';
+import { sourcedSettings } from '../objects/queue-settings.ts';
+import { isMirrored, type QueueReplicas, type ReplicaRow, replicaState } from '../objects/replica-rows.ts';
+import type { Cell } from '../operations.ts';
+import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
+
+export interface ColumnSet<T> {
+  readonly usual: readonly string[];
+  readonly columns: Readonly<Record<string, (row: T) => Cell>>;
+}
+
+/** The data for one row of the queue list. `status` is null if the queue's node does not answer. */
+export interface QueueRow {
+  readonly definition: QueueDefinition;
+  readonly queue: Queue | null;
+  readonly status: QueueStatus | null;
+  /** The leader's node. */
+  readonly nodeName: string;
+  /** Computed when it is read. */
+  readonly policies: EffectivePolicy;
+  /** Null if the queue has no record of replicas. */
+  readonly replicas: QueueReplicas | null;
+}
+
+export interface ExchangeRow {
+  readonly definition: ExchangeDefinition;
+  /** The exchange types of this node. */
+  readonly types: ExchangeTypes;
+  /** Computed when it is read. */
+  readonly policies: EffectivePolicy;
+}
+
+const count = (read: (status: QueueStatus) => number) => (row: QueueRow) =>
+  row.status === null ? null : read(row.status);
+
+/** Returns a column for a counter. Counting starts when the current leader takes over. */
+const total = (read: (counters: QueueCounters) => number) => (row: QueueRow) =>
+  row.queue === null ? null : read(row.queue.counters);
+
+/** Lists mirrors on running nodes. Null for a queue that is not mirrored. */
+const mirrorPids =
+  (isMeant: (mirror: ReplicaRow) => boolean) =>
+  ({ definition, policies, replicas }: QueueRow): Cell => {
+    if (!isMirrored(definition, policies.definition, replicas)) return null;
+    const mirrors = replicas?.rows.filter(({ isLeader, isRunning }) => !isLeader && isRunning) ?? [];
+    return mirrors.filter(isMeant).map(({ nodeName }) => pidOf(nodeName, definition));
+  };
+const slavePids = mirrorPids(() => true);
+const synchronisedSlavePids = mirrorPids(({ isInSync }) => isInSync);
+
+/** Lists members of a quorum queue. Without a record of replicas, the leader is the only member. */
+const members =
+  (isMeant: (member: ReplicaRow) => boolean) =>
+  ({ definition, replicas, nodeName, status }: QueueRow): Cell => {
+    if (definition.type !== 'quorum') return null;
+    const alone = { nodeName, isLeader: true, isInSync: true, isRunning: status !== null, synced: 1, lag: 0 };
+    return (replicas?.rows ?? [alone]).filter(isMeant).map((member) => member.nodeName);
+  };
+
+/** @param monotonicMs 0 if the queue is active, or if the time is unknown */
+function idleSince(monotonicMs: number): string | null {
+  return monotonicMs === 0 ? null : new Date(performance.timeOrigin + monotonicMs).toISOString().replace('Z', '+00:00');
+}
+
+function replicaCell({ nodeName, isLeader, isRunning, isInSync, synced, lag }: ReplicaRow): Cell {
+  return { node: nodeName, leader: isLeader, running: isRunning, in_sync: isInSync, progress: synced, lag };
+}
+
+function pidOf(nodeName: string, { id }: QueueDefinition): string {
+  return `<${nodeName}.${id}>`;
+}
+
+/** Returns the column `state`. An idle queue is shown as running, as in rabbitmqctl. */
+function stateOf({ status, replicas, definition }: QueueRow): string {
+  if (status === null || status.state === 'down') return 'down';
+  const ofReplicas = replicas === null ? null : replicaState(replicas, definition, status.ready + status.unsettled);
+  return ofReplicas ?? (status.state === 'idle' ? 'running' : status.state);
+}
+
+export const queueColumns: ColumnSet<QueueRow> = {
+  usual: ['name', 'messages'],
+  columns: {
+    name: (row) => row.definition.name,
+    durable: (row) => row.definition.isDurable,
+    auto_delete: (row) => row.definition.isAutoDelete,
+    arguments: (row) => plainTable(row.definition.arguments),
+    policy: (row) => row.policies.policy?.name ?? null,
+    operator_policy: (row) => row.policies.operatorPolicy?.name ?? null,
+    effective_policy_definition: (row) => row.policies.definition,
+    pid: (row) => (row.nodeName === '' ? null : pidOf(row.nodeName, row.definition)),
+    owner_pid: (row) => row.definition.owner?.connectionId ?? null,
+    exclusive: (row) => row.definition.isExclusive,
+    exclusive_consumer_pid: () => null,
+    exclusive_consumer_tag: (row) => row.status?.exclusiveConsumerTag ?? null,
+    single_active_consumer_tag: (row) => row.status?.singleActiveConsumerTag ?? null,
+    messages_ready: count((status) => status.ready),
+    messages_unacknowledged: count((status) => status.unsettled),
+    messages: count((status) => status.ready + status.unsettled),
+    messages_ready_ram: count((status) => Math.min(status.inMemory, status.ready)),
+    messages_unacknowledged_ram: count((status) =>
+      Math.max(0, Math.min(status.inMemory - status.ready, status.unsettled)),
+    ),
+    messages_ram: count((status) => status.inMemory),
+    messages_persistent: count((status) => status.persistent),
+    message_bytes: count((status) => status.readyBytes + status.unsettledBytes),
+    message_bytes_ready: count((status) => status.readyBytes),
+    message_bytes_unacknowledged: count((status) => status.unsettledBytes),
+    message_bytes_ram: count((status) => status.memoryBytes),
+    message_bytes_persistent: count((status) => status.persistentBytes),
+    head_message_timestamp: (row) => row.status?.headTimestamp ?? null,
+    disk_reads: (row) => row.queue?.counters.diskReads ?? null,
+    disk_writes: (row) => row.queue?.counters.diskWrites ?? null,
+    consumers: count((status) => status.consumers),
+    consumer_utilisation: count((status) => status.consumerCapacity),
+    consumer_capacity: count((status) => status.consumerCapacity),
+    memory: count((status) => status.memoryBytes),
+    slave_pids: slavePids,
+    synchronised_slave_pids: synchronisedSlavePids,
+    mirror_pids: slavePids,
+    synchronised_mirror_pids: synchronisedSlavePids,
+    state: stateOf,
+    idle_since: ({ status }) => idleSince(status?.idleSinceMs ?? 0),
+    type: (row) => row.definition.type,
+    leader: (row) => (row.definition.type === 'quorum' ? row.nodeName : null),
+    members: members(() => true),
+    online: members(({ isRunning }) => isRunning),
+    problem: ({ definition }) => queueProblem(definition),
+    condition: conditionOf,
+    oldest_ready_ms: (row) => row.status?.oldestReadyMs ?? null,
+    effective_settings: (row) => sourcedSettings(row.definition, row.policies),
+    replicas: (row) => row.replicas?.rows.map(replicaCell) ?? null,
+    sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,
+    total_published: total((counters) => counters.publish),
+    total_acknowledged: total(acknowledged),
+    total_expired: total((counters) => counters.expired),
+    total_dropped: total((counters) => counters.dropped),
+    total_dead_lettered: total((counters) => counters.deadLettered),
+    total_dead_letters_lost: total((counters) => counters.deadLettersLost),
+  },
+};
+
+export const exchangeColumns: ColumnSet<ExchangeRow> = {
+  usual: ['name', 'type'],
+  columns: {
+    name: ({ definition }) => definition.name,
+    type: ({ definition }) => definition.type,
+    durable: ({ definition }) => definition.isDurable,
+    auto_delete: ({ definition }) => definition.isAutoDelete,
+    internal: ({ definition }) => definition.isInternal,
+    arguments: ({ definition }) => plainTable(definition.arguments),
+    policy: (row) => row.policies.policy?.name ?? null,
+    user_who_performed_action: ({ definition }) => definition.user,
+    problem: ({ definition, types }) => exchangeProblem(definition, types),
+  },
+};
+
+const policyNames = ['vhost', 'name', 'pattern', 'apply-to', 'definition', 'priority'] as const;
+
+export const policyColumns: ColumnSet<PolicyDefinition> = {
+  usual: policyNames,
+  columns: {
+    vhost: (row) => row.vhost,
+    name: (row) => row.name,
+    pattern: (row) => row.pattern,
+    'apply-to': (row) => row.applyTo,
+    definition: (row) => JSON.stringify(row.definition),
+    priority: (row) => row.priority,
+  },
+};
+
+const bindingNames = [
+  'source_name',
+  'source_kind',
+  'destination_name',
+  'destination_kind',
+  'routing_key',
+  'arguments',
+] as const;
+
+export const bindingColumns: ColumnSet<BindingDefinition> = {
+  usual: bindingNames,
+  columns: {
+    source_name: (row) => row.source,
+    source_kind: () => 'exchange',
+    destination_name: (row) => row.destination,
+    destination_kind: (row) => row.destinationKind,
+    routing_key: (row) => row.routingKey,
+    arguments: (row) => plainTable(row.arguments),
+    vhost: (row) => row.vhost,
+  },
+};
+
+/** Maximum number of subscriptions in one row. The list of bindings shows all subscriptions. */
+const SUBSCRIPTIONS_LISTED_MAX = 200;
+
+export const connectionColumns: ColumnSet<ConnectionStatus> = {
+  usual: ['user', 'peer_host', 'peer_port', 'state'],
+  columns: {
+    pid: (row) => `<${row.id}>`,
+    name: (row) => row.name,
+    host: (row) => row.host,
+    port: (row) => row.port,
+    peer_host: (row) => row.peerHost,
+    peer_port: (row) => row.peerPort,
+    ssl: (row) => row.isTls,
+    ssl_protocol: (row) => row.tls()?.protocol ?? null,
+    ssl_key_exchange: (row) => row.tls()?.keyExchange ?? null,
+    ssl_cipher: (row) => row.tls()?.cipher ?? null,
+    ssl_hash: (row) => row.tls()?.hash ?? null,
+    peer_cert_subject: (row) => row.tls()?.peerCertificate?.subject ?? null,
+    peer_cert_issuer: (row) => row.tls()?.peerCertificate?.issuer ?? null,
+    peer_cert_validity: (row) => row.tls()?.peerCertificate?.validity ?? null,
+    state: (row) => row.state,
+    channels: (row) => row.channels,
+    protocol: (row) => row.protocol,
+    auth_mechanism: (row) => row.authMechanism,
+    user: (row) => row.user,
+    vhost: (row) => row.vhost,
+    timeout: (row) => row.heartbeatSeconds,
+    frame_max: (row) => row.frameMax,
+    channel_max: (row) => row.channelMax,
+    client_properties: (row) => row.clientProperties,
+    connected_at: (row) => row.connectedAtMs,
+    recv_oct: (row) => row.counters.receivedBytes,
+    recv_cnt: (row) => row.counters.receivedFrames,
+    send_oct: (row) => row.counters.sentBytes,
+    send_cnt: (row) => row.counters.sentFrames,
+    send_pend: (row) => row.sendPendingBytes,
+    held_by: (row) => row.heldBy?.what ?? null,
+    held_since: (row) => row.heldBy?.sinceMs ?? null,
+    protocol_details: (row) => row.details?.() ?? null,
+    subscriptions: (row) => row.subscriptions?.(SUBSCRIPTIONS_LISTED_MAX) ?? null,
+  },
+};
+
+export const channelColumns: ColumnSet<ChannelStatus> = {
+  usual: ['pid', 'user', 'consumer_count', 'messages_unacknowledged'],
+  columns: {
+    pid: (row) => `<${row.connectionName}.${row.number}>`,
+    connection: (row) => `<${row.connectionName}>`,
+    name: (row) => `${row.connectionName} (${row.number})`,
+    number: (row) => row.number,
+    user: (row) => row.user,
+    vhost: (row) => row.vhost,
+    transactional: (row) => row.isTransactional,
+    confirm: (row) => row.isConfirm,
+    consumer_count: (row) => row.consumers,
+    messages_unacknowledged: (row) => row.unsettled,
+    messages_uncommitted: (row) => row.uncommitted,
+    acks_uncommitted: (row) => row.acksUncommitted,
+    messages_unconfirmed: (row) => row.unconfirmed,
+    prefetch_count: (row) => row.prefetch,
+    global_prefetch_count: (row) => row.globalPrefetch,
+    state: (row) => row.state,
+  },
+};
+
+export interface ConsumerRow {
+  readonly queue: Queue;
+  readonly consumer: ConsumerStatus;
+}
+
+export const consumerColumns: ColumnSet<ConsumerRow> = {
+  usual: ['queue_name', 'channel_pid', 'consumer_tag', 'ack_required', 'prefetch_count', 'active', 'arguments'],
+  columns: {
+    queue_name: (row) => row.queue.definition.name,
+    channel_pid: (row) => `<${row.consumer.description.connectionName}.${row.consumer.description.channelNumber}>`,
+    consumer_tag: (row) => row.consumer.consumerTag,
+    ack_required: (row) => !row.consumer.isAutoAck,
+    prefetch_count: (row) => row.consumer.prefetch,
+    active: (row) => row.consumer.isActive,
+    activity_status: (row) => (row.consumer.isActive ? 'up' : 'waiting'),
+    exclusive: (row) => row.consumer.isExclusive,
+    priority: (row) => row.consumer.priority,
+    user: (row) => row.consumer.description.user,
+    connection: (row) => row.consumer.description.connectionName,
+    messages_unacknowledged: (row) => row.consumer.unsettled,
+    oldest_unacknowledged_ms: (row) => row.consumer.oldestUnsettledMs,
+    consumer_timeout: (row) => row.consumer.ackTimeoutMs,
+    accepts_messages: (row) => row.consumer.isOpen,
+    arguments: (row) => ({ ...row.consumer.description.arguments }),
+  },
+};
+
+export const userColumns: ColumnSet<UserDefinition> = {
+  usual: ['user', 'tags'],
+  columns: { user: (row) => row.name, tags: (row) => row.tags },
+};
+
+export const vhostColumns: ColumnSet<VhostDefinition> = {
+  usual: ['name'],
+  columns: {
+    name: (row) => row.name,
+    description: (row) => row.description,
+    tags: (row) => row.tags,
+    default_queue_type: (row) => row.defaultQueueType ?? 'undefined',
+    tracing: (row) => row.isTracing,
+    cluster_state: () => 'running',
+  },
+};
+
+export const permissionColumns: ColumnSet<PermissionDefinition> = {
+  usual: ['user', 'configure', 'write', 'read'],
+  columns: {
+    user: (row) => row.user,
+    configure: (row) => row.configure,
+    write: (row) => row.write,
+    read: (row) => row.read,
+    vhost: (row) => row.vhost,
+  },
+};
+
+export const userPermissionColumns: ColumnSet<PermissionDefinition> = {
+  ...permissionColumns,
+  usual: ['vhost', 'configure', 'write', 'read'],
+};
+
+export const topicPermissionColumns: ColumnSet<TopicPermissionDefinition> = {
+  usual: ['user', 'exchange', 'write', 'read'],
+  columns: {
+    user: (row) => row.user,
+    exchange: (row) => row.exchange,
+    write: (row) => row.write,
+    read: (row) => row.read,
+    vhost: (row) => row.vhost,
+  },
+};
+
+export const userTopicPermissionColumns: ColumnSet<TopicPermissionDefinition> = {
+  ...topicPermissionColumns,
+  usual: ['vhost', 'exchange', 'write', 'read'],
+};
+
+/** Limits are a JSON string, as in rabbitmqctl. */
+export const vhostLimitColumns: ColumnSet<VhostDefinition> = {
+  usual: ['vhost', 'limits'],
+  columns: { vhost: (row) => row.name, limits: (row) => JSON.stringify(namedVhostLimits(row)) },
+};
+
+export const userLimitColumns: ColumnSet<UserDefinition> = {
+  usual: ['user', 'limits'],
+  columns: { user: (row) => row.name, limits: (row) => JSON.stringify(namedUserLimits(row)) },
+};
+
+/** The columns `stability` and `provided_by` have RabbitMQ's values for its own flags. */
+export const featureFlagColumns: ColumnSet<FeatureStatus> = {
+  usual: ['name', 'state'],
+  columns: {
+    name: (row) => row.name,
+    state: (row) => (row.isEnabled ? 'enabled' : 'disabled'),
+    stability: () => 'stable',
+    provided_by: () => 'rabbit',
+    desc: (row) => row.description,
+    doc_url: () => '',
+  },
+};

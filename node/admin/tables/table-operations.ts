@@ -1,0 +1,335 @@
+/**
+ * The lists of one node, from the metadata and the live objects. Rows are made while they are sent, so that 100,000
+ * queues do not block the event loop. The definitions are copied first, because they may change between two rows.
+ */
+
+import type {
+  BindingDefinition,
+  ExchangeDefinition,
+  MetadataTables,
+  QueueDefinition,
+  UserDefinition,
+  VhostDefinition,
+} from '../../../cluster/metadata/definitions.ts';
+import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
+import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
+import type { ChannelStatus, ClientConnection, ConnectionRegistry, ConnectionStatus } from '../../broker/front-end.ts';
+import type { Queue, QueueStatus } from '../../broker/queue/queue.ts';
+import { listedUser } from '../access/user-operations.ts';
+import { featureFlags } from '../feature-operations.ts';
+import type { QueueFinder } from '../objects/queue-operations.ts';
+import type { QueueReplicas, ReplicaRows } from '../objects/replica-rows.ts';
+import type { Cell, QueueScope, Table, TableKind, TableOperations } from '../operations.ts';
+import {
+  bindingColumns,
+  type ColumnSet,
+  type ConsumerRow,
+  channelColumns,
+  connectionColumns,
+  consumerColumns,
+  type ExchangeRow,
+  exchangeColumns,
+  featureFlagColumns,
+  permissionColumns,
+  policyColumns,
+  type QueueRow,
+  queueColumns,
+  topicPermissionColumns,
+  userColumns,
+  userLimitColumns,
+  userPermissionColumns,
+  userTopicPermissionColumns,
+  vhostColumns,
+  vhostLimitColumns,
+} from './columns.ts';
+
+/** Finds the policies that apply to an object. */
+export interface PolicyNames {
+  namesOfQueue(definition: QueueDefinition): EffectivePolicy;
+  namesOfExchange(definition: ExchangeDefinition): EffectivePolicy;
+}
+
+/** Lists whose rows are spread over the nodes. */
+export type SharedKind = 'queues' | 'consumers' | 'connections' | 'channels';
+
+/**
+ * Rows of single queues and connections of this node. A node of a later release may request unknown columns; their
+ * cells are null.
+ */
+export interface LocalRows {
+  /** @param queue one that this node leads */
+  ofQueue(kind: 'queues' | 'consumers', queue: Queue, columns: readonly string[]): Iterable<readonly Cell[]>;
+  ofConnection(
+    kind: 'connections' | 'channels',
+    connection: ClientConnection,
+    columns: readonly string[],
+  ): Iterable<readonly Cell[]>;
+}
+
+/** The local part of the lists of a cluster. */
+export interface LocalTables extends TableOperations, LocalRows {
+  /** Returns the names of the columns of a list. @throws AdminRefusal bad-columns */
+  columnsOf(kind: SharedKind, columns: readonly string[]): readonly string[];
+  /** Returns the row of a queue whose leader does not answer. @param nodeName the leader's node, or '' */
+  ofDownQueue(definition: QueueDefinition, columns: readonly string[], nodeName: string): Iterable<readonly Cell[]>;
+}
+
+const sharedColumns = {
+  queues: queueColumns,
+  consumers: consumerColumns,
+  connections: connectionColumns,
+  channels: channelColumns,
+} as const;
+
+export class BrokerTableOperations implements LocalTables {
+  private readonly nodeName: string;
+  private readonly view: MetadataView;
+  private readonly exchangeTypes: ExchangeTypes;
+  private readonly queues: QueueFinder;
+  private readonly registry: ConnectionRegistry;
+  private readonly policyNames: PolicyNames;
+  private readonly replicas: ReplicaRows | null;
+
+  /** @param replicas null if the node is not part of a cluster */
+  constructor(
+    nodeName: string,
+    view: MetadataView,
+    exchangeTypes: ExchangeTypes,
+    queues: QueueFinder,
+    registry: ConnectionRegistry,
+    policyNames: PolicyNames,
+    replicas: ReplicaRows | null,
+  ) {
+    this.nodeName = nodeName;
+    this.view = view;
+    this.exchangeTypes = exchangeTypes;
+    this.queues = queues;
+    this.registry = registry;
+    this.policyNames = policyNames;
+    this.replicas = replicas;
+  }
+
+  /** Lists objects without asking other nodes: every queue counts as online and local. */
+  list(kind: TableKind, owner: string, columns: readonly string[], scope: QueueScope): Table {
+    switch (kind) {
+      case 'queues':
+        return tableOf(queueColumns, columns, scope === 'offline' ? [] : this.queueRows(owner));
+      case 'exchanges':
+        return tableOf(exchangeColumns, columns, this.exchangeRows(owner));
+      case 'bindings':
+        return tableOf(bindingColumns, columns, this.bindings(owner));
+      case 'connections':
+        return tableOf(connectionColumns, columns, this.connections());
+      case 'channels':
+        return tableOf(channelColumns, columns, this.channels());
+      case 'consumers':
+        return tableOf(consumerColumns, columns, this.consumers(owner));
+      case 'users':
+        return tableOf(userColumns, columns, [...this.view.rows('users')]);
+      case 'vhosts':
+        return tableOf(vhostColumns, columns, [...this.view.rows('vhosts')]);
+      case 'permissions':
+        return tableOf(permissionColumns, columns, this.inVhost('permissions', owner));
+      case 'topic-permissions':
+        return tableOf(topicPermissionColumns, columns, this.inVhost('topicPermissions', owner));
+      case 'user-permissions':
+        return tableOf(userPermissionColumns, columns, this.ofUser('permissions', owner));
+      case 'user-topic-permissions':
+        return tableOf(userTopicPermissionColumns, columns, this.ofUser('topicPermissions', owner));
+      case 'vhost-limits':
+        return tableOf(vhostLimitColumns, columns, this.limitedVhosts(owner));
+      case 'user-limits':
+        return tableOf(userLimitColumns, columns, this.limitedUsers(owner));
+      case 'feature-flags':
+        return tableOf(featureFlagColumns, columns, featureFlags(this.view));
+      case 'policies':
+      case 'operator-policies':
+        return tableOf(
+          policyColumns,
+          columns,
+          this.inVhost(kind === 'policies' ? 'policies' : 'operatorPolicies', owner),
+        );
+    }
+  }
+
+  columnsOf(kind: SharedKind, columns: readonly string[]): readonly string[] {
+    return namesOf<never>(sharedColumns[kind], columns);
+  }
+
+  ofQueue(kind: 'queues' | 'consumers', queue: Queue, columns: readonly string[]): Iterable<readonly Cell[]> {
+    if (kind === 'queues') {
+      return cellsOf(queueColumns, columns, [this.queueRow(queue.definition, queue, this.nodeName)]);
+    }
+    return cellsOf(
+      consumerColumns,
+      columns,
+      queue.consumers().map((consumer) => ({ queue, consumer })),
+    );
+  }
+
+  ofConnection(
+    kind: 'connections' | 'channels',
+    connection: ClientConnection,
+    columns: readonly string[],
+  ): Iterable<readonly Cell[]> {
+    if (kind === 'connections') return cellsOf(connectionColumns, columns, [connection.status()]);
+    return cellsOf(channelColumns, columns, channelsOf(connection));
+  }
+
+  ofDownQueue(definition: QueueDefinition, columns: readonly string[], nodeName: string): Iterable<readonly Cell[]> {
+    return cellsOf(queueColumns, columns, [this.queueRow(definition, null, nodeName)]);
+  }
+
+  private *queueRows(vhost: string): Generator<QueueRow> {
+    for (const definition of [...this.view.queuesOf(vhost)]) {
+      yield this.queueRow(definition, this.queues.find(vhost, definition.name), this.nodeName);
+    }
+  }
+
+  private queueRow(definition: QueueDefinition, queue: Queue | null, nodeName: string): QueueRow {
+    return new LazyQueueRow(this.policyNames, this.replicas, definition, queue, nodeName);
+  }
+
+  private *exchangeRows(vhost: string): Generator<ExchangeRow> {
+    const { policyNames } = this;
+    for (const definition of [...this.view.exchangesOf(vhost)]) {
+      yield {
+        definition,
+        types: this.exchangeTypes,
+        get policies() {
+          return policyNames.namesOfExchange(definition);
+        },
+      };
+    }
+  }
+
+  private inVhost<K extends 'permissions' | 'topicPermissions' | 'policies' | 'operatorPolicies'>(
+    kind: K,
+    vhost: string,
+  ): readonly MetadataTables[K][] {
+    this.vhost(vhost);
+    return [...this.view.rows(kind)].filter((row) => row.vhost === vhost);
+  }
+
+  private ofUser<K extends 'permissions' | 'topicPermissions'>(kind: K, user: string): readonly MetadataTables[K][] {
+    listedUser(this.view, user);
+    return [...this.view.rows(kind)].filter((row) => row.user === user);
+  }
+
+  /** @param name '' selects all virtual hosts */
+  private limitedVhosts(name: string): readonly VhostDefinition[] {
+    const vhosts = name === '' ? [...this.view.rows('vhosts')] : [this.vhost(name)];
+    return vhosts.filter((vhost) => vhost.maxConnections !== -1 || vhost.maxQueues !== -1);
+  }
+
+  /** @param name '' selects all users */
+  private limitedUsers(name: string): readonly UserDefinition[] {
+    const users = name === '' ? [...this.view.rows('users')] : [listedUser(this.view, name)];
+    return users.filter((user) => user.maxConnections !== -1 || user.maxChannels !== -1);
+  }
+
+  private vhost(name: string): VhostDefinition {
+    const vhost = this.view.get('vhosts', name);
+    if (vhost === null) throw noVhost(name);
+    return vhost;
+  }
+
+  private *bindings(vhost: string): Generator<BindingDefinition> {
+    for (const queue of [...this.view.queuesOf(vhost)]) yield defaultBinding(queue);
+    for (const exchange of [...this.view.exchangesOf(vhost)]) {
+      yield* [...this.view.bindingsFrom(vhost, exchange.name)];
+    }
+  }
+
+  private *connections(): Generator<ConnectionStatus> {
+    for (const connection of snapshot(this.registry)) yield connection.status();
+  }
+
+  private *channels(): Generator<ChannelStatus> {
+    for (const connection of snapshot(this.registry)) yield* channelsOf(connection);
+  }
+
+  private *consumers(vhost: string): Generator<ConsumerRow> {
+    for (const definition of [...this.view.queuesOf(vhost)]) {
+      const queue = this.queues.find(vhost, definition.name);
+      if (queue === null) continue;
+      for (const consumer of queue.consumers()) yield { queue, consumer };
+    }
+  }
+}
+
+/** Finds policies and replicas when the first column needs them. */
+class LazyQueueRow implements QueueRow {
+  readonly definition: QueueDefinition;
+  readonly queue: Queue | null;
+  readonly status: QueueStatus | null;
+  readonly nodeName: string;
+  private readonly policyNames: PolicyNames;
+  private readonly replicaRows: ReplicaRows | null;
+  private foundPolicies: EffectivePolicy | null = null;
+  private foundReplicas: QueueReplicas | null = null;
+
+  constructor(
+    policyNames: PolicyNames,
+    replicaRows: ReplicaRows | null,
+    definition: QueueDefinition,
+    queue: Queue | null,
+    nodeName: string,
+  ) {
+    this.definition = definition;
+    this.queue = queue;
+    this.status = queue?.status() ?? null;
+    this.nodeName = nodeName;
+    this.policyNames = policyNames;
+    this.replicaRows = replicaRows;
+  }
+
+  get policies(): EffectivePolicy {
+    this.foundPolicies ??= this.policyNames.namesOfQueue(this.definition);
+    return this.foundPolicies;
+  }
+
+  get replicas(): QueueReplicas | null {
+    this.foundReplicas ??= this.replicaRows?.of(this.definition) ?? null;
+    return this.foundReplicas;
+  }
+}
+
+/** Every queue is implicitly bound to the default exchange, with its name as the routing key. */
+export function defaultBinding({ vhost, name }: QueueDefinition): BindingDefinition {
+  return { vhost, source: '', destinationKind: 'queue', destination: name, routingKey: name, arguments: [], user: '' };
+}
+
+/**
+ * Returns a copy of the current connections, because the list is sent over many turns. Connections that open meanwhile
+ * are not included.
+ */
+function snapshot(registry: ConnectionRegistry): readonly ClientConnection[] {
+  return [...registry.all()];
+}
+
+/** Yields the status of each channel, created on demand. Channels may open and close meanwhile. */
+function* channelsOf(connection: ClientConnection): Generator<ChannelStatus> {
+  for (const channel of [...connection.channels()]) yield channel.status();
+}
+
+function tableOf<T>(set: ColumnSet<T>, columns: readonly string[], rows: Iterable<T>): Table {
+  const names = namesOf(set, columns);
+  return { columns: names, rows: cellsOf(set, names, rows), notes: [] };
+}
+
+/** @throws AdminRefusal bad-columns */
+function namesOf<T>(set: ColumnSet<T>, columns: readonly string[]): readonly string[] {
+  const unknown = columns.filter((column) => !Object.hasOwn(set.columns, column));
+  if (unknown.length > 0) {
+    throw new AdminRefusal('bad-columns', `Info key(s) ${unknown.join(',')} are not supported`);
+  }
+  return columns.length === 0 ? set.usual : columns;
+}
+
+function* cellsOf<T>(set: ColumnSet<T>, names: readonly string[], rows: Iterable<T>): Generator<readonly Cell[]> {
+  const readers = names.map((name) => (Object.hasOwn(set.columns, name) ? set.columns[name]! : () => null));
+  for (const row of rows) yield readers.map((read) => read(row));
+}

@@ -1,0 +1,76 @@
+/**
+ * Sets and clears policies and operator policies. Error messages are those of rabbitmqctl.
+ */
+
+import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
+import { whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
+import type { MetadataClient } from '../../../cluster/metadata-client.ts';
+import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
+import { propose } from '../metadata-proposer.ts';
+import { parseOperatorJson } from '../operator-json.ts';
+
+export interface NewPolicy {
+  readonly vhost: string;
+  readonly name: string;
+  readonly pattern: string;
+  /** JSON. */
+  readonly definition: string;
+  readonly priority: number;
+  /** One of POLICY_SUBJECTS. */
+  readonly applyTo: string;
+}
+
+export class PolicyOperations {
+  private readonly metadata: MetadataClient;
+
+  constructor(metadata: MetadataClient) {
+    this.metadata = metadata;
+  }
+
+  /** Creates or replaces a policy. @throws AdminRefusal no-vhost, bad-policy (with RabbitMQ's text) */
+  async set(
+    { vhost, name, pattern, definition: json, priority, applyTo }: NewPolicy,
+    isOperator: boolean,
+  ): Promise<void> {
+    this.checkVhost(vhost);
+    const definition = parseOperatorJson(json, 'bad-policy');
+    const wrong = whatIsWrongWithPolicy({ pattern, applyTo, definition }, isOperator);
+    if (wrong !== null) throw validationFailed(wrong);
+    // Safe: the validation has checked that the definition is an object.
+    const policy = { vhost, name, pattern, applyTo, priority, definition } as PolicyDefinition;
+    const reply = await propose(this.metadata, { type: 'put-policy', policy, isOperator });
+    if (reply.type === 'not-found') throw noVhost(vhost);
+  }
+
+  /** @throws AdminRefusal no-vhost, no-parameter */
+  async clear(vhost: string, name: string, isOperator: boolean): Promise<void> {
+    this.checkVhost(vhost);
+    const reply = await propose(this.metadata, { type: 'delete-policy', vhost, name, isOperator });
+    if (reply.type === 'not-found') throw new AdminRefusal('no-parameter', 'Parameter does not exist');
+  }
+
+  private checkVhost(vhost: string): void {
+    if (this.metadata.view.get('vhosts', vhost) === null) throw noVhost(vhost);
+  }
+}
+
+/** Reads a policy from a JSON object with RabbitMQ's field names. @throws AdminRefusal bad-policy */
+export function policyFromJson(vhost: string, name: string, value: unknown): NewPolicy {
+  const fields: Readonly<Record<string, unknown>> = typeof value === 'object' ? { ...value } : {};
+  const { pattern = null, definition = null } = fields;
+  const priority = fields['priority'] ?? 0;
+  const applyTo = fields['apply-to'] ?? 'all';
+  if (typeof pattern !== 'string') throw wrongType('pattern', 'a string', pattern);
+  if (typeof applyTo !== 'string') throw wrongType('apply-to', 'a string', applyTo);
+  if (typeof priority !== 'number' || !Number.isSafeInteger(priority))
+    throw wrongType('priority', 'an integer', priority);
+  return { vhost, name, pattern, definition: JSON.stringify(definition), priority, applyTo };
+}
+
+export function validationFailed(reason: string): AdminRefusal {
+  return new AdminRefusal('bad-policy', `Validation failed\n\n${reason}\n`);
+}
+
+function wrongType(field: string, expected: string, value: unknown): AdminRefusal {
+  return validationFailed(`${field} should be ${expected}, actually was ${JSON.stringify(value).slice(0, 100)}`);
+}

@@ -1,0 +1,38 @@
+/** An operator's purge or deletion of a queue while its leader or a majority of the nodes is missing. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { QueueOperations } from '../../../node/admin/objects/queue-operations.ts';
+import type { Queue, QueueReplySink } from '../../../node/broker/queue/queue.ts';
+import { Refusal } from '../../../node/broker/refusal.ts';
+
+test('a purge waits up to 5 s for a new leader', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  for (const [electedMs, expected] of [
+    [4000, 3],
+    [6000, "queue 'q' in vhost '/' has no leader at the moment"],
+  ] as const) {
+    let nowMs = 0;
+    const queue = {
+      purge(sink: QueueReplySink, token: number): void {
+        sink.onQueueReply(queue, token, nowMs < electedMs ? { type: 'moved' } : { type: 'purged', count: 3 });
+      },
+    } as Queue; // a purge uses nothing else
+    const outcome = new QueueOperations({ find: () => queue }).purge('/', 'q').catch((error) => error.message);
+    for (; nowMs < 7000; nowMs += 50) {
+      await nextTurn();
+      context.mock.timers.tick(50);
+    }
+    assert.equal(await outcome, expected);
+  }
+});
+
+test('a deletion without a majority is reported as unavailable, not as an invalid request', async () => {
+  const queue = {
+    remove(_conditions: unknown, sink: QueueReplySink, token: number): void {
+      sink.onQueueReply(queue, token, { type: 'refused', refusal: new Refusal('unavailable', 'no majority') });
+    },
+  } as Queue; // a deletion uses nothing else
+  const deletion = new QueueOperations({ find: () => queue }).delete('/', 'q', { ifEmpty: false, ifUnused: false });
+  await assert.rejects(deletion, { kind: 'unavailable', message: 'no majority' });
+});
