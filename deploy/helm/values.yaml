@@ -36,6 +36,8 @@ tls:
   secretName: ''
 
 plugins: [rabbitmq_management, rabbitmq_prometheus]
+# Plugins that are a single file: the code by the name of the file, such as sensors.mjs. Also name them in plugins.
+pluginFiles: {}
 
 # More lines for warren.conf.
 config: ''

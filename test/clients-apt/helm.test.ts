@@ -10,6 +10,7 @@ import { parseAllDocuments } from 'yaml';
 import { warrenVersion } from '../../node/base/version.ts';
 import { type Resource, readResources, readYaml } from '../deploy/support/manifests.ts';
 import { server } from '../network/tls/support/tls-node.ts';
+import { moduleText } from '../plugin-host/support.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -76,7 +77,7 @@ test('the values reach the StatefulSet and the ServiceMonitor', () => {
 });
 
 test('each change of the configuration restarts the pods', () => {
-  const changes = [{}, { config: 'heartbeat = 5' }, { plugins: [] }, { definitions: { vhosts: [{ name: 'a' }] } }];
+  const changes = [{}, { config: 'heartbeat = 5' }, { plugins: [] }, { pluginFiles: { 'a.js': '' } }, { definitions: { vhosts: [{ name: 'a' }] } }];
   const pods = changes.map((values) => find<StatefulSet>(render(values), 'StatefulSet').spec!.template.metadata);
   assert.equal(new Set(pods.map((pod) => JSON.stringify(pod))).size, changes.length);
 });
@@ -84,6 +85,7 @@ test('each change of the configuration restarts the pods', () => {
 test('wrong values are refused', () => {
   for (const [values, message] of [
     [{ replica: 5 }, /replica/],
+    [{ pluginFiles: { 'warren.conf': '' } }, /warren\.conf/],
     [{ replicas: 1 }, /replicas is 1, expected at least foundingReplicas \(3\)/],
     [{ policies: [{ name: 'ha', definition: {} }] }, /pattern/],
     [{ plugins: [], serviceMonitor: { enabled: true } }, /expected rabbitmq_prometheus/],
@@ -95,7 +97,8 @@ test('wrong values are refused', () => {
 test('a node serves with the TLS, plugins, definitions and policies of the values', async (context) => {
   const resources = render({
     tls: { secretName: 'tls' },
-    plugins: ['rabbitmq_management', 'rabbitmq_mqtt'],
+    plugins: ['rabbitmq_management', 'rabbitmq_mqtt', 'my-plugin'],
+    pluginFiles: { 'my-plugin.js': `// <&>\n${moduleText('my-plugin')}\n` },
     definitions: { vhosts: [{ name: 'shop' }] },
     definitionsSecret: 'users',
     policies: [{ name: 'ha', pattern: '^ha\\.', definition: { 'ha-mode': 'all' } }],
@@ -136,6 +139,7 @@ test('a node serves with the TLS, plugins, definitions and policies of the value
   const status = control('status');
   for (const protocol of ['amqp/ssl', 'mqtt/ssl', 'https'])
     assert.ok(status.includes(`protocol: ${protocol},`), status);
+  assert.match(status, /^ \* my-plugin$/m);
   assert.match(control('list_vhosts'), /^shop$/m);
   assert.match(control('list_users'), /^lena\t/m);
   assert.match(control('list_policies'), /^\/\tha\t.*"ha-mode":"all"/m);

@@ -126,7 +126,9 @@ test('the installed package starts a node with its unit; removing the package ke
     echo 'default_permissions.read = ^of-the-folder' >rabbitmq/conf.d/10.conf
     echo '[].' >rabbitmq/enabled_plugins
     echo 'default_user = of-warren' >>warren/warren.conf`);
-  run('rabbitmq-plugins set --offline rabbitmq_event_exchange');
+  run(`cd /tmp; npm pack --silent /usr/share/doc/warren/examples/plugins/prefix-exchange
+    npm install --silent --offline --prefix /opt/warren/plugins ./prefix-exchange-1.0.0.tgz`);
+  run('rabbitmq-plugins set --offline rabbitmq_event_exchange prefix-exchange');
   const [user] = unit('User');
   const said = run(`
     install -d -o ${user} /run/${unit('RuntimeDirectory')[0]}
@@ -143,10 +145,11 @@ test('the installed package starts a node with its unit; removing the package ke
     echo "ended with $?"`);
   assert.match(said, /^Warren \S+ serves as rabbit@/m);
   assert.match(said, /^\[E\*\] rabbitmq_event_exchange/m);
+  assert.match(said, /^\[E\*\] prefix-exchange +1\.0\.0$/m);
   assert.match(said, /^shop$/m);
   assert.match(said, /^ended with 0$/m);
   assert.match(said, /^of-warren\t.*\^of-the-folder$/m);
-  assert.equal(run('cat /etc/rabbitmq/enabled_plugins'), '[rabbitmq_event_exchange].\n');
+  assert.equal(run('cat /etc/rabbitmq/enabled_plugins'), "['prefix-exchange',rabbitmq_event_exchange].\n");
 
   // A node that root starts runs with the user and the environment variables of the service.
   const detached = run(`printf 'RABBITMQ_NODENAME="other"\\nWARREN_JOIN_PORT=\\n' >/etc/default/warren

@@ -123,6 +123,16 @@ test("RabbitMQ's volume is refused until the printed command has run, and its fi
   assert.deepEqual([statSync(volume).uid, statSync(join(volume, '.erlang.cookie')).uid], [999, 0]);
 });
 
+test('a derived image has a plugin of a third party', { skip }, (context) => {
+  const { machine, user, environment } = image();
+  const derived = new Machine(context, machine);
+  const mounts = { '/tmp/context': join(repositoryRoot, 'examples/plugins') };
+  derived.run('mkdir -p /opt/warren/plugins; cp -r /tmp/context/prefix-exchange /opt/warren/plugins', { mounts });
+  derived.run('rabbitmq-plugins set --offline prefix-exchange', { user, environment });
+  const said = derived.run(`${START}; rabbitmq-plugins list -E`, { user, environment });
+  assert.match(said, /^\[E\*\] prefix-exchange 1\.0\.0$/m);
+});
+
 test('existing data and the mounts determine the data directory and the cookie', { skip }, () => {
   const [empty, used, withCookie] = [volumeOf(1000), volumeOf(1000), volumeOf(1000)];
   mkdirSync(join(used, 'lock'));

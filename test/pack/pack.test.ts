@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -21,6 +22,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { brokenLinks } from '../support/broken-links.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
+import { usePrefixExchange } from './plugin-in-cluster.ts';
 
 const packagesMax = 120;
 const stepTimeoutMs = 180_000;
@@ -28,6 +30,7 @@ const stepTimeoutMs = 180_000;
 const folder = mkdtempSync(join(tmpdir(), 'warren-pack-'));
 const place = join(folder, 'place');
 const installed = join(place, 'node_modules/warren-mq');
+const example = join(place, 'prefix-exchange');
 const quiet = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
 let tarball = '';
 
@@ -69,6 +72,8 @@ before(() => {
   writeFileSync(join(place, 'package.json'), '{"name":"place","private":true,"type":"module"}');
   // Fails if a dependency does not support this version of Node.js.
   run(place, 'npm', ['install', ...quiet, '--engine-strict', tarball]);
+  symlinkSync(join(repositoryRoot, 'node_modules/amqplib'), join(place, 'node_modules/amqplib'));
+  cpSync(join(installed, 'examples/plugins/prefix-exchange'), example, { recursive: true });
 });
 
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -155,7 +160,6 @@ test('a global installation has all commands, and npm removes them, but not a pr
 });
 
 test('a message passes through a broker of the installed package', () => {
-  symlinkSync(join(repositoryRoot, 'node_modules/amqplib'), join(place, 'node_modules/amqplib'));
   const program = `
     import { connect } from 'amqplib';
     import { startNode } from 'warren-mq';
@@ -215,16 +219,31 @@ test('TypeScript finds all declarations and checks code against them', () => {
   ];
   const good = `import { startNode, type StartedNode } from 'warren-mq';
     const node: StartedNode = await startNode({ dataDir: 'd', log: 'info' });
+    import type { Plugin } from 'warren-mq/plugin';
+    const settings = { size: { type: 'integer', default: 1 } } as const;
+    const plugin: Plugin<typeof settings> = { name: 'a', api: 1, settings, start: (host) => void host.settings.size.toFixed() };
+    await startNode({ plugins: [plugin, 'rabbitmq_management'] });
+    // @ts-expect-error
+    export const newer: Plugin = { name: 'a', api: 2, start() {} };
     export const port: number = node.ports.amqp;
     // @ts-expect-error
     export const none: number = (await startNode({ config: { 'listeners.tcp': 'none' } })).ports.amqp;\n`;
   writeFileSync(join(place, 'good.ts'), good);
-  run(place, process.execPath, [tsc, ...flags, 'good.ts']);
+  run(place, process.execPath, [tsc, ...flags, '--allowJs', '--checkJs', 'good.ts', join(example, 'index.js')]);
   writeFileSync(join(place, 'bad.ts'), "import { startNode } from 'warren-mq';\nawait startNode({ port: 'x' });\n");
   assert.throws(
     () => run(place, process.execPath, [tsc, ...flags, 'bad.ts']),
     (error: unknown) => /bad\.ts\(2,19\).*'string' is not assignable to type 'number'/s.test(Object(error).stdout),
   );
+});
+
+test('the example plugin passes its own test, and routes in a cluster after npm has installed it', async (context) => {
+  run(example, process.execPath, ['test.js']);
+  run(example, process.execPath, ['--input-type=module', '-e', "import 'warren-mq/plugin';"]);
+  const directory = join(folder, 'plugins');
+  const packed = run(example, 'npm', ['pack', '--silent']).trim();
+  run(example, 'npm', ['install', ...quiet, '--prefix', directory, `./${packed}`]);
+  await usePrefixExchange(context, join(installed, 'bin/warren'), directory);
 });
 
 test('npx starts warren, and warrenctl communicates with it', async (context) => {

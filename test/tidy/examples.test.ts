@@ -1,4 +1,4 @@
-/** Checks that the tutorial quotes the programs in examples/, and that the README's chart shows the recorded figures. */
+/** Checks that the guides quote the programs in examples/, and that the README's chart shows the recorded figures. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -18,6 +18,16 @@ test('each section of the tutorial quotes the program that it links to', () => {
     const quoted = /```js\n(.*?)\n```/s.exec(section)?.[1]?.split('\n') ?? [];
     for (const line of quoted) assert.ok(program.includes(line), line);
   }
+});
+
+test('the guide to plugins shows the files of its package, and quotes the plugin in one file', () => {
+  const blocks = [...read('docs/plugins/guide.md').matchAll(/```js(?:on)?\n(.*?)```/gs)].map(([, code]) => code!);
+  const files = ['package.json', 'index.js', 'test.js'].map((name) => read(`examples/plugins/prefix-exchange/${name}`));
+  assert.deepEqual(blocks.splice(0, files.length), files);
+  assert.ok((files[0]! + files[1]!).split('\n').length < 50, 'the package has less than 50 lines');
+  const unindented = (code: string): string => code.replace(/^ +/gm, '');
+  assert.ok(blocks.length >= 5, `${blocks.length} parts`);
+  for (const code of blocks) assert.ok(unindented(read('examples/plugins/sensors.mjs')).includes(unindented(code)), code);
 });
 
 test('the chart is what bench/chart.mjs draws from bench/README.md', () => {

@@ -38,11 +38,21 @@ data:
     {{- if include "warren.hasDefinitions" . }}
     load_definitions = /etc/warren-definitions
     {{- end }}
+    {{- if .Values.pluginFiles }}
+    warren.plugins_dir = /etc/warren:/opt/warren/plugins
+    {{- end }}
     {{- with .Values.config }}
     {{- trim . | nindent 4 }}
     {{- end }}
+  {{- $atoms := list }}
+  {{- range .Values.plugins }}
+  {{- $atoms = append $atoms (ternary . (squote .) (regexMatch "^[a-z]\\w*$" .)) }}
+  {{- end }}
   enabled_plugins: |
-    [{{ join "," .Values.plugins }}].
+    [{{ join "," $atoms }}].
+  {{- range $name, $code := .Values.pluginFiles }}
+  {{ $name }}: {{ toJson $code }}
+  {{- end }}
 {{- if include "warren.hasDefinitions" . }}
 {{- $policies := list }}
 {{- range .Values.policies }}

@@ -17,7 +17,7 @@ spec:
   template:
     metadata:
       {{- /* A changed checksum restarts the pods. The defaults need none. */}}
-      {{- if or .Values.config .Values.tls.secretName (include "warren.hasDefinitions" .) (ne (join "," .Values.plugins) "rabbitmq_management,rabbitmq_prometheus") }}
+      {{- if or .Values.config .Values.pluginFiles .Values.tls.secretName (include "warren.hasDefinitions" .) (ne (join "," .Values.plugins) "rabbitmq_management,rabbitmq_prometheus") }}
       annotations:
         checksum/configuration: {{ include (print .Template.BasePath "/config-map.yaml") . | sha256sum }}
       {{- end }}
