@@ -106,7 +106,16 @@ export class ThirdParties implements PluginRunner {
 function guarded(host: Host, run: PluginRun): Host {
   const members = Object.entries(host).flatMap(([name, member]) => {
     if (typeof member !== 'function' || name === 'onStop') return [];
-    return [[name, (...values: unknown[]) => (run.isOver ? undefined : member(...values))]];
+    const register = (...values: unknown[]): void => {
+      try {
+        if (!run.isOver) member(...values);
+      } catch (refusal) {
+        // The stack begins at the plugin's call, so that the refusal does not end the process if it is not caught.
+        if (refusal instanceof Error) Error.captureStackTrace(refusal, register);
+        throw refusal;
+      }
+    };
+    return [[name, register]];
   });
   return { ...host, ...Object.fromEntries(members) };
 }

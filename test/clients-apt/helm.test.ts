@@ -77,7 +77,13 @@ test('the values reach the StatefulSet and the ServiceMonitor', () => {
 });
 
 test('each change of the configuration restarts the pods', () => {
-  const changes = [{}, { config: 'heartbeat = 5' }, { plugins: [] }, { pluginFiles: { 'a.js': '' } }, { definitions: { vhosts: [{ name: 'a' }] } }];
+  const changes = [
+    {},
+    { config: 'heartbeat = 5' },
+    { plugins: [] },
+    { pluginFiles: { 'a.js': '' } },
+    { definitions: { vhosts: [{ name: 'a' }] } },
+  ];
   const pods = changes.map((values) => find<StatefulSet>(render(values), 'StatefulSet').spec!.template.metadata);
   assert.equal(new Set(pods.map((pod) => JSON.stringify(pod))).size, changes.length);
 });

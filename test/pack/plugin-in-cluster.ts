@@ -16,7 +16,9 @@ export async function usePrefixExchange(context: TestContext, program: string, d
     const { channel } = await clientOf(context, node);
     await new Promise<void>((resolve, reject) => {
       channel.on('error', reject);
-      channel.publish(exchange, key, Buffer.from(key), { persistent: true }, (error) => (error ? reject(error) : resolve()));
+      channel.publish(exchange, key, Buffer.from(key), { persistent: true }, (error) =>
+        error ? reject(error) : resolve(),
+      );
     });
   };
   const untilDeclared = (node: LocalNode): Promise<void> =>

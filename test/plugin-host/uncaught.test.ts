@@ -46,13 +46,14 @@ test('a plugin is blamed only if the stack has nothing but its files and Node.js
 });
 
 test('an uncaught error of a plugin fails it and its dependents, and any other ends the process', async (context) => {
-  const onSignal = (code: string) => `start() { process.once('SIGUSR2', () => { ${code} }); }`;
+  const onSignal = (code: string) => `start(host) { process.once('SIGUSR2', () => { ${code} }); }`;
   const directory = writeFiles({
     'timer.js': moduleText('timer', onSignal("setInterval(() => { throw new Error('tick'); }, 1);")),
     'user.js': moduleText('user', "requires: ['timer']"),
     'floating.js': moduleText('floating', "start() { Promise.reject(new Error('lost')); }"),
+    'late.js': moduleText('late', onSignal("setImmediate(() => host.exchangeType({ name: 'x-late' }));")),
     'anonymous.js': moduleText('anonymous', onSignal("throw 'no stack';")),
-    enabled_plugins: '[user,floating].',
+    enabled_plugins: '[user,floating,late].',
   });
   const dataDir = join(directory, 'data');
   const environment = {
@@ -65,6 +66,7 @@ test('an uncaught error of a plugin fails it and its dependents, and any other e
   process.kill(node.pid, 'SIGUSR2');
   await eventually(
     `[E ] floating unversioned (failed: uncaught error: lost)
+[E ] late     unversioned (failed: uncaught error: exchange type 'x-late' has no function createTable)
 [e ] timer    unversioned (failed: uncaught error: tick)
 [E ] user     unversioned (failed: it requires timer, which has failed)
 `,

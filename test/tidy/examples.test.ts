@@ -27,7 +27,8 @@ test('the guide to plugins shows the files of its package, and quotes the plugin
   assert.ok((files[0]! + files[1]!).split('\n').length < 50, 'the package has less than 50 lines');
   const unindented = (code: string): string => code.replace(/^ +/gm, '');
   assert.ok(blocks.length >= 5, `${blocks.length} parts`);
-  for (const code of blocks) assert.ok(unindented(read('examples/plugins/sensors.mjs')).includes(unindented(code)), code);
+  for (const code of blocks)
+    assert.ok(unindented(read('examples/plugins/sensors.mjs')).includes(unindented(code)), code);
 });
 
 test('the chart is what bench/chart.mjs draws from bench/README.md', () => {
